@@ -1,4 +1,9 @@
-/** `ActorSystem`: one node with its actors, queues and topics. */
+/**
+ * `ActorSystem`, the public API of one node: it spawns and finds actors, opens queues and topics,
+ * and shuts the node down.
+ *
+ * @module
+ */
 
 import { observeWait } from "../actor/calls/await_detection.ts";
 import type { CellContext } from "../actor/context.ts";

@@ -1,4 +1,9 @@
-/** The variable `PULSING_DASHBOARD`, with which `init` serves the live page on a port of its own. */
+/**
+ * The environment variable `PULSING_DASHBOARD`, with which `init` serves the dashboard (the live
+ * page for operators) on a port of its own.
+ *
+ * @module
+ */
 
 import { type Environment, settingOf, systemEnvironment } from "../../base/platform/environment.ts";
 import { HigherModule } from "../../base/platform/late_module.ts";

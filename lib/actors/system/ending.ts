@@ -1,5 +1,7 @@
 /**
- * Stops and kills actors, wherever they run.
+ * Stops and kills actors, wherever they run: `$stop` and `$kill` of a proxy, and `system.stop` and
+ * `system.kill`. A _drain_ is a stop that lets the actor handle its waiting messages first. A
+ * _cell_ is the object that runs an actor, and `system/core` is each node's system actor.
  *
  * ```text
  * an actor of this thread ──► its cell
@@ -100,7 +102,8 @@ export class Ending {
     const instances = this.#resolver.candidates(pathOfName(name));
     const known = this.#resolver.namedWithId(name) ??
       instances.find((actor) => actor.nodeId === nodeId);
-    // A drain has to follow the caller's messages, so it takes their route also between threads.
+    // A drain must not overtake the caller's earlier messages. So it takes the same route as they
+    // do, even to another thread of this node.
     if (known !== undefined && (known.nodeId !== nodeId || mode === "drain")) {
       return this.#endElsewhere(this.#resolver.targetOf(known), mode);
     }
@@ -136,13 +139,16 @@ export class Ending {
     return isOfRuntime ? Promise.reject(belongsToRuntime(cell)) : this.#endCell(cell, mode);
   }
 
-  /** It is not async, since the frame would take a third of the memory of a waiting stop. */
+  /**
+   * Ends an actor of this thread. It is not async, since the suspended function would take a third
+   * of the memory of a waiting stop.
+   */
   #endCell(cell: ActorCell, mode: EndMode): Promise<void> {
     // The senders of waiting messages get their errors before this resolves.
     const refuses = cell.mailboxLength > 0;
     if (mode === "kill") {
       cell.kill();
-      // By then a worker has reported the kill, so its node does not take it for a stop.
+      // Wait until a worker thread has reported the kill, so its node does not take it for a stop.
       return microtasksDone().then(() => this.#threads.onStopped(cell));
     }
     const waiter = currentEnvelope();
@@ -172,7 +178,10 @@ export class Ending {
     }
   }
 
-  /** Resolves with a message if its handler awaits the end, which is known one turn later. */
+  /**
+   * Resolves with `from` if the handler of that message awaits the actor's end, which is known only
+   * after a turn of the event loop.
+   */
   async #ifAwaited(from: Envelope): Promise<Envelope | undefined> {
     const wait = beginWait(from);
     await new Promise<void>((resolve) => this.#node.clock.defer(resolve));
@@ -184,9 +193,10 @@ export class Ending {
     const core = this.#resolver.systemActorAt(target);
     if (mode === "kill") return await core.ask("kill", [actorId], options);
     if (mode === "stop") return await core.ask("stop", [actorId], options);
-    // First, because a node of 0.4.0 would pass the flush on to the actor.
+    // Ask `has` first: a node of 0.4.0 refuses it, but would deliver `FLUSH` to the actor.
     if (await core.ask("has", [actorId], options) === false) return;
-    // The request could overtake large messages to the actor, and those on a worker's own channel.
+    // Wait until earlier messages have arrived. The stop could otherwise overtake large ones, and
+    // those on a worker's own channel.
     await target.ask(FLUSH, [], { ...options, timeoutMs: Infinity });
     return await core.ask("stop", [actorId, { drain: true }], options);
   }
@@ -195,7 +205,10 @@ export class Ending {
 const ONLY_ELSEWHERE = "no actor was ended, because only other nodes have the name: " +
   "resolve it, and call $stop() or $kill()";
 
-/** Lets a drain follow the messages that a calling entity holds until its changes are stored. */
+/**
+ * If the caller is an entity, delays a drain behind the entity's outgoing messages, which wait
+ * until its changes are stored.
+ */
 function afterHeldMessages(mode: EndMode, end: () => Promise<void>): Promise<void> {
   const gate = mode === "drain" ? currentGate() : undefined;
   return gate === undefined ? end() : gate.pass(undefined, end);

@@ -1,4 +1,10 @@
-/** Starts, finds and ends the global system of a process. */
+/**
+ * The _global system_ is the one node of a process that `spawn`, `resolve` and the other top-level
+ * functions use. This file starts, finds and ends it: `init`, `getSystem` and `shutdown`. It also
+ * has `actorSystem` for further systems, and `context`.
+ *
+ * @module
+ */
 
 import { currentContext } from "../actor/context.ts";
 import { currentEnvelope } from "../actor/current_call.ts";

@@ -1,4 +1,4 @@
-/** The queues and topics of the global system. */
+/** The top-level exports `queue` and `topic`: the queues and topics of the system of `init`. */
 
 import type { Queues } from "../../base/contracts/queues.ts";
 import type { Topics } from "../../base/contracts/topics.ts";

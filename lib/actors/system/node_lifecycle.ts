@@ -116,7 +116,7 @@ export class NodeLifecycle {
     this.#lastWork?.[Symbol.dispose]();
   }
 
-  /** Whether the node wants new work. */
+  /** Whether the node has joined, has reached its storages once, and is not shutting down. */
   get isReady(): boolean {
     return this.#reportedReadiness() === "ready";
   }

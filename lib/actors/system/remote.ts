@@ -333,7 +333,8 @@ export function python<
         }
         return owning(proxyOf(await placement.spawn(declaration, spawnOptions)));
       }),
-    pool: (poolOptions = {}) => startPool(declaration, poolOptions) as Promise<Pool<T>>, // a stand-in
+    // The cast holds because the pool's proxy accepts every method name.
+    pool: (poolOptions = {}) => startPool(declaration, poolOptions) as Promise<Pool<T>>,
     resolve: async (name, { system, ...wait } = {}) =>
       proxyOf(await (system ?? getSystem()).resolve(name, wait)),
   };

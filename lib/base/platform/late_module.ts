@@ -1,4 +1,4 @@
-/** Modules of this package that are loaded when they are first used, so that programs start sooner. */
+/** Loads modules of this package when they are first used, so that programs start sooner. */
 
 import { loadOutsideCalls } from "./async_scope.ts";
 import { PulsingRuntimeError } from "../errors.ts";
@@ -36,7 +36,8 @@ export class LateModule<M> {
 }
 
 /**
- * A late module that its user may not import, because it lies in a higher room.
+ * A late module that its user may not import, because it lies in a higher layer of `lib/`, or in
+ * `transports/`.
  *
  * The user declares it with the type that it needs. `lib/wiring.ts` or `transports/wiring.ts`
  * provides it.

@@ -1,4 +1,9 @@
-/** Starts the global system in a process that torchrun has started. */
+/**
+ * Starts the global system in a process that PyTorch's launcher torchrun has started. It finds the
+ * other nodes of the job through torchrun's environment variables, so they need no seeds.
+ *
+ * @module
+ */
 
 import { formatHostPort } from "../../../base/address.ts";
 import { systemEnvironment } from "../../../base/platform/environment.ts";

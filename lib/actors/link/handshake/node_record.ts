@@ -30,7 +30,7 @@ import { isLabels, type Labels } from "./labels.ts";
 
 /** The part of a node's record that is known from its start, and never changes. */
 export interface NodeTraits {
-  /** Absent if the node has none. */
+  /** The labels by which `placement` can choose the node. Absent if it has none. */
   readonly labels?: Labels;
   /** How many worker threads the node may have. Absent before 0.5.0; see `base/releases.ts`. */
   readonly cores?: number;
@@ -72,7 +72,7 @@ export const OPTIONAL_FIELDS: {
   cores: (value): value is number => isCount(value) && value >= 1 && value <= MAX_CORES,
 };
 
-/** The most threads that a node announces. */
+/** The highest value of `cores` that a record may have. */
 export const MAX_CORES = 4_096;
 
 const MAX_ADDRESS = 256;

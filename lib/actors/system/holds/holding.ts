@@ -1,4 +1,10 @@
-/** `system.hold` and `system.resume`: they send their change to every member. */
+/**
+ * Implements `system.hold` and `system.resume`, which send their change to every member of the
+ * cluster. A _hold_ is an operator's order that keeps steps, jobs, timers and schedules from
+ * starting. Backups also use this file to wait until the running work has ended.
+ *
+ * @module
+ */
 
 import { SYSTEM_ACTOR_PATH } from "../../../base/address.ts";
 import type { MemberRecord } from "../../cluster/membership/member.ts";
@@ -20,7 +26,10 @@ import { type HoldChange, isTotal, subjectOf } from "./hold_list.ts";
 import { restoringNodes } from "./hold_notice.ts";
 import { type HoldAnswer, NodeHolds } from "./node_holds.ts";
 
-/** Within this time, replicas and visitors learn of a change. */
+/**
+ * The time within which a change reaches the processes that are not members: visitors, and
+ * replicas, which share only the storage.
+ */
 const SPREAD_MS = 5_000;
 /** How long a member may take to store a change. */
 const ANSWER_MS = 30_000;
@@ -52,7 +61,8 @@ export async function hold(host: ServiceHost, options: HoldOptions): Promise<Hol
 /** Lifts holds on all nodes, and returns the answers of the members. */
 export async function resume(host: ServiceHost, options: HoldOptions): Promise<HoldAnswer[]> {
   checkOptions("resume", options, OPTIONS);
-  // No known hold began after the version, even if it came from a clock that is ahead of this one.
+  // The list's version is a time that no known hold is later than, even one from a clock that is
+  // ahead of this one. So the resume is dated no earlier than that.
   const { version } = await host.service(NodeHolds).update((list) => list);
   const answers = await tellMembers(host, "resume", options, version);
   if (isTotal(options) || !answers.some(({ holds }) => holds.some(isTotal))) return answers;
@@ -131,7 +141,7 @@ async function tellMembers(
     );
   }
   if (kind === "resume") {
-    // These go first, so that their refusal leaves the other members held too.
+    // Nodes that are restoring a backup are asked first. If they refuse, the others stay held too.
     const restoring = restoringNodes(host);
     const first = members.filter(({ nodeId }) => restoring.includes(nodeId));
     await Promise.all(first.map((member) => tell(host, member, change)));

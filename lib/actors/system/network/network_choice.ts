@@ -1,4 +1,9 @@
-/** Which network a system gets, and the code that it has to load for that. */
+/**
+ * Chooses the network of a starting system, and loads only the code for that one: links through the
+ * database, ordinary links with gossip, or a light stand-in for a node that is alone.
+ *
+ * @module
+ */
 
 import type { Transport } from "../../../base/contracts/transport.ts";
 import { LateModule } from "../../../base/platform/late_module.ts";

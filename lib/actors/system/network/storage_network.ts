@@ -1,4 +1,9 @@
-/** The network of a member or a visitor whose links go through its database. */
+/**
+ * The network of a node with `addr: "storage"` or `seeds: ["storage"]`. Such a node opens no port:
+ * its links to other nodes go through a table in its PostgreSQL database.
+ *
+ * @module
+ */
 
 import { inRoom } from "../../../base/platform/logger.ts";
 import type { MakeNetwork, NetworkAccess, NetworkParts } from "../network.ts";
@@ -11,7 +16,7 @@ import {
 import type { SystemOptions } from "../options/system_options.ts";
 import { ClusterNetwork } from "./cluster_network.ts";
 
-/** How many digits of a node's id make its host unique. */
+/** How many digits of a node's id go into its made-up host name, to make that unique. */
 const HOST_DIGITS = 12;
 
 /**
@@ -36,7 +41,7 @@ export async function storageNetwork(given: SystemOptions): Promise<MakeNetwork>
   };
 }
 
-/** Owns its transport, which has a connection to the database. */
+/** A cluster network that also closes its transport, which has a connection to the database. */
 class StorageNetwork extends ClusterNetwork {
   readonly #transport: StorageTransport;
 
@@ -45,7 +50,10 @@ class StorageNetwork extends ClusterNetwork {
     this.#transport = access.transport;
   }
 
-  /** The first node dials nobody, so it would not notice by itself that it cannot use the table. */
+  /**
+   * Also prepares the transport's table. The first node dials nobody, so it would not notice
+   * otherwise that it cannot use the table.
+   */
   override async join(): Promise<void> {
     await super.join();
     if (!this.cluster.isVisitor && !this.node.isDraining) await this.#transport.prepare();

@@ -1,4 +1,9 @@
-/** Turns references into records that can be sent, and records into references. */
+/**
+ * Lets references to actors and entities travel in messages. It turns a reference or a proxy into a
+ * plain record that can be sent, and such a record back into a reference on this node.
+ *
+ * @module
+ */
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
 import { refOfProxy } from "../../actor/classes/proxy.ts";
@@ -100,7 +105,7 @@ export class RefTable {
 
   #newRef(record: RefRecord): ActorRef {
     if (isOfEntity(record) && attachEntity) {
-      // A record of this form gives a reference.
+      // With `form: "ref"`, the result is an `ActorRef` and not a proxy.
       return attachEntity({ ...record, form: "ref" }, this.#node.system) as ActorRef;
     }
     const { path, actorId, nodeId, className } = record;

@@ -1,4 +1,9 @@
-/** Checks of the options that contain addresses, or replace them. */
+/**
+ * Checks the options of `init` that say where a node listens and how it finds its cluster, such as
+ * `addr`, `seeds` and `discovery`, and refuses combinations that contradict each other.
+ *
+ * @module
+ */
 
 import { type HostPort, parseHostPort, withListenHost } from "../../../base/address.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
@@ -6,7 +11,10 @@ import { isPostgresUrl } from "./discovery_options.ts";
 import type { InitOptions } from "./init_options.ts";
 import { STORAGE_ADDRESS, storageRefusal } from "./storage_links.ts";
 
-/** The options that need a port, or name another way to the cluster, and their variables. */
+/**
+ * The options that the address "storage" rules out, each with its environment variable. They need a
+ * port, or name another way to find the cluster.
+ */
 const NOT_WITH_STORAGE: readonly (readonly [option: keyof InitOptions, variable?: string])[] = [
   ["advertise", "PULSING_ADVERTISE"],
   ["discovery", "PULSING_DISCOVERY"],
@@ -41,7 +49,10 @@ export function checkAddresses(options: InitOptions): void {
   );
 }
 
-/** Whether the options name a cluster, but no address at which its members could reach the node. */
+/**
+ * Whether the options make a _visitor_, a node that uses a cluster without being a member. They
+ * then name a cluster, but no address at which its members could reach the node.
+ */
 export function isVisitor({ addr, seeds = [], headAddr, discovery }: InitOptions): boolean {
   return addr === undefined && (seeds.length > 0 || (headAddr ?? discovery) !== undefined);
 }

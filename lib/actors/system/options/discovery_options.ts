@@ -1,4 +1,9 @@
-/** The option `discovery`, and the way to the code behind it. */
+/**
+ * The option `discovery` of `init`, with which nodes find each other in a PostgreSQL database
+ * instead of through seeds. This file has its type and its check, and loads its code on first use.
+ *
+ * @module
+ */
 
 import { type Check, check, isObject, isText, secret } from "../../../base/options.ts";
 import { HigherModule } from "../../../base/platform/late_module.ts";
@@ -16,7 +21,7 @@ export type Discovery = string | {
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 };
 
-/** The database of `discovery`. Members meet there, and visitors only read it. */
+/** The list of nodes in the database of `discovery`. Members register; visitors only read it. */
 export interface NodeDirectory extends MeetingPoint {
   /** The addresses of the running members. */
   addresses(reader: Pick<Newcomer, "nodeId" | "clock" | "logger" | "signal">): Promise<string[]>;

@@ -1,4 +1,4 @@
-/** Options of the global system that environment variables can set. */
+/** Reads the environment variables, such as `PULSING_ADDR`, that set options of `init`. */
 
 import { hostPortOf, withListenHost, withoutLogin } from "../../../base/address.ts";
 import { labelsIn } from "../../link/handshake/labels.ts";

@@ -1,5 +1,6 @@
 /**
- * The transports that can be chosen by name, and the default one.
+ * The transports that the option `transport` can choose by name, and the default one. A transport
+ * carries the bytes between nodes.
  *
  * `transports/wiring.ts` sets them, since `lib/` may not import the transports.
  *

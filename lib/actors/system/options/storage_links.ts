@@ -1,4 +1,10 @@
-/** `addr: "storage"` and `seeds: ["storage"]`: links that go through the node's database. */
+/**
+ * The options `addr: "storage"` and `seeds: ["storage"]`, with which nodes open no port and send
+ * their messages through their PostgreSQL database. This file recognizes them and has their
+ * defaults; `network/storage_network.ts` builds the network.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
 import type { Transport } from "../../../base/contracts/transport.ts";
@@ -10,7 +16,10 @@ import type { Discovery } from "./discovery_options.ts";
 /** The value of `addr`, or the only one of `seeds`. */
 export const STORAGE_ADDRESS = "storage";
 
-/** The default of `gossip`. A probe takes four statements and perhaps two polls, so it gets more time. */
+/**
+ * The default of `gossip` for such nodes. A probe takes four SQL statements and perhaps two polls,
+ * so it gets more time than usual.
+ */
 export const STORAGE_GOSSIP: GossipOptions = { probeIntervalMs: 1_250, probeTimeoutMs: 750 };
 
 /** The transport through the database. */
@@ -30,7 +39,7 @@ type MakeStorageTransport = (
 export const storageTransportCode: HigherModule<{ postgresTransport: MakeStorageTransport }> =
   new HigherModule("link through the storage");
 
-/** Whether the options make a member or a visitor of a cluster whose links go through the storage. */
+/** Whether the options make the node link to its cluster through the database. */
 export function hasStorageLinks(
   { addr, seeds = [] }: { readonly addr?: string | undefined; readonly seeds?: readonly string[] },
 ): boolean {
@@ -51,7 +60,7 @@ export function databaseOf(storage: StorageOptions | undefined): Exclude<Discove
   return { backend: "postgres", backendOptions };
 }
 
-/** The error for options that do not fit such links. */
+/** The error for options that contradict the address "storage". */
 export function storageRefusal(why: string): TypeError {
   return new TypeError(`Cannot use the address "storage": ${why}`);
 }

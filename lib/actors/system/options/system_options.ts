@@ -1,4 +1,4 @@
-/** The checked options of a system, as its parts read them. */
+/** The options of `init` after their check, in the form in which the parts of a node read them. */
 
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
 import type { ClusterSettings } from "../../cluster/settings.ts";
@@ -24,7 +24,7 @@ export interface SystemOptions {
   readonly meetingPoint?: MeetingPoint | undefined;
   /** Whether it is the head or a follower; `undefined` in a cluster without a head. */
   readonly role: NodeRole | undefined;
-  /** Whether it uses a cluster without being a member. */
+  /** Whether the node is a visitor: it uses a cluster without being a member. */
   readonly isVisitor: boolean;
   readonly traits: NodeTraits;
   readonly headAddr?: string | undefined;
@@ -38,7 +38,7 @@ export interface SystemOptions {
   readonly transport?: Transport | TransportName | undefined;
   readonly workers: number;
   readonly storage?: StorageOptions | undefined;
-  /** Whether the process has `PULSING_HOLD`. */
+  /** Whether the environment variable `PULSING_HOLD` holds all work of this process. */
   readonly isHeld: boolean;
   readonly isolate: "reference" | "clone";
   readonly logger: Logger;

@@ -1,4 +1,10 @@
-/** The classes whose actors can be placed, in TypeScript and in Python, and how each one starts. */
+/**
+ * Lets the option `placement` and pools treat the actor classes of `remote` (TypeScript) and of
+ * `python` alike. It finds a class by the name that other nodes use, checks that a spawn can be
+ * sent to another node, and starts an actor in this thread, a worker or a Python process.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import {
@@ -15,7 +21,7 @@ import type { AnyClassSpawnOptions, Spawning } from "../spawning.ts";
 import type { OtherThreads } from "../workers/other_threads.ts";
 import { isInWorker } from "./node_choice.ts";
 
-/** What `remote` or `python` has declared. */
+/** An actor class that `remote` or `python` has declared. */
 export type PlacedClass = RemoteClassDefinition | PythonDeclaration;
 
 /** The options of `spawn` for either kind of class. */
@@ -30,14 +36,16 @@ export interface StartingParts {
   readonly threads: OtherThreads;
 }
 
-/** Its `system` is an `ActorSystem`, whose type lies above this folder. */
+/** Starts a Python actor. `system` is an `ActorSystem`, a type that this folder may not import. */
 type SpawnPython = (
   system: never,
   declaration: PythonDeclaration,
   options: PlacedOptions,
 ) => Promise<ActorRef>;
 
-/** Precedes the name of a Python class between nodes: a class of `remote` may have that name too. */
+/**
+ * The prefix of a Python class's name between nodes. A class of `remote` may have the same name.
+ */
 const PYTHON = "python:";
 
 const pythonClasses = new Map<string, PythonDeclaration>();
@@ -47,7 +55,7 @@ export const pythonCode: HigherModule<{ spawnPython: SpawnPython }> = new Higher
   "spawn a Python class",
 );
 
-/** Lets other nodes spawn a Python class here. Of several with one name they get the last. */
+/** Lets other nodes spawn a Python class here. Of several with one name, the last one wins. */
 export function declarePython(declaration: PythonDeclaration): void {
   pythonClasses.set(nameOf(declaration), declaration);
 }
@@ -120,7 +128,10 @@ export async function startHere(
   return (await started).ref;
 }
 
-/** Refuses `env` from one node to another: with variables, a peer could make Python run any code. */
+/**
+ * Checks the spawn of a Python class that one node asks of another. It refuses `env`, since with
+ * environment variables a peer could make Python run any code.
+ */
 function checkPython(declaration: PythonDeclaration, { env, ...options }: PlacedOptions): void {
   const name = nameOf(declaration);
   cellOptionsOf(options, { name, options: declaration.options });

@@ -1,4 +1,9 @@
-/** Spawns the actors that other nodes ask for. */
+/**
+ * The receiving side of the option `placement`: checks another node's request to spawn an actor
+ * here, finds the class by its name, and starts the actor.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { Refusal } from "../../actor/calls/refusal.ts";
@@ -28,7 +33,7 @@ export interface SpawnRequest {
   readonly className: string;
   /** The options of `spawn`, without functions and signals. */
   readonly options: ClassSpawnOptions<readonly unknown[]>;
-  /** Set for a member of a pool. */
+  /** Set if the actor is to be a member of a pool. */
   readonly pool?: PoolMembership;
 }
 
@@ -61,7 +66,8 @@ export async function spawnRequested(
 }
 
 /**
- * Loads queues and topics or backups, whose classes are registered only then, and looks for the class again.
+ * Looks for a class again after loading the code of queues and topics, or of backups, whose classes
+ * are registered only then.
  */
 async function lateClass(name: string, nodeId: NodeId): Promise<PlacedClass> {
   const loading = name === BACKUP_CLASS ? backupCode.load() : loadServices();

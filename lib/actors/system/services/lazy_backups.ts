@@ -1,5 +1,6 @@
 /**
- * `system.backup` and `system.restore`: checks their options at once, and loads the rest on first use.
+ * The entry of `system.backup` and `system.restore`. It checks their options at once, and loads the
+ * code of backups on first use.
  *
  * Backups are built on the system, so this folder must not import them; see `lib/wiring.ts`.
  *
@@ -20,14 +21,17 @@ import { streamOf } from "../../../base/platform/byte_stream.ts";
 import { HigherModule } from "../../../base/platform/late_module.ts";
 import type { ServiceHost } from "./service_host.ts";
 
-/** The class of the actor that serves visitors. It is registered when the code is loaded. */
+/**
+ * The class name of the actor that backs up and restores for visitors and worker threads. It is
+ * registered only when the code of backups is loaded.
+ */
 export const BACKUP_CLASS = "pulsing-backup";
 
 const OPTIONS = { signal: abortSignal, onProgress: callback } satisfies OptionTable<BackupOptions>;
 
 /** The module `lib/operations/backup/system_backups.ts`. */
 export interface BackupCode {
-  /** @param storage Read this one in this thread, instead of that of the cluster. */
+  /** @param storage A storage to read in this thread, instead of the cluster's storage. */
   backupBytes(
     host: ServiceHost,
     options: BackupOptions,

@@ -1,5 +1,6 @@
 /**
- * `system.queue`, `system.topic` and the stored holds, whose code is loaded at their first use.
+ * Loads the code of `system.queue`, of `system.topic` and of the stored holds at its first use. A
+ * _hold_ is an operator's order that keeps work from starting.
  *
  * Most programs use none of them, and loading them would take a fifth of the time of a start. They
  * are built on the system, so this folder must not import them, and `lib/wiring.ts` provides them.
@@ -32,7 +33,7 @@ interface HoldRecordCode {
   holdRecordIn(host: ServiceHost, storage: StorageOptions): HoldRecord;
 }
 
-/** The record of the holds in a storage. It opens nothing before its first use. */
+/** Returns the record in which a storage keeps the holds. It opens nothing before its first use. */
 export async function loadHoldRecord(
   host: ServiceHost,
   storage: StorageOptions,

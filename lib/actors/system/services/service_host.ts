@@ -1,5 +1,7 @@
 /**
- * The interface between a system and the services on it: queues, topics, entities and HTTP apps.
+ * `ServiceHost`, the interface between a system and the services that are built on it: queues,
+ * topics, entities and HTTP apps. It gives them the node's clock, logger and view of the cluster,
+ * one instance of each service class, and a part in the node's shutdown and reports.
  *
  * A service gets the host in its constructor. Only public entry points, which are given a system,
  * look it up with {@link hostOf}.
@@ -82,7 +84,7 @@ export interface SlotFigures {
 /** The paused or the failed runs of one workflow. */
 export type RunFigures = NonNullable<NodeReport["pausedRuns"]>[number];
 
-/** A rate limit that steps wait for. */
+/** The figures of a rate limit that workflow steps wait for. */
 export type RateLimitFigures = NonNullable<NodeReport["rateLimits"]>[number];
 
 /** A job or a step at one moment, for the list of what is running. */
@@ -159,9 +161,12 @@ export class ServiceHost {
   readonly limits: Limits;
   /** The checked option `storage`. It may contain a password. */
   readonly storage: StorageOptions | undefined;
-  /** Set once a class in SQLite's default folder is declared. Without `storage`, holds go there. */
+  /**
+   * Whether an entity class or a workflow uses SQLite's default folder. If the system has no
+   * `storage`, the holds are then stored there.
+   */
   usesDefaultFolder = false;
-  /** Whether the process has `PULSING_HOLD`. `NodeHolds` knows all holds. */
+  /** Whether the variable `PULSING_HOLD` holds all work. For the other holds, see `NodeHolds`. */
   readonly isHeld: boolean;
   /** What the node was started with; `undefined` in a worker thread. */
   readonly nodeOptions: SystemOptions | undefined;

@@ -1,4 +1,9 @@
-/** How services wait for their users: with a timeout, an abort signal, or in a simulation. */
+/**
+ * Helpers with which services, such as queues and workflows, wait on behalf of a caller: with a
+ * timeout, with an abort signal, or so that a simulation can move its clock meanwhile.
+ *
+ * @module
+ */
 
 import { type Clock, machineOf } from "../../../base/platform/clock.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";

@@ -7,10 +7,10 @@
  *                                                     └──► spawn it ──► unlock
  * ```
  *
- * One owner of the name would not do: while nodes join, callers disagree on who that is. With a
- * lock on every member that they or those members know, two callers take turns unless the cluster is
- * partitioned. All lock in the order of the node ids, so they cannot deadlock. The caller itself
- * spawns, so the actor and its options need not travel.
+ * A single owner for each name would not do: while nodes join, callers disagree on who that is. So
+ * a caller locks the name on every member that it knows, or that those members know. Two callers
+ * then take turns, unless the cluster is partitioned. All lock in the order of the node ids, so
+ * they cannot deadlock. The caller itself spawns, so the actor and its options need not travel.
  *
  * @module
  */
@@ -38,25 +38,28 @@ import { NameLocks, type Unlock } from "./name_locks.ts";
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 500;
 
-/** How long a member may be out of reach without being declared dead; above that of "wan". */
+/**
+ * How long a search goes on while a member is unreachable but not declared dead. This is longer
+ * than the gossip setting "wan" needs to declare it dead.
+ */
 const UNREACHED_MS = 60_000;
 
-/** What a search has found: the actor, that there is none, or that it has to look again. */
+/** The result of a search: the actor, `"free"` if there is none, or `"changing"` to look again. */
 type Found = ActorRef | "free" | "changing";
 
 /** The search of one call, over all its attempts. */
 interface Search {
   readonly path: ActorPath;
   readonly signal: AbortSignal;
-  /** The members that this node knows, and those that only they know yet. */
+  /** The members that this node knows, and further ones that those members have named. */
   readonly heardOf: Map<NodeId, AskedNode>;
-  /** Release the locks of the current attempt. */
+  /** The functions that release the locks of the current attempt. */
   readonly unlocks: Unlock[];
 }
 
 const bySystem = new WeakMap<Placement, UniqueSpawns>();
 
-/** Returns the unique spawns of the system that has a placement. */
+/** Returns the `UniqueSpawns` of the system to which a `Placement` belongs. */
 export function uniqueSpawnsOf(placement: Placement): UniqueSpawns {
   const spawns = bySystem.get(placement) ?? new UniqueSpawns(placement);
   bySystem.set(placement, spawns);
@@ -69,7 +72,7 @@ export class UniqueSpawns {
   readonly #node: LocalNode;
   readonly #resolver: Resolver;
   readonly #cluster: NodeCluster;
-  /** Only one call of this system for each name waits for the locks of the members. */
+  /** Local locks, so that only one call of this system for each name locks the members. */
   readonly #turns = new NameLocks();
 
   constructor(placement: Placement) {
@@ -105,7 +108,8 @@ export class UniqueSpawns {
     const from = currentEnvelope();
     const wait = { clock, options, operation: `spawn ${path}`, target, from };
     const begun = from && beginWait(from);
-    // The actor's start may call the handler's actor. That is a cycle only if the handler waits.
+    // The new actor's start may call the actor whose handler spawns it. That is a call cycle only
+    // if the handler awaits the spawn.
     const sender = () => begun === undefined || isAwaited(begun) ? from : unawaited(begun.from);
     const found = await withCallOptions(wait, () => {
       const caller = new AbortController();
@@ -140,7 +144,7 @@ export class UniqueSpawns {
     const pauses = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS);
     const search: Search = { path, signal, heardOf: new Map(), unlocks: [] };
     let giveUpAt = Infinity;
-    // A member that does not answer may have the actor, until it is declared dead.
+    // A member that does not answer may have the actor. So try again until it is declared dead.
     const unlessLate = (error: unknown): "unreached" => {
       giveUpAt = Math.min(giveUpAt, clock.now() + UNREACHED_MS);
       if (effectOfFailedCall(error) === undefined || clock.now() >= giveUpAt) throw error;
@@ -180,10 +184,10 @@ export class UniqueSpawns {
     const states = await this.#statesOn(members, search);
     this.#hearOf(states.flatMap((state) => state.kind === "free" ? state.members : []), search);
     const found = foundIn(states, this.#node.nodeId);
-    // Gossip has not brought the name yet, but the caller may resolve it at once.
+    // Gossip may not have brought the name yet. Remember it, so the caller can resolve it at once.
     const isElsewhere = typeof found !== "string" && found.nodeId !== this.#node.nodeId;
     if (isElsewhere) this.#resolver.spawned.add(found.target);
-    // Further members need a lock too, and their place in the order may have been passed.
+    // Newly found members need a lock too. Start again, since locks must be taken in order.
     return found === "free" && heardOf.size > members.length ? "changing" : found;
   }
 
@@ -193,7 +197,7 @@ export class UniqueSpawns {
     }
   }
 
-  /** Asks the nodes that have the name according to gossip, which also lags behind a stop. */
+  /** Asks the nodes that have the name according to gossip, since their actor may have stopped. */
   async #findKnown(search: Search): Promise<Found> {
     const states = await this.#statesOn(this.#resolver.candidates(search.path), search);
     return foundIn(states, this.#node.nodeId);
@@ -222,7 +226,8 @@ export class UniqueSpawns {
 /** After a partition several nodes may have an actor. Callers get that of the lowest node id. */
 function foundIn(states: readonly NameState[], caller: NodeId): Found {
   const actors = states.flatMap((state) => {
-    // A shutdown waits for the node's calls, so they must not wait for the end of its actor.
+    // A node that shuts down waits for its running calls. So these get the node's own actor, and do
+    // not wait for it to end.
     const isOwn = state.kind === "leaving" && state.actor.nodeId === caller;
     return state.kind === "taken" || isOwn ? [state.actor] : [];
   });

@@ -1,7 +1,9 @@
 /**
- * The launcher, which starts worker threads and the thread that keeps the leases of jobs.
+ * Loads the _launcher_, which starts the worker threads of actors, and the thread that renews the
+ * leases of queue jobs.
  *
- * It lies in `transports/`, which `lib/` may not import, and is loaded for the first thread.
+ * The launcher lies in `transports/`, which `lib/` may not import. So `transports/wiring.ts`
+ * provides it, and it is loaded when the first thread is needed.
  *
  * @module
  */

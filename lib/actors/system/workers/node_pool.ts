@@ -1,4 +1,10 @@
-/** Connects a pool of workers with the actors and names of its node. */
+/**
+ * Connects a node with its pool of worker threads, for actors with `placement: "worker"`. It starts
+ * actors in the workers, routes the messages that workers send, and keeps the workers informed of
+ * the cluster's members and names.
+ *
+ * @module
+ */
 
 import { withPlainOptions } from "../../../base/contracts/storage_options.ts";
 import { type ActorId, isId } from "../../../base/address.ts";
