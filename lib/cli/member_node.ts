@@ -1,5 +1,6 @@
 /**
- * The node of a command that is a member of its cluster: `run`, `router` and `model`.
+ * The flags, addresses and lifetime of the node that `pulsing run`, `router` and `model` start.
+ * Unlike the commands that only visit a cluster, these join it as a member.
  *
  * @module
  */
@@ -34,7 +35,11 @@ export const SERVING_FLAGS: Flags = {
   drain: { value: "time", help: "How long running answers may take after Ctrl+C; default 60s" },
 };
 
-/** `addr`, `advertise` and `labels`: from the flags, else from the variables. `usual` is an `addr`. */
+/**
+ * Reads `addr`, `advertise` and `labels` from the flags, or else from the environment variables.
+ *
+ * @param usual The default of `addr`.
+ */
 export function memberOptions(
   { args, terminal }: Invocation,
   usual: string,

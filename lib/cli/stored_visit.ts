@@ -1,4 +1,10 @@
-/** `--storage`: gives a command a system of its own on a storage, instead of a visit to a cluster. */
+/**
+ * The flag `--storage`, with which a `pulsing` command works on a database directly, as when the
+ * app is down. Instead of connecting to a cluster, the command gets a system of its own on that
+ * storage, which is read-only for commands that only read.
+ *
+ * @module
+ */
 
 import type { StorageOptions } from "../base/contracts/storage_options.ts";
 import { serveClass, serveQueue } from "../operations/storage_readers/read_only_system.ts";
@@ -21,7 +27,8 @@ export async function visitStorage(given: Given, use: StorageUse): Promise<Comma
   const storage = await storageIn(args, environment);
   const logger = consoleLogger(args.has("verbose") ? "debug" : "silent");
   const options = { clock, environment, logger, telemetry: false, shutdownOnSignal: false };
-  // The names come first, since a system may create something in its own `storage`.
+  // List the stored names with a system that has no `storage`, since one that has may create
+  // something in it.
   let system = await ActorSystem.start(options, defaultTransport);
   try {
     const names = await untilAborted(storedNames(storage, hostOf(system)), signal);

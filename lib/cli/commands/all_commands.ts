@@ -1,4 +1,4 @@
-/** The commands, in the order of the help. */
+/** All subcommands of `pulsing`, in the order in which the help lists them. */
 
 import type { Command } from "../command.ts";
 import { actors } from "./actors.ts";

@@ -1,4 +1,9 @@
-/** `pulsing backup` and `pulsing restore` */
+/**
+ * `pulsing backup` and `pulsing restore`: write all entities, workflow runs, chats and queues of a
+ * storage to one file, and fill an empty storage from such a file.
+ *
+ * @module
+ */
 
 import type { BackupSummary } from "../../base/contracts/backups.ts";
 import { bytes, counted } from "../../operations/queries/number_formats.ts";
@@ -86,7 +91,10 @@ export const restore: Command = {
   },
 };
 
-/** Begins when the file is open, so that a wrong path holds nothing. */
+/**
+ * Yields the bytes of the backup, with `--hold` after holding all work. It begins only when the
+ * file is open, so a wrong path does not leave the work held.
+ */
 async function* chunksOf(
   invocation: Invocation,
   progress: Progress,

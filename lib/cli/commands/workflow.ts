@@ -1,4 +1,9 @@
-/** `pulsing workflow` */
+/**
+ * `pulsing workflow`: lists workflows and their runs, shows one run, sends it an event, and
+ * retries, cancels or deletes runs.
+ *
+ * @module
+ */
 
 import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import { problemOfDecision } from "../../operations/queries/agent_steps.ts";
@@ -137,7 +142,8 @@ export const workflow: Command = {
         workflowRows(system, { timeoutMs, signal }),
         new Survey(system, { timeoutMs, signal }).complete(),
       ]);
-      // With `--storage`, no node reports a number in case counting takes too long.
+      // `countPaused` gives up after a while, and the nodes' own numbers are used instead. With
+      // `--storage` there are no such numbers, so all runs are read.
       const pausedOf = async (name: string) =>
         visitor.stored
           ? (await tallyRuns(system, name, signal)).paused
@@ -155,7 +161,10 @@ export const workflow: Command = {
   },
 };
 
-/** The stored classes of all workflows, since a run may have children in any of them. */
+/**
+ * The stored entity classes that `--storage` has to open: those of all workflows, since a run may
+ * have children in any of them.
+ */
 function wanted(classes: readonly string[], name: string | undefined): readonly string[] {
   const ofRuns = classes.filter((one) => one.startsWith(WORKFLOW_PREFIX));
   const names = ofRuns.map((one) => one.slice(WORKFLOW_PREFIX.length));
