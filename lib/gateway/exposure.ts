@@ -1,5 +1,7 @@
 /**
- * Decides what exists for clients.
+ * Decides which actors, entities, workflows, topics and queues the clients of a gateway can reach,
+ * and which of their methods. It checks the gateway's options for these, and matches each call
+ * against them.
  *
  * A name is accepted in one spelling only. Otherwise a client could get past `allow` with
  * `"rooms/secret "`, which a node takes for `"rooms/secret"`.

@@ -1,4 +1,9 @@
-/** Errors in the form of the OpenAI API. */
+/**
+ * The errors of the model router, which serves models behind the OpenAI API, and their response
+ * bodies in the forms of OpenAI's and Anthropic's APIs.
+ *
+ * @module
+ */
 
 import { HttpError } from "../http/http_error.ts";
 import { needsRelease } from "../base/releases.ts";

@@ -1,4 +1,9 @@
-/** Passes a call that is allowed to its actor, entity, run, topic or queue. */
+/**
+ * The last stage of a client's call through the gateway. Once the call is allowed, this file
+ * delivers it to its actor, entity, workflow run, topic or queue.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actors/actor/actor_ref.ts";
 import { ReplyStream } from "../../actors/actor/reply_stream.ts";

@@ -1,5 +1,7 @@
 /**
- * What clients do with the runs of workflows.
+ * The gateway's calls of workflow runs on behalf of its clients, such as `start`, `status` and
+ * `output`. It checks their arguments, names the operations that must be exposed for each, and
+ * hides the server's errors and nodes in the answers.
  *
  * The gateway keeps nothing of a run. The output is stored, so any gateway can continue it.
  *
@@ -42,7 +44,7 @@ const STATUS_OPTIONS = {
   values: check("false, since a gateway shows no values", (values) => values === false),
 };
 
-/** With `progress`, the stream also tells what the run waits for, as `chatTransport` needs it. */
+/** With `progress`, the stream also reports what the run waits for, which `chatTransport` needs. */
 const OUTPUT_OPTIONS = { from: integer(0), progress: boolean };
 
 const RETRIES = ["retry", "forceRetry", "retryFrom"];
@@ -149,7 +151,10 @@ async function outputOf(run: WorkflowRun, args: readonly unknown[]): Promise<unk
   return hasProgress(args) ? withPublicProgress(followRun(run, from)) : run.output({ from });
 }
 
-/** Hides errors and nodes, and lets the client see that an older host lacks the stream. */
+/**
+ * Hides errors and nodes in the progress events. If the run's host is older than 0.5.0 and lacks
+ * this stream, the client gets an error of the kind `"method-not-found"`.
+ */
 function withPublicProgress(events: ReplyStream<FollowedEvent>): ReplyStream<FollowedEvent> {
   return new ReplyStream({
     async pull() {

@@ -1,5 +1,5 @@
 /**
- * `list` of a workflow, for clients. One call answers with one page.
+ * Lets the clients of a gateway `list` the runs of a workflow. Each call returns one page.
  *
  * @module
  */
@@ -24,7 +24,8 @@ export function isListing({ kind, method }: Target): boolean {
 }
 
 /**
- * Returns a frozen copy of what a client has sent, so that the prefix is the one that `allow` has seen.
+ * Checks a client's filter, and returns a frozen copy of it, so that the listed prefix is the one
+ * that `allow` has seen.
  *
  * @throws {TypeError | RangeError} It is no filter.
  */
