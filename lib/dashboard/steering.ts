@@ -1,8 +1,10 @@
 /**
- * What the buttons of the page do.
+ * Carries out what the buttons of the dashboard ask for: retrying or removing failed jobs,
+ * cancelling running calls, cancelling or retrying workflow runs, sending them events, and holding
+ * or resuming work.
  *
- * The buttons need `allowCalls`. The `allow` of a program was written to decide about calls
- * of actors, so it must not come to permit anything else.
+ * The buttons need the dashboard's option `allowCalls`. A program's `allow` function was written to
+ * decide about calls of actors, so it must not come to permit anything else.
  *
  * @module
  */

@@ -1,4 +1,9 @@
-/** One run: its values, its tokens and a page of its timeline. */
+/**
+ * The dashboard's card for one workflow run: its state and buttons, its arguments and result, the
+ * model tokens that it has used, and a page of the timeline of its steps.
+ *
+ * @module
+ */
 
 import { parseKey } from "../../operations/queries/entity_queries.ts";
 import { count } from "../../operations/queries/number_formats.ts";

@@ -1,5 +1,7 @@
 /**
- * The actor through which visitors and worker threads reach the storage of a node.
+ * The actor that backs up or restores a node's storage for callers that cannot reach it themselves:
+ * worker threads, and visitors such as the `pulsing` command. It also streams the queue buckets
+ * that its node has only in memory, for a backup that another node makes.
  *
  * Other nodes call its methods, also nodes of other versions: do not rename them.
  *
@@ -46,7 +48,7 @@ class BackupActor {
     yield* restore(this.#host, bytes, context().signal);
   }
 
-  /** Streams a bucket that this node has in memory. */
+  /** Streams the contents of a queue's bucket that this node has in memory. */
   async *bucket(name: BucketName): AsyncGenerator<BucketPart, void> {
     yield* ownBucketPages(this.#host, name);
   }
@@ -56,7 +58,7 @@ const Backups: RemoteClass<typeof BackupActor> = remote(runtimeActor(BackupActor
   name: BACKUP_CLASS,
 });
 
-/** Finds the actor of a node, and starts it if it does not run yet. */
+/** Finds the backup actor of a node, and starts it if it does not run yet. */
 export function backupActorOn(host: ServiceHost, nodeId: NodeId): Promise<ActorProxy<BackupActor>> {
   return actorOn(host, nodeId, { key: "", name: "backup/node", cls: Backups, args: [] });
 }

@@ -1,4 +1,10 @@
-/** `system.backup` and `system.restore`. A visitor or a worker thread leaves the work to a node. */
+/**
+ * Implements `system.backup` and `system.restore`. A member of the cluster does the work itself. A
+ * worker thread, or a visitor (a node that is not a member), leaves it to the backup actor of a
+ * member, and streams the bytes from or to that actor.
+ *
+ * @module
+ */
 
 import type { BackupBytes, BackupOptions, BackupSummary } from "../../base/contracts/backups.ts";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
@@ -46,7 +52,10 @@ export async function restoreBytes(
   return last;
 }
 
-/** The node that does the work, if possible one with a storage; `undefined` for this thread. */
+/**
+ * Returns the backup actor of the node that does the work, if possible of one with a `storage`.
+ * Returns `undefined` if this thread does the work itself.
+ */
 async function nodeFor(host: ServiceHost, action: string): Promise<Node | undefined> {
   host.draining.throwIfAborted();
   const { isVisitor } = host.cluster;
@@ -62,7 +71,8 @@ async function nodeFor(host: ServiceHost, action: string): Promise<Node | undefi
       failure = error;
     }
   }
-  // The node that has failed may be the one with the storage, and another would back up too little.
+  // Use a node without a storage only if all nodes have answered. One that has not may have the
+  // storage, and the backup would then lack its data.
   if (chosen !== undefined && failure === undefined) return chosen;
   if (failure !== undefined && !isPulsingError(failure, "class-not-registered")) throw failure;
   throw needsRelease("0.5.0", action, { alternative: "use --storage" });

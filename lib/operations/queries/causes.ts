@@ -1,4 +1,10 @@
-/** What the command and the page say about running calls, blocks and delays. */
+/**
+ * What the `pulsing` command and the dashboard say about running calls, delays of a node's event
+ * loop, and _blocks_, the times in which some code kept a node's thread from doing anything else.
+ * It also cancels a running call for them.
+ *
+ * @module
+ */
 
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import { isPulsingError } from "../../base/errors.ts";
@@ -19,7 +25,10 @@ export function delayTone(delayMs: number | undefined): "warn" | "bad" | undefin
   return delayMs < 500 ? "warn" : "bad";
 }
 
-/** `reports.render`, `probably reports.render`, a lack of CPU time, or that the cause is not known. */
+/**
+ * The cause of a block in words: `reports.render`, `probably reports.render`, a lack of CPU time,
+ * or that it is not known.
+ */
 export function blockCause(block: BlockReport): string {
   const { actor, method = "receive", isCertain } = block;
   const code = actor === undefined ? "code that was not timed" : `${runnerName(actor)}.${method}`;

@@ -1,7 +1,9 @@
 /**
- * Lists and counts the runs that match what a person has typed. No run is woken.
+ * Lists and counts the runs of a workflow for the `pulsing` command and the dashboard, by a filter
+ * that a person has typed. No run is woken.
  *
- * A plain word stands for two prefixes: the text ids that begin with it, and the ids of that tenant.
+ * A plain word as the prefix matches two kinds of ids: texts that begin with the word, and lists
+ * whose first part (the tenant) is the word.
  *
  * @module
  */
@@ -53,7 +55,7 @@ export interface RunOverview {
   readonly isCutShort?: true;
 }
 
-/** All runs of a workflow, by their records. */
+/** The numbers of all runs of a workflow, counted from their stored records. */
 export interface RunTally {
   readonly counts: RunCounts;
   readonly paused: number;
@@ -91,7 +93,10 @@ export async function runCounts(
   return total(await Promise.all(parts));
 }
 
-/** Reads every run once, however long that takes. It is for a storage whose index cannot be used. */
+/**
+ * Counts runs by reading each once, however long that takes. It is for a storage whose index cannot
+ * be used.
+ */
 export async function tallyRuns(
   system: ActorSystem,
   name: string,

@@ -1,5 +1,7 @@
 /**
- * Retries, cancels and deletes a run for the command and the live page, and tells the outcome.
+ * Retries, cancels and deletes workflow runs for the `pulsing` command and the dashboard. After a
+ * retry or a cancel it waits briefly for the run's replay, so that it can report whether the run
+ * goes on or stays paused.
  *
  * @module
  */

@@ -1,5 +1,6 @@
 /**
- * The children of a run and theirs, for the command and the live page. No code of a workflow runs.
+ * Reads the tree of child runs below a workflow run, with their states and model tokens, for the
+ * `pulsing` command and the dashboard. No code of a workflow runs for this.
  *
  * @module
  */

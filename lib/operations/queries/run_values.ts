@@ -1,5 +1,7 @@
 /**
- * Reads a run with its values, for the command and the live page.
+ * Reads a workflow run with its values (its arguments, its result, and the inputs and results of
+ * its steps) for the `pulsing` command and the dashboard. Large values are left out unless they are
+ * asked for.
  *
  * @module
  */
@@ -47,7 +49,7 @@ export interface Inspection {
   readonly steps?: readonly OutlinedStep[];
   /** Whose values are read however large they are. */
   readonly whole?: readonly ("run" | "steps")[];
-  /** Whether each step tells what a retry from it would run again. */
+  /** Whether to add to each step what a retry from that step would run again. */
   readonly retries?: boolean;
 }
 

@@ -1,4 +1,8 @@
-/** The items of an entity's stored lists and maps. */
+/**
+ * Reads pages of an entity's stored lists and maps, for the `pulsing` command and the dashboard.
+ *
+ * @module
+ */
 
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import type { InspectedEntity, ItemPage, ItemRequest } from "../../services/entity/protocol.ts";

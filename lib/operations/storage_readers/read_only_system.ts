@@ -1,5 +1,7 @@
 /**
- * Serves what a storage holds from a system of this process, without the code of the app.
+ * Serves the entities, workflow runs and queues of a storage from a system of this process, without
+ * the code of the app. With it, `pulsing --storage` can run its usual queries while the app is
+ * down.
  *
  * The system has no `storage` of its own. It gets each class and queue through a storage that cannot
  * write and lists no timers, so nothing runs and nothing changes.
@@ -21,7 +23,10 @@ import { workflow } from "../../services/workflow/workflow.ts";
 import { openReadOnlyBucket } from "./read_only_bucket.ts";
 import { readerOf } from "./storage_reader.ts";
 
-/** Hosts a stored class until the system ends. Its host appears shortly afterwards. */
+/**
+ * Hosts a stored entity class or workflow, read-only, until the system ends. The host is ready
+ * shortly after this resolves.
+ */
 export async function serveClass(
   system: ActorSystem,
   storage: StorageOptions,
@@ -45,7 +50,7 @@ export async function serveQueue(
   await system.queue.stats(name, storage);
 }
 
-/** Reads the holds of a storage that has their record. */
+/** Reads the operator's holds from a storage. The storage must have the record of the holds. */
 export async function readHolds(host: ServiceHost, storage: StorageOptions): Promise<HoldList> {
   const { nodeId, clock, random, logger } = host;
   const opening = { name: HOLDS_CLASS, nodeId, clock, random, logger };
