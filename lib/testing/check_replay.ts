@@ -1,4 +1,9 @@
-/** `checkReplay`, which tests the code of a workflow against exported runs. */
+/**
+ * `checkReplay`, which tests before a deploy whether the new code of a workflow can continue the
+ * unfinished runs of an export.
+ *
+ * @module
+ */
 
 import type { EntityKey } from "../actors/actor/entity_context.ts";
 import type { ImportOptions } from "../services/entity/export/entity_management.ts";

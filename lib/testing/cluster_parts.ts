@@ -1,4 +1,9 @@
-/** `ClusterParts`: builds, starts and ends what a `TestCluster` consists of. */
+/**
+ * Builds, starts and ends the parts of a `TestCluster`, the simulated cluster for tests: its
+ * virtual clock, network and nodes, its faults, and the history of what has happened.
+ *
+ * @module
+ */
 
 import { loadCryptography } from "../actors/link/handshake/passphrase_proofs.ts";
 import { outsideScopes } from "../base/platform/async_scope.ts";
