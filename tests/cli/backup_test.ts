@@ -94,11 +94,30 @@ test("both commands show their progress", async () => {
   const hasty = inThisProcess({}, { ...systemClock, now: () => 10_000 * readings++ });
   const backup = hasty(`backup ${folder.path}/file --storage sqlite:${folder.path}/data --text`);
   await backup.text();
-  assert.match(backup.stderr, /^0 keys and 7 queue records, /m);
+  expectSteadyProgress(backup.stderr);
   const restore = hasty(`restore ${folder.path}/file --storage sqlite:${folder.path}/copy --text`);
   await restore.text();
-  assert.match(restore.stderr, /^[1-9]\d% {2}0 keys and 7 queue records, /m);
+  expectSteadyProgress(restore.stderr);
+  const shares = Array.from(restore.stderr.matchAll(/^([\d.]+)% {2}\d+ keys? and /gm))
+    .map(([, share]) => Number(share));
+  assert.deepEqual(shares, shares.toSorted((one, other) => one - other));
+  assert.ok(shares.some((share) => share > 0 && share < 100), restore.stderr);
+  assert.equal(shares.at(-1), 100);
 });
+
+/**
+ * Expects counts that grow in steps from nothing to the whole shop. The classes and queues come in
+ * the order of their files' sizes, which differ from run to run.
+ */
+function expectSteadyProgress(stderr: string): void {
+  const counts = Array.from(stderr.matchAll(/(\d+) keys? and (\d+) queue records?, /g));
+  for (const [column, total] of [[1, 3], [2, 7]] as const) {
+    const seen = counts.map((match) => Number(match[column]));
+    assert.deepEqual(seen, seen.toSorted((one, other) => one - other), stderr);
+    assert.deepEqual([seen[0], seen.at(-1)], [0, total], stderr);
+    assert.ok(seen.some((count) => count > 0 && count < total), stderr);
+  }
+}
 
 test(
   "backup --hold waits for running steps and jobs, leaves the source held, and warns of later writes",
