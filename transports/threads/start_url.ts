@@ -4,6 +4,7 @@
  * @module
  */
 
+import { fileURLToPath } from "node:url";
 import { SHARE_ENV } from "node:worker_threads";
 import { isGranted } from "../../lib/base/platform/runtime.ts";
 
@@ -17,14 +18,36 @@ const BUNDLED = 'this package is part of a bundle, mark "@pulsing/core" as exter
  * The URL for `new Worker` that runs the entry module.
  *
  * @param entry Its `import.meta.url`, which CommonJS bundles do not have.
+ * @param greeting Posted by a thread that begins to listen late, once it does. Deno drops the
+ * messages that reach such a thread before, so this must stand for the answer to them.
  * @throws The module is no longer a separate file. The message continues "Cannot start worker: ".
  */
-export function startUrl(entry: string | undefined): URL {
+export function startUrl(entry: string | undefined, greeting?: string): URL {
   const url = entry === undefined ? undefined : new URL(entry);
   if (url === undefined || !OWN_FILE.test(url.pathname)) throw new Error(BUNDLED);
-  if (url.protocol === "file:") return url;
+  if (!needsLoader(url)) return url;
+  return new URL(`data:text/javascript,${encodeURIComponent(loaderOf(url, greeting))}`);
+}
+
+function needsLoader(url: URL): boolean {
   // Deno loads packages of JSR from `https:`, but starts threads only from `file:` and `data:`.
-  return new URL(`data:text/javascript,${encodeURIComponent(`import ${JSON.stringify(entry)};`)}`);
+  if (url.protocol !== "file:") return true;
+  if (!("Deno" in globalThis) || !url.pathname.endsWith(".ts")) return false;
+  // Without the permission, `new Worker` asks for it or throws, which is clearer than a dead thread.
+  return isGranted({ name: "read", path: fileURLToPath(url) });
+}
+
+/**
+ * The source of a module that imports the entry module.
+ *
+ * `deno test` type-checks all that a thread's first module is seen to import. For this package that
+ * takes longer than a call to the worker may wait, so the URL is hidden in a variable.
+ */
+function loaderOf(entry: URL, greeting: string | undefined): string {
+  const load = `const entry = ${JSON.stringify(entry.href)}; await import(entry);`;
+  if (greeting === undefined) return load;
+  const greet = `parentPort.postMessage(${JSON.stringify(greeting)});`;
+  return `import { parentPort } from "node:worker_threads"; ${load} ${greet}`;
 }
 
 /**

@@ -49,7 +49,7 @@ class Thread implements WorkerThread {
   #answers: (() => void)[] = [];
 
   constructor(settings: WorkerSettings, onEnd: (end: ThreadEnd) => void) {
-    const url = startUrl(ENTRY_URL);
+    const url = startUrl(ENTRY_URL, "alive"); // answers the probes that came too early
     const { port1, port2 } = new MessageChannel();
     const workerData: WorkerStart = { pulsingEntry: ENTRY_URL, settings, port: port2 };
     const worker = new Worker(url, {
