@@ -6,8 +6,10 @@
  */
 
 import process from "node:process";
+import { inspect } from "node:util";
 import { type Need, whyNotOn } from "./tools/needs.ts";
 import { isLong } from "./tools/test_length.ts";
+import { BEGINS, ENDS } from "./tools/test_output.ts";
 
 /** The runtime that executes this file. */
 export const runtime: "deno" | "bun" = "Bun" in globalThis ? "bun" : "deno";
@@ -71,6 +73,11 @@ const runner: Runner = runtime === "bun"
 
 /** The names of the registered tests. `several_files.ts` empties the list after each file. */
 export const registeredNames: string[] = [];
+
+/** A copy, since some tests replace the methods of the console. */
+const { log: printOut, error: printError } = console;
+
+let marksOutput = false;
 
 /** What {@link shared} has opened. */
 let sharedResources: AsyncDisposableStack | undefined;
@@ -144,6 +151,11 @@ export function skip(name: string, reason: string, options: TestOptions = {}): v
   if (isSelected(name, options)) runner.skip(skippedName(name, reason));
 }
 
+/** Makes the tests that are registered from now on print where they begin and end. */
+export function markOutput(): void {
+  marksOutput = true;
+}
+
 /** Registers a failed test for a file that cannot be loaded, whichever tests are selected. */
 export function failToLoad(file: string, error: unknown): void {
   runner.test(`${file} can be loaded`, () => Promise.reject(error), DEFAULT_TIMEOUT_MS);
@@ -181,8 +193,29 @@ function register(kind: "test" | "check", name: string, fn: TestBody, options: T
   if (!isSelected(name, options)) return;
   registeredNames.push(name);
   const whyNot = whyNotOn(process.platform, options.needs ?? []);
-  if (whyNot === undefined) runner[kind](name, fn, options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
-  else runner.skip(skippedName(name, whyNot));
+  if (whyNot !== undefined) return runner.skip(skippedName(name, whyNot));
+  runner[kind](name, marksOutput ? marked(name, fn) : fn, options.timeoutMs ?? DEFAULT_TIMEOUT_MS);
+}
+
+function marked(name: string, fn: TestBody): TestBody {
+  return async () => {
+    printMark(BEGINS + name);
+    try {
+      await fn();
+    } catch (error) {
+      // Bun's report leaves out the cause.
+      const cause = runtime === "bun" && error instanceof Error ? error.cause : undefined;
+      if (cause !== undefined) printError(`Caused by: ${inspect(cause)}`);
+      throw error;
+    } finally {
+      printMark(ENDS + name);
+    }
+  };
+}
+
+function printMark(line: string): void {
+  printOut(line);
+  if (!("Deno" in globalThis)) printError(line); // Deno joins the two streams
 }
 
 /** Whether `tests/run.ts` has asked this process for the test. Without that runner, all tests run. */

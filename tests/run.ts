@@ -9,26 +9,31 @@
  * ```
  *
  * Needs no more than npm: a Bun of another version than the pinned one is left alone and the
- * right one is run through `npx`. The end lists the slowest files, and the tests that were skipped or
- * failed, with their reasons. The names of the failed ones stand once more above the last line.
+ * right one is run through `npx`. A run shows its progress, and ends with the tests that failed or
+ * were skipped. A failure comes with its error and with what the test has printed. The output of
+ * checks is always shown, since it has their figures.
  *
  * One process runs many test files, and some processes run at the same time, since many tests wait.
- * The output of each comes when it has ended. Where an error outside of a test, or a crash, ends such
- * a process early, it counts as a failure, and each of its files is run in a process of its own.
- * Timed tests and checks come last, one process at a time.
+ * Where an error outside of a test, or a crash, ends such a process early, it counts as a failure,
+ * and each of its files is run in a process of its own. Timed tests and checks come last, one
+ * process at a time.
  *
  * @module
  */
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
+import process from "node:process";
 import { readCommandLine, runTool, UsageError } from "./tools/command_line.ts";
 import { slowestLines, type Timed } from "./tools/file_times.ts";
 import { partsOf, testFiles } from "./tools/parts.ts";
+import { Progress } from "./tools/progress.ts";
+import { leftOutLines } from "./tools/related_checks.ts";
 import { closingLines } from "./tools/report.ts";
 import { putRuntimesOnPath } from "./tools/runtime_path.ts";
 import { selectFiles } from "./tools/selection.ts";
-import { type Job, runProcess, RUNTIMES } from "./tools/test_process.ts";
+import { lastBegun, skipLines } from "./tools/test_output.ts";
+import { type Job, type Outcome, runProcess, RUNTIMES } from "./tools/test_process.ts";
 import { runsOnPush, selectTier, type Tier } from "./tools/tiers.ts";
 
 const HELP = `deno task test [deno] [bun] [node] [FOLDER|FILE...] [OPTION...]
@@ -38,13 +43,15 @@ Runs the first tier of the tests, or both tiers of the given folders and files.
   deno, bun    the tests on this runtime; both if none is named
   node         the tests of workflows, agents, the gateway, the client, the node's port, the router
                and Python on Node
-  FOLDER       only the tests in this folder of tests/, such as entity or queue/unit
+  FOLDER       only the tests in this folder of tests/, such as entity or queue/unit, or those
+               of a folder of lib/, such as lib/actors/pool
   FILE         only this file, such as tests/base/address_test.ts; it may be a *_check.ts
   --slow       only the second tier: stress tests, many processes, and bounds on real time
   --push       only the part of the second tier that .ci/run takes on every push
   --all        both tiers
   --long       both tiers in their long form, with a fresh seed unless PULSING_TEST_SEED is set
-  --only TEXT  only the tests whose name contains this text`;
+  --only TEXT  only the tests whose name contains this text
+  --verbose    prints the output of all tests, every skipped test, and the slowest files`;
 
 const OPTIONS = {
   slow: { type: "boolean" },
@@ -52,6 +59,7 @@ const OPTIONS = {
   all: { type: "boolean" },
   long: { type: "boolean" },
   only: { type: "string" },
+  verbose: { type: "boolean" },
   help: { type: "boolean", short: "h" },
 } as const;
 
@@ -86,15 +94,25 @@ interface Request {
   readonly runtimes: readonly Job["runtime"][];
   readonly tiers: readonly Tier[];
   readonly isPush: boolean;
+  readonly isVerbose: boolean;
   readonly tests: readonly string[];
   readonly checks: readonly string[];
+  /** Whether it names a folder, and so asks for all tests of some code. */
+  readonly hasFolder: boolean;
 }
 
 const folder = await Deno.makeTempDir();
 const skipped: string[] = [];
 const failed: string[] = [];
 const fileTimes: Timed[] = [];
+const progress = new Progress({
+  write: (text) => process.stdout.write(text),
+  columns: process.stdout.isTTY ? process.stdout.columns || 80 : undefined,
+  now: () => performance.now(),
+});
 let passed = 0;
+/** Whether a process prints as it goes, which takes the place of the progress. */
+let isLive = false;
 await runTool(main).finally(() => Deno.remove(folder, { recursive: true }));
 
 async function main(args: readonly string[]): Promise<number> {
@@ -113,14 +131,18 @@ async function main(args: readonly string[]): Promise<number> {
       `Cannot run "${args.join(" ")}": it selects no test; some run only with --long`,
     );
   }
-  const closing = closingLines({ passed, failed, skipped });
-  console.log(["", ...slowestLines(fileTimes), ...closing].join("\n"));
+  const closing = closingLines({ passed, failed, skipped }, {
+    notes: request.hasFolder ? leftOutLines(request.tests) : [],
+    listsAllSkips: request.isVerbose || request.checks.length > 0,
+  });
+  const slowest = request.isVerbose ? slowestLines(fileTimes) : [];
+  progress.print(["", ...slowest, ...closing].join("\n"));
   return failed.length === 0 ? 0 : 1;
 }
 
 function readRequest(
   names: readonly string[],
-  flags: Readonly<Partial<Record<"slow" | "push" | "all" | "long", boolean>>>,
+  flags: Readonly<Partial<Record<"slow" | "push" | "all" | "long" | "verbose", boolean>>>,
 ): Request {
   const runtimes = RUNTIMES.filter((runtime) => names.includes(runtime));
   const places = names.filter((name) => !runtimes.some((runtime) => runtime === name));
@@ -134,27 +156,49 @@ function readRequest(
     runtimes: runtimes.length > 0 ? runtimes : ["deno", "bun"],
     tiers,
     isPush: flags.push ?? false,
+    isVerbose: flags.verbose ?? false,
     tests: hasOnlyChecks ? [] : files,
     checks,
+    hasFolder: places.some((place) => !place.endsWith(".ts")),
   };
 }
 
 async function runAll(request: Request): Promise<void> {
-  for (const tier of request.tiers) {
-    const waiting = jobsOf(tier, request).values();
-    const runJobs = async () => {
-      for (const job of waiting) await run(job);
-    };
-    await Promise.all(Array.from({ length: tier === "timed" ? 1 : PROCESSES }, runJobs));
-  }
-  for (const runtime of request.runtimes) {
-    await run({ name: "checks", runtime, files: request.checks, env: {}, isLive: true });
+  const checks = request.runtimes.map((runtime): Job => {
+    return { name: "checks", runtime, files: request.checks, env: {}, shows: "live" };
+  });
+  const stages = [
+    ...request.tiers.map((tier) => ({
+      jobs: jobsOf(tier, request),
+      processes: tier === "timed" ? 1 : PROCESSES,
+    })),
+    { jobs: request.checks.length > 0 ? checks : [], processes: 1 },
+  ];
+  const parts = stages.flatMap(({ jobs }) => jobs).length;
+  let endedParts = 0;
+  const timer = setInterval(() => {
+    if (!isLive) progress.update({ parts, endedParts, passed, failed: failed.length });
+  }, 1_000);
+  try {
+    for (const { jobs, processes } of stages) {
+      const waiting = jobs.values();
+      const runJobs = async () => {
+        for (const job of waiting) {
+          await run(job);
+          endedParts++;
+        }
+      };
+      await Promise.all(Array.from({ length: processes }, runJobs));
+    }
+  } finally {
+    clearInterval(timer);
   }
 }
 
 /** The processes that run one tier, in the order in which they begin. */
 function jobsOf(tier: Tier, request: Request): readonly Job[] {
-  const isLive = tier === "timed";
+  const whenVerbose = tier === "timed" ? "live" : "at the end";
+  const shows = request.isVerbose ? whenVerbose : "failures";
   const env = tier === "timed" || Deno.env.get("PULSING_TEST_LONG") ? {} : THRIFTY_BUN;
   const jobs: Job[] = [];
   for (const part of partsOf(request.tests)) {
@@ -163,11 +207,11 @@ function jobsOf(tier: Tier, request: Request): readonly Job[] {
         .filter((file) => runtime !== "node" || runsOnNode(file))
         .filter((file) => !request.isPush || tier === "quick" || runsOnPush(file, runtime));
       for (const selection of selectTier(tier, { runtime, files, read: Deno.readTextFileSync })) {
-        jobs.push({ ...selection, name: `${tier}: ${part.name}`, runtime, env, isLive });
+        jobs.push({ ...selection, name: `${tier}: ${part.name}`, runtime, env, shows });
       }
     }
   }
-  return jobs;
+  return jobs.filter(({ files }) => files.length > 0);
 }
 
 function runsOnNode(file: string): boolean {
@@ -176,14 +220,9 @@ function runsOnNode(file: string): boolean {
 
 /** Runs a job and counts its tests. */
 async function run(job: Job): Promise<void> {
-  if (job.files.length === 0) return;
-  const began = performance.now();
-  const { counts, output, times, faults, isCut } = await runProcess(job, folder);
-  const seconds = Math.round((performance.now() - began) / 1_000);
-  if (!job.isLive) console.log(output);
-  console.log(`----- end of ${job.name} on ${job.runtime}, ${seconds} s -----\n`);
+  const { counts, times, faults, isCut } = await runAndShow(job);
   const on = (test: string) => `on ${job.runtime}: ${test}`;
-  failed.push(...faults.map((fault) => on(`${job.name}: ${fault}`)));
+  for (const fault of faults) noteFailure(on(`${job.name}: ${fault}`));
   if (isCut && job.files.length > 1) {
     for (const file of job.files) await run({ ...job, name: file, files: [file] });
     return;
@@ -192,5 +231,32 @@ async function run(job: Job): Promise<void> {
   passed += counts.passed;
   skipped.push(...counts.skipped.map(on));
   const notRun = counts.cancelled.map((test) => `${test}\n    was not run, an error came first`);
-  failed.push(...[...counts.failed, ...notRun].map(on));
+  for (const test of counts.failed) noteFailure(on(test));
+  failed.push(...notRun.map(on));
+}
+
+/** Names a failure at once, so that a run that is interrupted has shown it. */
+function noteFailure(failure: string): void {
+  failed.push(failure);
+  progress.print(`failed ${failure.split("\n", 1)[0]}`);
+}
+
+/** Runs a job, and prints as much of its output as the job asks for. */
+async function runAndShow(job: Job): Promise<Outcome> {
+  const title = `${job.name} on ${job.runtime}`;
+  const began = performance.now();
+  using part = progress.start(title);
+  isLive = job.shows === "live";
+  if (isLive) progress.print(`----- ${title} -----`);
+  const outcome = await runProcess(job, folder, (piece) => {
+    if (isLive) process.stdout.write(piece);
+    const test = lastBegun(piece);
+    if (test !== undefined) part.begin(test);
+  });
+  isLive = false;
+  const seconds = Math.round((performance.now() - began) / 1_000);
+  if (job.shows === "at the end") progress.print(outcome.output);
+  if (job.shows !== "failures") progress.print(`----- end of ${title}, ${seconds} s -----\n`);
+  else for (const line of skipLines(outcome.output)) progress.print(line);
+  return outcome;
 }

@@ -27,8 +27,8 @@ const STRAY_ERRORS: readonly RegExp[] = [
   /^(error: (?!Test failed)(?:.+\n)(?:(?!error: ).+\n)*)\nStack backtrace:/gm,
   /^# Unhandled error between tests\n-+\n([^]*?)\n-{9,}$/gm,
 ];
-/** Lines of a failure that are passed on. */
-const MAX_LINES = 20;
+/** A reason that skips more tests than this gets one line for all of them. */
+const MAX_LISTED_SKIPS = 3;
 const ENTITIES: Readonly<Record<string, string>> = {
   lt: "<",
   gt: ">",
@@ -80,8 +80,9 @@ function whyOf(body: string): string {
   return indented(why);
 }
 
-function indented(text: string): string {
-  const lines = text.split("\n").filter((line) => line.trim() !== "").slice(0, MAX_LINES);
+/** Indents a text, so that it can follow the name of a test. Empty lines are dropped. */
+export function indented(text: string): string {
+  const lines = text.split("\n").filter((line) => line.trim() !== "");
   return lines.map((line) => `\n    ${line.trimEnd()}`).join("");
 }
 
@@ -94,19 +95,40 @@ function plain(text: string): string {
   return text.replace(/&(#?\w+);/g, (entity, key: string) => ENTITIES[key] ?? entity);
 }
 
+/** What a run adds to its last lines. */
+export interface ClosingOptions {
+  /** Lines that follow the skips. */
+  readonly notes?: readonly string[];
+  /** Whether each skipped test gets a line, however many share its reason. */
+  readonly listsAllSkips?: boolean;
+}
+
 /**
- * The end of a run's output: what was skipped and what failed, with reasons, and then the sums.
+ * The end of a run's output: what failed and what was skipped, with reasons, and then the sums.
  *
  * The names of the failed tests come once more right above the last line, so that a log of which
- * only the end was kept still tells them.
+ * only the end was kept still tells them. `.ci/run` reads these names, the skips and the last line.
  */
-export function closingLines({ passed, failed, skipped }: Omit<Counts, "cancelled">): string[] {
+export function closingLines(
+  { passed, failed, skipped }: Omit<Counts, "cancelled">,
+  { notes = [], listsAllSkips = false }: ClosingOptions = {},
+): string[] {
   const names = failed.map((test) => `FAILED ${test.split("\n", 1)[0]}`);
   return [
-    ...skipped.map((test) => `skipped ${test}`),
-    ...failed.map((test) => `FAILED ${test}`),
+    ...failed.flatMap((test) => [`FAILED ${test}`, ""]),
+    ...(listsAllSkips ? skipped : byReason(skipped)).map((test) => `skipped ${test}`),
     ...skipped.length > 0 ? [`${skipped.length} SKIPPED, for the reasons above`] : [],
+    ...notes,
     ...names.length > 0 ? ["Failed tests:", ...names] : [],
     `${passed} passed, ${failed.length} failed`,
   ];
+}
+
+function byReason(skipped: readonly string[]): string[] {
+  const groups = Map.groupBy(skipped, (test) => test.slice(test.indexOf(REASON)));
+  return [...groups.values()].flatMap((tests) =>
+    tests.length > MAX_LISTED_SKIPS
+      ? `${tests[0]}, and ${tests.length - 1} more for this reason`
+      : tests
+  );
 }

@@ -122,3 +122,16 @@ test("the names of failed tests stand right above the last line, however long th
   ]);
   assert.deepEqual(closingLines({ passed: 7, failed: [], skipped: [] }), ["7 passed, 0 failed"]);
 });
+
+test("many skips of one reason share a line, unless all are asked for", () => {
+  const skipped = [..."abcd"].map((name) => `on bun: ${name} [skipped: no net]`);
+  const counts = { passed: 1, failed: [], skipped: [...skipped, "on bun: e [skipped: no disk]"] };
+  assert.deepEqual(closingLines(counts, { notes: ["a note"] }), [
+    "skipped on bun: a [skipped: no net], and 3 more for this reason",
+    "skipped on bun: e [skipped: no disk]",
+    "5 SKIPPED, for the reasons above",
+    "a note",
+    "1 passed, 0 failed",
+  ]);
+  assert.equal(closingLines(counts, { listsAllSkips: true }).length, 7);
+});

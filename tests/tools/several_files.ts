@@ -5,17 +5,20 @@
  * would close shared resources after the first.
  *
  * A file that cannot be loaded is a failed test, and the others run. The file that
- * `PULSING_TEST_LOADED` names gets the names of each file's tests, as JSON.
+ * `PULSING_TEST_LOADED` names gets the names of each file's tests, as JSON. With
+ * `PULSING_TEST_QUIET`, the output has the marks of `test_output.ts`.
  *
  * @module
  */
 
 import { writeFileSync } from "node:fs";
 import process from "node:process";
-import { failToLoad, registeredNames } from "../harness.ts";
+import { failToLoad, markOutput, registeredNames } from "../harness.ts";
 import type { LoadedFile } from "./file_times.ts";
 
 const { PULSING_TEST_FILES: FILES, PULSING_TEST_LOADED: LOADED } = process.env;
+
+if (process.env.PULSING_TEST_QUIET) markOutput();
 
 const loaded: LoadedFile[] = [];
 for (const file of FILES?.split(" ") ?? []) {

@@ -4,11 +4,11 @@
  * @module
  */
 
-import process from "node:process";
 import { stripVTControlCharacters } from "node:util";
 import { runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { type Timed, timesOfFiles } from "./file_times.ts";
-import { type Counts, readReport, readStrayErrors, readTimes } from "./report.ts";
+import { type Counts, indented, readReport, readStrayErrors, readTimes } from "./report.ts";
+import { endOf, lastBegun, printedByTest } from "./test_output.ts";
 import type { Selection } from "./tiers.ts";
 
 /** The runtimes that tests run on. */
@@ -20,8 +20,11 @@ export interface Job extends Selection {
   readonly runtime: typeof RUNTIMES[number];
   /** Variables in addition to those of this process. */
   readonly env: Readonly<Record<string, string>>;
-  /** Whether the output is printed as it comes. */
-  readonly isLive: boolean;
+  /**
+   * When the output is printed: as it comes, when the process has ended, or only that of the tests
+   * that fail.
+   */
+  readonly shows: "live" | "at the end" | "failures";
 }
 
 /** The result of a {@link Job}. */
@@ -36,6 +39,17 @@ export interface Outcome {
   readonly isCut: boolean;
 }
 
+interface Ended {
+  readonly code: number;
+  /** The standard output and the standard error. */
+  readonly streams: readonly string[];
+  /** The text of both, in the order in which it came. */
+  readonly output: string;
+}
+
+/** How much of its output is shown for a process that has crashed. */
+const CRASH_LINES = 60;
+
 const ENTRY = "./tests/tools/several_files.ts"; // without "./", Bun takes it for a part of a name
 
 /** Node reports a file without tests as one test that has passed. */
@@ -48,24 +62,47 @@ const NO_TESTS = /\brunning 0 tests from |^Ran 0 tests across |^✔ .*several_fi
  * Runs a job to its end.
  *
  * @param folder Receives the runtime's report.
+ * @param onOutput Gets the text of both streams as it comes, in pieces of any size.
  */
-export async function runProcess(job: Job, folder: string): Promise<Outcome> {
+export async function runProcess(
+  job: Job,
+  folder: string,
+  onOutput: (piece: string) => void,
+): Promise<Outcome> {
   const report = await Deno.makeTempFile({ dir: folder, prefix: job.runtime, suffix: ".xml" });
   const loaded = `${report}.json`;
   const env = { ...job.env, PULSING_TEST_LOADED: loaded };
-  const { code, output } = await execute(await commandOf(job, report), { ...job, env });
+  const command = await commandOf(job, report);
+  const { code, streams, output } = await execute(command, { ...job, env }, onOutput);
   const xml = await Deno.readTextFile(report).catch(() => "");
   const counts = readReport(xml.replace(ENTRY_AS_TEST, ""));
-  const strayErrors = readStrayErrors(output).map((error) => `an error outside of tests${error}`);
+  const strayErrors = readStrayErrors(streams.join("")).map((error) =>
+    `an error outside of tests${error}`
+  );
   const total = counts.passed + counts.failed.length + counts.skipped.length;
-  const hasReport = total > 0 || NO_TESTS.test(stripVTControlCharacters(output));
+  const hasReport = total > 0 || NO_TESTS.test(stripVTControlCharacters(streams.join("")));
   const isExplained = strayErrors.length > 0 ||
     hasReport && (code === 0 || counts.failed.length > 0);
-  const why = isExplained ? [] : [`it ended with code ${code} and no failed test`];
+  const why = isExplained ? [] : [crashOf(code, output)];
   const isCut = !hasReport || counts.cancelled.length > 0;
   const files = JSON.parse(await Deno.readTextFile(loaded).catch(() => "[]"));
   const times = timesOfFiles(files, readTimes(xml));
-  return { counts, output, times, faults: [...strayErrors, ...why], isCut };
+  const failed = counts.failed.map((failure) => withOutput(failure, streams));
+  return { counts: { ...counts, failed }, output, times, faults: [...strayErrors, ...why], isCut };
+}
+
+function crashOf(code: number, output: string): string {
+  const test = lastBegun(output);
+  return `it ended with code ${code} and no failed test` +
+    (test === undefined ? "" : indented(`The last test that began: ${test}`)) +
+    indented(`The end of its output:${indented(endOf(output, CRASH_LINES))}`);
+}
+
+/** Adds what a test has printed to its name and its error. */
+function withOutput(failure: string, streams: readonly string[]): string {
+  const [name = ""] = failure.split("\n", 1);
+  const printed = printedByTest(name, streams);
+  return printed === "" ? failure : failure + indented(`It printed:${indented(printed)}`);
 }
 
 async function commandOf({ runtime }: Job, report: string): Promise<readonly string[]> {
@@ -92,28 +129,31 @@ async function commandOf({ runtime }: Job, report: string): Promise<readonly str
 async function execute(
   [program = "", ...args]: readonly string[],
   job: Job,
-): Promise<{ readonly code: number; readonly output: string }> {
+  onOutput: (piece: string) => void,
+): Promise<Ended> {
   const env = {
     ...job.env,
     PULSING_TEST_FILES: job.files.join(" "),
     PULSING_TEST_MARK: job.mark ?? "",
+    PULSING_TEST_QUIET: job.shows === "failures" ? "1" : "",
   };
   const pipes = { stdin: "null", stdout: "piped", stderr: "piped" } as const;
+  let output = "";
+  const read = async (stream: ReadableStream<BufferSource>) => {
+    let text = "";
+    for await (const piece of stream.pipeThrough(new TextDecoderStream())) {
+      text += piece;
+      output += piece;
+      onOutput(piece);
+    }
+    return text;
+  };
   try {
     const child = new Deno.Command(program, { args, env, ...pipes }).spawn();
-    const texts = await Promise.all([textOf(child.stdout, job), textOf(child.stderr, job)]);
+    const streams = await Promise.all([read(child.stdout), read(child.stderr)]);
     const { code } = await child.status;
-    return { code, output: texts.join("") };
+    return { code, streams, output };
   } catch (error) {
-    return { code: 127, output: String(error) };
+    return { code: 127, streams: [], output: String(error) };
   }
-}
-
-async function textOf(stream: ReadableStream<BufferSource>, { isLive }: Job): Promise<string> {
-  let text = "";
-  for await (const piece of stream.pipeThrough(new TextDecoderStream())) {
-    if (isLive) process.stdout.write(piece);
-    text += piece;
-  }
-  return text;
 }

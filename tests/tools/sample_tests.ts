@@ -1,0 +1,27 @@
+/** Tests that pass, print, fail and crash, for `test_process_test.ts`. */
+
+// deno-lint-ignore-file no-console -- their output is the subject
+
+import process from "node:process";
+import { test } from "../harness.ts";
+
+test("sample: passes", () => {
+  console.log("noise of a test that passes");
+  console.log("SKIP a part of it");
+});
+
+test("sample: fails", () => {
+  console.log("a clue on stdout");
+  console.error("a clue on stderr");
+  const lines = Array.from({ length: 40 }, (_, n) => `line ${n + 1}`);
+  throw new Error(lines.join("\n"), { cause: new Error("the root cause") });
+});
+
+test("sample: passes too", () => console.error("noise of a later test"));
+
+test("crash: is killed", async () => {
+  console.log("last words");
+  await new Promise((resolve) => setTimeout(resolve, 500)); // Deno passes output on in a thread
+  process.kill(process.pid, "SIGKILL");
+  await new Promise((resolve) => setTimeout(resolve, 5_000));
+});
