@@ -153,11 +153,9 @@ export function handleOf(access: RunAccess): Handle {
     },
     async retry(options) {
       const { force, from } = readIfPlain("retry", options, { force: boolean, from: nonEmptyText });
-      if (from === undefined) await change(proxy, "retry", force);
-      else {await (workflowCode.loaded ?? await workflowCode.load()).retryFrom(access, {
-          from,
-          force: !!force,
-        });}
+      if (from === undefined) return await change(proxy, "retry", force);
+      const code = workflowCode.loaded ?? await workflowCode.load();
+      await code.retryFrom(access, { from, force: !!force });
     },
     async $delete() {
       await callRepeatedly("$delete", (run) => run.$delete());

@@ -27,12 +27,18 @@ interface Output {
   readonly afterMs: number;
 }
 
-/** The messages that most calls of each method send. Each is the example that was sent latest. */
+/**
+ * For each method, the messages that most of its calls send. Each stands for its kind, and is the
+ * one that was sent longest after its call had ended.
+ */
 type Habits = ReadonlyMap<string, readonly Output[]>;
 
 /**
- * Finds handlers that hang, or whose work a crash has ended halfway.
+ * Finds handlers that hang, or whose work a crash has ended halfway. The _effects_ of a call are
+ * what it has changed, such as stored state.
  *
+ * @param run The calls of the failed run.
+ * @param old Its events that lie so far back that their work should have ended.
  * @param whole The run before it was shrunk, whose calls show what a method usually sends.
  */
 export function* unfinishedWork(

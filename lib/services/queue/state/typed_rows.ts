@@ -24,7 +24,7 @@ export function textKey(text: string): string {
   return text.replace(/[^\w:.-]/g, (unit) => `%${unit.charCodeAt(0).toString(16)};`);
 }
 
-/** The lowest key behind another one. */
+/** The lowest key that sorts after the given one. */
 export function keyAfter(key: string): string {
   return `${key} `;
 }

@@ -1,6 +1,10 @@
 /**
  * The actor that distributes the messages of a topic, on the node that owns the topic.
  *
+ * Each node that uses the topic attaches one _session_ to this broker, which all readers and writers
+ * of that node share. The broker takes published batches from the sessions, and sends the messages to
+ * those that have readers. When the topic gets another owner, the sessions attach to the new broker.
+ *
  * Other nodes call its methods, also nodes of other versions: do not rename them. For what they
  * exchange, see `broker_protocol.ts`.
  *
@@ -198,8 +202,8 @@ class Broker {
   }
 
   /**
-   * Limits the wait for expected readers: publishers soon get their answers without them. Messages
-   * are kept for longer.
+   * Limits how long publishers wait for readers of the former broker that have not attached yet.
+   * The messages for those readers are kept beyond that time.
    */
   #awaitAbsent(): void {
     const { clock } = this.#host;
