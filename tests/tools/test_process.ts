@@ -114,8 +114,11 @@ async function commandOf({ runtime }: Job, report: string): Promise<readonly str
         // The tasks have installed the packages, so no worker thread needs to check them again.
         ...["--node-modules-dir=manual", ENTRY],
       ];
-    case "bun":
-      return ["bun", "test", "--reporter=junit", `--reporter-outfile=${report}`, ENTRY];
+    case "bun": {
+      // A Bun that cannot be found fails its job, and the other jobs go on.
+      const { command } = await runtimeCommand("bun").catch(() => ({ command: "bun" }));
+      return [command, "test", "--reporter=junit", `--reporter-outfile=${report}`, ENTRY];
+    }
     case "node":
       return [
         ...[(await runtimeCommand("node")).command, "--test", "--test-isolation=none"],
