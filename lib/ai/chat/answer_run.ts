@@ -84,7 +84,7 @@ export async function errorOf(run: AnswerRun, status: RunStatus): Promise<unknow
 export type FailureCause = Pick<RunStatus, "failedStep"> & { readonly error: unknown };
 
 /**
- * Decides which text the user gets for a failed answer, and what of its question is left out of the
+ * Decides which text the user gets for a failed answer, and what of its turn is left out of the
  * history of later answers.
  */
 export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage): Failure {

@@ -20,7 +20,10 @@ import type { UserChat } from "./user_chat.ts";
 
 /** The most open feeds of one user on one node. A hidden browser tab keeps no feed open. */
 export const MAX_FEEDS = 64;
-/** A feed ends when its client is this many events behind. A page that is still open reconnects. */
+/**
+ * A feed ends when this many writes are unread, keep-alives included. A page that is still open
+ * reconnects.
+ */
 const MAX_UNREAD = 32;
 /** How long new feeds are refused after a SIGTERM, in case the program goes on. */
 const CLOSED_MS = 60_000;

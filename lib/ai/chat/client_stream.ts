@@ -49,8 +49,8 @@ interface Continued {
 /** The answer that a stream reads. */
 interface Streamed extends Accepted {
   /**
-   * Whether the client is a page of `openChat`. It reconnects by itself, so its chunks get the
-   * extra fields `index` and `waitMark`.
+   * Whether the client is a page of `openChat`. It reconnects by itself, so transient chunks get an
+   * `index`, and a stream that ends at a wait gets a `waitMark`.
    */
   readonly isForPage?: boolean;
 }

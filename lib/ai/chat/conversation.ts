@@ -5,7 +5,7 @@
  * A method that changes the chat only stores the desired state, together with a timer. `advance`
  * then starts, cancels and deletes runs and updates the user's list of chats until they agree with
  * that state. `advance` can be repeated at any point, so a crash loses nothing. To save time,
- * `submit` stores a question and starts its run in one call.
+ * `submit` stores a question and, if no earlier answer is open, starts its run in the same call.
  *
  * The fields are stored and other nodes call the methods, so all their names are fixed.
  *

@@ -1,7 +1,7 @@
 /**
  * Filters the stored output of a chat's answer before it is streamed to a client. When the answer's
  * workflow run is retried from an earlier step, the output still has the chunks of the discarded
- * steps, and this file removes them.
+ * steps, and this file removes those that the client could not undo.
  *
  * The AI SDK's client can undo only the chunks after its last `start-step`, which begins a round
  * (one call of the model). So it must never get discarded chunks from before that. Those that it
