@@ -1,8 +1,8 @@
 /**
  * What a browser page of `openChat` knows of its chat: a copy of the newest messages that the
  * server has stored, and the ids that the page has posted since it loaded them. The page shows this
- * copy. It also sends the ids with each question, so the server can refuse an edit that would
- * remove unseen messages.
+ * copy. With each question it sends the ids that it knows from that question on, so the server can
+ * refuse an edit that would remove unseen messages.
  *
  * @module
  */
