@@ -1,7 +1,8 @@
 /**
  * The gateway's calls of workflow runs on behalf of its clients, such as `start`, `status` and
  * `output`. It checks their arguments, names the operations that must be exposed for each, and
- * hides the server's errors and nodes in the answers.
+ * hides the server's errors and nodes in the answers. With `exposeErrors`, a status and a listing
+ * keep them.
  *
  * The gateway keeps nothing of a run. The output is stored, so any gateway can continue it.
  *
