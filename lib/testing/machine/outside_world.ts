@@ -1,6 +1,6 @@
 /**
- * Keeps the simulated nodes of a `TestCluster` from real I/O, which a seed cannot repeat: refuses
- * sockets, and warns when they use real files or threads.
+ * Watches the simulated nodes of a `TestCluster` for real I/O, which a seed cannot repeat. It
+ * refuses sockets, but only warns when they use real files or threads.
  *
  * @module
  */
