@@ -1,6 +1,7 @@
 /**
  * The SQL requests with which the backend "postgres" reads and changes one bucket (partition) of a
- * queue. Each succeeds only while this node has the claim on the bucket; see `claim.ts`.
+ * queue. Writing and listing batches succeed only while this node has the claim on the bucket; see
+ * `claim.ts`.
  *
  * @module
  */

@@ -200,7 +200,10 @@ export class HeldLeases {
     return reply?.lost.length === 0;
   }
 
-  /** A bucket's owner before 0.2.0 cannot postpone a job. So the job keeps its lease until it is due. */
+  /**
+   * A bucket's owner before 0.2.0 cannot postpone a job. So the job keeps its lease until it is
+   * due.
+   */
   #holdBack(job: HeldJob, delayMs: number): true {
     job.hasBegun = false;
     const { host: { clock }, ended } = this.#channel.holder;
