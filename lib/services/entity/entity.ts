@@ -201,7 +201,7 @@ export function servicesOf(given: ActorSystem | undefined, fallback?: ActorSyste
   return hostOf(given ?? ofCaller() ?? fallback ?? getSystem());
 }
 
-/** Returns the ids of the nodes that own keys of a class, and run a release before the given one. */
+/** Returns the ids of the nodes that own keys of a class, and run a release before `release`. */
 export async function hostsBefore(
   services: ServiceHost,
   className: string,
