@@ -14,9 +14,10 @@
  *
  * Double lines are calls that may cross nodes. The user's handle calls the run's entity, whose
  * `RunKeeper` loads the run into memory as a `LoadedRun`. An `Execution` is one call of the
- * workflow's function, and an `Attempt` one call of a step's function. The attempt gives its streamed
- * items and its outcome to `OpenAttempts`, which records them in the `Journal`, the run's stored
- * history. If the entity has meanwhile moved or left memory, the `Reporter` sends them by a call.
+ * workflow's function, and an `Attempt` one call of a step's function. The attempt gives its
+ * streamed items and its outcome to `OpenAttempts`, which records them in the `Journal`, the run's
+ * stored history. If the entity has meanwhile moved or left memory, the `Reporter` sends them by a
+ * call.
  *
  * Begin with `run/loaded_run.ts`, which says when a run is replayed, stored and unloaded.
  * `execution/execution.ts` shows how the workflow's calls become entries, and how those settle.

@@ -50,7 +50,8 @@ export const workflowCode: LateModule<typeof import("./node_workflows.ts")> = ne
 
 /**
  * Makes the entity class of a workflow's runs, its limiter and its scheduler. Its fields are stored
- * and other nodes call its methods, so all their names are fixed, such as `obey` and `confirmOrders`.
+ * and other nodes call its methods, so all their names are fixed, such as `obey` and
+ * `confirmOrders`.
  *
  * @param runAt Returns the handle of a run, to which a stored request is then delivered.
  */

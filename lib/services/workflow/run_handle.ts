@@ -41,8 +41,8 @@ const START_NEW: unique symbol = Symbol.for("pulsing.startNew");
  * Like `run.start`, and two round trips faster, for an id that the caller has just made up. The key
  * is not loaded, and the first attempts are stored with the start.
  *
- * If the run exists after all, the answer is still `false`. But the workflow may then have run up to
- * its first step with these arguments, as it does when two replicas start one run at once.
+ * If the run exists after all, the answer is still `false`. But the workflow may then have run up
+ * to its first step with these arguments, as it does when two replicas start one run at once.
  */
 export function startNew(run: WorkflowRun, ...args: unknown[]): Promise<boolean> {
   return Reflect.get(run, START_NEW)(args);

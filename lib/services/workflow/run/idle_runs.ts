@@ -16,8 +16,8 @@ import { WARNINGS } from "../warnings.ts";
 import { TIMER } from "./run_fields.ts";
 
 /**
- * The estimated memory of a loaded run, and below that of each record of its journal. Arguments,
- * results and events are counted separately.
+ * The estimated memory of a loaded run, and of each record of its journal. Arguments, results and
+ * events are counted separately.
  */
 const RUN_BYTES = 16_384;
 const RECORD_BYTES = 256;
