@@ -2,7 +2,7 @@
  * Finds out for `bootstrap` whether Ray or torchrun has started this process, and so how to join
  * the other processes.
  *
- * The code for each of them is loaded only if it is needed.
+ * The code for each launcher is loaded only if it is needed.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
  * Implements `$map` of an actor pool: it reads items, runs the user's `work` for each on a free
- * member, and yields the results. An item whose member is lost is repeated on another one.
+ * member, and yields the results. An item whose member is lost is repeated on another one,
+ * until it has used up its `attempts`.
  *
  * ```text
  * items ──► read, when none waits ──► wait for a member ──► work ──► results ──► the loop

@@ -116,7 +116,10 @@ export class NodeLifecycle {
     this.#lastWork?.[Symbol.dispose]();
   }
 
-  /** Whether the node has joined, has reached its storages once, and is not shutting down. */
+  /**
+   * Whether the node wants new work: it has joined, has reached its storages once, and is not
+   * shutting down.
+   */
   get isReady(): boolean {
     return this.#reportedReadiness() === "ready";
   }

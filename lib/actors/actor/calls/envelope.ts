@@ -227,7 +227,7 @@ export class Envelope {
     return false;
   }
 
-  /** Whether the sender, a gateway on this node, logs a failure of the call itself. */
+  /** Whether the sender, a gateway or an entity's timer on this node, logs a failure itself. */
   get isLoggedBySender(): boolean {
     return false;
   }

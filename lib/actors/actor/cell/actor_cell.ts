@@ -1,5 +1,6 @@
 /**
- * The cell of an actor of this node: its identity, mailbox and state, which survive restarts.
+ * The cell of an actor of this node: its identity, its mailbox and the state of its lifecycle. The
+ * cell survives restarts, which replace only the user's object.
  *
  * ```text
  *   ask, tell ──► ActorCell ──► Mailbox ──► Dispatcher: runs the cell in turns

@@ -80,7 +80,7 @@ function isThrownBy(
 
 /** Logs a method's error that only its caller would see otherwise, if it looks like a bug. */
 export function logFailure(cell: ActorCell, envelope: Envelope, thrown: unknown): void {
-  // Failures of tells, of cancelled calls and of a gateway's calls are logged elsewhere.
+  // Failures of tells, cancelled calls, a gateway's calls and stored timers are logged elsewhere.
   if (!envelope.wantsReply || envelope.isCancelled || envelope.isLoggedBySender) return;
   if (cell.runner.isInWorker || cell.node.isRuntimeActor(cell)) return;
   if (Refusal.errorOf(thrown) !== undefined) return;

@@ -24,7 +24,7 @@ interface Sort {
   readonly places: Set<unknown>;
 }
 
-/** Logs a warning for each failure that has not occurred yet in the current period. */
+/** Warns of failures that are new in the current period, within `MAX_ENTRIES` and `MAX_LOOKS`. */
 export class FailureLog {
   readonly #clock: Clock;
   readonly #logger: Logger;

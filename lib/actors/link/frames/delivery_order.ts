@@ -1,5 +1,5 @@
 /**
- * Keeps the messages that arrive over a link in the order in which they were sent.
+ * Keeps the messages that arrive over a link for one actor or stream in the order of sending.
  *
  * A large message arrives in chunks, so small ones can overtake it. Those for the same actor or
  * stream wait here until it is complete, in a queue that is called a lane.

@@ -1,6 +1,6 @@
 /**
- * The HTTP endpoints on a node's port: `/health`, `/ready` and `/metrics`. Other paths go to the
- * user's handler of the option `http`, if there is one.
+ * The HTTP endpoints on a node's port: `/health`, `/ready` and `/metrics`. `/pulsing` is kept for
+ * links over WebSocket. Other paths go to the user's handler of the option `http`, if there is one.
  *
  * @module
  */

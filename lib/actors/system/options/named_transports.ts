@@ -2,7 +2,8 @@
  * The transports that the option `transport` can choose by name, and the default one. A transport
  * carries the bytes between nodes.
  *
- * `transports/wiring.ts` sets them, since `lib/` may not import the transports.
+ * `transports/wiring.ts` sets them, since `lib/` may not import the transports. So simulated
+ * clusters need not load them.
  *
  * @module
  */

@@ -2,8 +2,9 @@
  * Loads the code of `system.queue`, of `system.topic` and of the stored holds at its first use. A
  * _hold_ is an operator's order that keeps work from starting.
  *
- * Most programs use none of them, and loading them would take a fifth of the time of a start. They
- * are built on the system, so this folder must not import them, and `lib/wiring.ts` provides them.
+ * Most programs use neither queues nor topics, whose loading would take a fifth of the time of a
+ * start. All three are built on the system, so this folder must not import them, and
+ * `lib/wiring.ts` provides them.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
  * Measures the calls in a worker thread, and sends the measurements in batches to the node's main
- * thread, which keeps the metrics.
+ * thread.
  *
- * The node has all figures, so a scrape never waits for a worker that computes.
+ * That thread has all figures, so a scrape never waits for a worker that computes.
  *
  * @module
  */
