@@ -104,7 +104,8 @@ export class PostgresPacketTable implements PacketTable {
   readonly #onNotified: () => void;
   readonly #sql: { readonly send: string; readonly take: string };
   /**
-   * Whether no packet has come since `#emptiedAt`: the host was listening, and got no notification.
+   * Whether the host has listened since `#emptiedAt`, and got no notification. Packets that are not
+   * urgent come without one, and may still be waiting; see `UNCHECKED_MS`.
    */
   #isKnownEmpty = false;
   /** When the last exchange began that has left no packet behind. */
