@@ -33,8 +33,8 @@ export interface Snapshot extends AsyncDisposable {
   /** The `id` of a class's storage, by which a backup detects classes that are stored elsewhere. */
   storageId(name: string): string | undefined;
   /**
-   * The size of a class or a bucket. Only SQLite has this: its write-ahead logs grow until they are
-   * read, so small files go first.
+   * The size of a class or a bucket. Only SQLite has this: a file's write-ahead log grows until the
+   * file has been read, so small files go first.
    */
   bytesOf?(name: string | BucketName): number;
   /** The entities of a class in pages, which may end within an entity. */
