@@ -133,7 +133,7 @@ export class Exchanges {
     this.#noteCaughtUp(began, now);
     if (sent.some(isData) || delivery.packets.some(isData)) this.#pace.noteTraffic(now);
     const pauseMs = delivery.isListening ? LISTENING_MS : this.#pace.pauseMs(now);
-    // Only an exchange restarts the clock, so one is due when the grace period ends.
+    // Only a successful exchange restarts the clock, so one is due when the grace period ends.
     return now < this.#graceUntil ? Math.min(pauseMs, Math.ceil(this.#graceUntil - now)) : pauseMs;
   }
 
@@ -147,8 +147,8 @@ export class Exchanges {
   }
 
   /**
-   * Resolves `catchUp`, unless the node may have been suspended during this exchange. Then it has
-   * missed packets, and needs another one.
+   * Resolves `catchUp`, unless the node may have been suspended during this exchange. Then it may
+   * have missed packets, and needs another exchange.
    */
   #noteCaughtUp(began: number, now: number): void {
     const wasBehind = this.#caughtUpAt < began - BEHIND_MS;
