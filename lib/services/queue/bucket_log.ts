@@ -4,6 +4,10 @@
  * It wraps the backend's storage, and runs the calls of writers, readers, jobs and retention on it
  * one at a time.
  *
+ * Records are stored in _batches_. A _commit_ stores a number under a name: how far a consumer
+ * group has read, or metadata. A _volatile_ storage loses its records with its node. _Upkeep_ is
+ * the optional part of a storage that lists commits and deletes data.
+ *
  * @module
  */
 

@@ -128,7 +128,7 @@ export interface PermitReply {
   readonly count: number;
   /** When they may start, or else when to ask again. */
   readonly afterMs: number;
-  /** Changes when the list of starts was lost. */
+  /** The id of bucket 0's list of recent starts. It changes when that list was lost. */
   readonly book: string;
 }
 

@@ -6,6 +6,11 @@
  * Other nodes call its methods, also nodes of other versions: do not rename them, nor the fields of
  * what they take and return.
  *
+ * A consumer group reads the bucket through one reader at a time. That reader has a _grant_, a
+ * number that it passes with its commits. Workers lease single records as _jobs_ instead; the
+ * _holder_ of a lease is its worker or reader. An _opening_ counts how often this actor has opened
+ * the log.
+ *
  * @module
  */
 

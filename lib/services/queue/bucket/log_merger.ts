@@ -5,6 +5,9 @@
  * The copy has other offsets, so its commits and leases are ignored: its records are new to all
  * consumer groups. They keep their labels: job ids, due times and traces.
  *
+ * The copy arrives in _parts_: first its batches of records, then the rows of its job state, a
+ * key-value table that has the labels and the dead letters.
+ *
  * @module
  */
 

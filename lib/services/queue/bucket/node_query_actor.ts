@@ -6,6 +6,10 @@
  *
  * Other nodes call the methods, also nodes of other versions: do not rename them.
  *
+ * A _handle_ is a writer's or reader's access to a queue. A queue's _definition_ is its settings,
+ * such as its number of _buckets_ (partitions). A _holder_ is a worker or reader that has leased
+ * jobs.
+ *
  * @module
  */
 

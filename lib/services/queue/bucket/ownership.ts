@@ -23,6 +23,9 @@
  * `postgres/claim.ts`. In memory both nodes go on with a log of their own. The logs are merged when
  * the nodes reach each other again.
  *
+ * A _volatile_ log is in memory, so a handover copies it in _parts_. A queue's _definition_ is its
+ * settings, such as its backend and its number of buckets.
+ *
  * @module
  */
 

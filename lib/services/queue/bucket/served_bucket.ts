@@ -30,6 +30,7 @@ export class ServedBucket {
   readonly log: BucketLog;
   readonly host: ServiceHost;
   readonly groups: BucketGroups;
+  /** Divides the queue's buckets among the readers of each group. Only bucket 0 uses it. */
   readonly shares: GroupShares = new GroupShares();
   readonly jobs: BucketJobs;
   readonly idleness: BucketIdleness;

@@ -108,7 +108,10 @@ export class BucketClient {
   readonly #queue: KnownQueue;
   #bucket: FoundBucket | undefined = undefined;
   #finding: Promise<FoundBucket> | undefined = undefined;
-  /** The last generation of the bucket that an owner has reported, and how often it has changed. */
+  /**
+   * The last generation of the bucket that an owner has reported, and how often it has changed. A
+   * bucket gets a new generation when it is removed and created again.
+   */
   #generation: number | undefined = undefined;
   #removals = 0;
 

@@ -41,6 +41,7 @@ export class BucketCursor {
   /** How many times it has gone back because the log had lost records. */
   rewinds = 0;
   readonly #client: BucketClient;
+  /** Remembers some fetched batches, to detect that the log has lost them, as after a failover. */
   readonly #trail = new ReadTrail();
   /** The bucket for which the position is known to be valid. */
   #checked: FoundBucket | undefined = undefined;

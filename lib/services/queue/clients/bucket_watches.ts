@@ -2,6 +2,9 @@
  * The long polls with which a queue's reader waits for new records, one at each of its buckets
  * (partitions).
  *
+ * A _cursor_ is the reader's position in one bucket, with the records that it has fetched from
+ * there.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * The part of a queue's writer that writes to one bucket (partition): collects records into
  * batches, and sends one batch after the other.
  *
+ * The _label_ of a put is its job id, delay and trace. Its _kind_ says whether it has an id, only a
+ * delay, or neither; puts of different kinds never share a batch.
+ *
  * @module
  */
 

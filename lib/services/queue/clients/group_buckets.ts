@@ -2,7 +2,10 @@
  * The buckets (partitions) of a queue that a reader gets from its consumer group, and the reader's
  * commits to them. The buckets change when readers come and go.
  *
- * A reader's share is the set of buckets that the group wants it to have.
+ * A reader's _share_ is the set of buckets that the group wants it to have. At each of them it has
+ * a _seat_: an open stream on which the bucket says whether the reader has it. A bucket is given
+ * with a _grant_, a number that the reader passes with its commits. A _cursor_ is the reader's
+ * position in one bucket.
  *
  * @module
  */

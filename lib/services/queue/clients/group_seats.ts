@@ -40,6 +40,9 @@ export interface SeatedReader {
 
 interface Seat {
   readonly left: AbortController;
+  /**
+   * Whether the seat comes from a share that bucket 0 has assigned, not from asking all buckets.
+   */
   readonly isPlanned: boolean;
 }
 
@@ -53,6 +56,7 @@ export class GroupSeats {
   /** Seats whose buckets have not answered yet. */
   readonly #unanswered = new Set<number>();
   #share: ReadonlySet<number> = new Set();
+  /** Whether the owner of bucket 0 assigns shares. */
   #isPlanned = true;
 
   constructor(reader: SeatedReader) {

@@ -3,6 +3,9 @@
  * storage a new queue gets, and keeps the queue's definition and a client for each of its buckets
  * (partitions).
  *
+ * The _definition_ is the queue's settings, such as its backend and its number of buckets. A
+ * _visitor_ is a process that is connected to the cluster without being a member.
+ *
  * @module
  */
 
@@ -36,6 +39,7 @@ import { queueStatsOf } from "./queue_stats.ts";
 /** A queue, as one writer or reader knows it. */
 export class QueueHandle implements KnownQueue {
   readonly queue: string;
+  /** The storage to create the queue in, if the request names none. Empty once a bucket answers. */
   fallback: QueueDefinition = {};
   readonly #host: ServiceHost;
   readonly #clients: BucketClient[] = [];

@@ -58,6 +58,7 @@ const SLOW_BUCKET_MS = 250;
 
 /** Reads any number of buckets. */
 export class ShardedReader<T extends object> implements QueueReader<T> {
+  /** The queue's settings, and the clients of its buckets. */
   readonly #handle: QueueHandle;
   readonly #buckets: ReaderBuckets;
   readonly #host: ServiceHost;
@@ -67,12 +68,15 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   readonly #late = new WeakSet<BucketCursor>();
   readonly #loops: RecordLoops<T>;
   readonly #end: ReaderClosing;
+  /** The long polls that wait for new records. */
   readonly #watches: BucketWatches;
   readonly #group: string | undefined;
   readonly #openTaker: () => JobTaker<T>;
+  /** Serves `take`, which leases single records as jobs instead of reading them in order. */
   #taker: JobTaker<T> | undefined = undefined;
   /** The bucket that may give one record more than the others. */
   #turn = 0;
+  /** Finds the cursors that have fetched records. */
   #index: FilledCursors = new FilledCursors([]);
 
   constructor({ host, handle, buckets, group, openTaker }: ShardedReaderOptions<T>) {

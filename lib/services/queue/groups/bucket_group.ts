@@ -6,6 +6,9 @@
  *
  * A reader belongs to the group for as long as it reads the stream of its updates.
  *
+ * A _grant_ is a number that rises with each reader that gets the bucket. Only the last grant may
+ * commit. A reader's _share_ is the set of buckets that the group wants it to have.
+ *
  * @module
  */
 

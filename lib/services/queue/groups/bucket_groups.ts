@@ -13,7 +13,10 @@ export class BucketGroups {
     this.#options = options;
   }
 
-  /** Notes that no reader will come back, if all have ended with the last owner. */
+  /**
+   * Stops waiting for the reader that had the bucket before, if it has ended with the bucket's last
+   * owner. A group's stored grant says whether there was such a reader.
+   */
   async resume(): Promise<void> {
     const { log, bucketId } = this.#options;
     if (log.endedOwner === undefined) return;

@@ -4,6 +4,10 @@
  * The bucket's actor passes its requests about jobs to this file, which opens the table with their
  * state, has a `GroupJobs` for each group, and deletes rows that are no longer needed.
  *
+ * A job is a record of the bucket's log. Its _label_ is its id, due time and trace. A group's
+ * _ledger_ tracks which of its jobs are leased, waiting, finished or dead. `BucketLog.use` runs the
+ * calls to the bucket's storage one at a time.
+ *
  * @module
  */
 

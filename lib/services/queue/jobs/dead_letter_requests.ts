@@ -3,6 +3,10 @@
  * group, one page at a time. This runs at a queue's bucket; `workers/dead_jobs.ts` is the client's
  * side.
  *
+ * The group's _ledger_ tracks the state of its jobs in rows of a table, and a _step_ is one atomic
+ * change to them. A dead letter has a _copy_ of its record there. One that is sent back becomes
+ * _pending_: it waits for a worker again.
+ *
  * @module
  */
 

@@ -20,6 +20,7 @@ const PERIOD_MS = 600_000;
 
 const READ_LIMITS: ReadLimits = { records: 256, bytes: 262_144 };
 
+/** What is remembered of a batch. Its header has the writer's id, the put time and a serial. */
 type Note = readonly [header: string, offset: number];
 
 /** Reads what to remember of the batches that end at an offset or before it. */

@@ -2,6 +2,11 @@
  * Counts the jobs that a consumer group has left to do at one bucket (partition) of a queue, for
  * statistics and metrics.
  *
+ * A group that takes jobs has a _ledger_, which tracks them. It has not looked at the records from
+ * `next` on. Its `pending` jobs are earlier ones that wait outside of a lease, because they were
+ * delayed or given back. The _labels_ of records have their due times; a removed job is due
+ * `NEVER`.
+ *
  * @module
  */
 
@@ -22,7 +27,10 @@ export interface GroupJobCounts extends Omit<GroupStats, "oldestAgeMs" | "isActi
   readonly dueSince: number;
 }
 
-/** Counts without a call to the storage. A group that only commits has no ledger. */
+/**
+ * Counts without a call to the storage. `jobs` is absent for a group that only reads records and
+ * commits its offset.
+ */
 export function backlogOf(
   log: BucketLog,
   committed: number,

@@ -9,6 +9,11 @@
  * Under an operator's stored hold the bucket gives out no jobs. This also stops the workers of a
  * visitor (a non-member) that has just started, or is too old to know of holds.
  *
+ * The group's _ledger_ stores the state of each job, and a _step_ is one atomic change to it. In a
+ * _report_, a holder ends some leases and renews others. Its _receipt_ is the stored answer, for
+ * the case that the report is repeated. `BucketLog.use` runs the calls to the bucket's storage one
+ * at a time.
+ *
  * @module
  */
 

@@ -5,6 +5,11 @@
  * Each step collects its changes, writes them at once, and only then changes what is in memory. So
  * an attempt is stored before its worker gets the job. Steps run within `BucketLog.use`.
  *
+ * A job is a record of the bucket's log, and its _label_ has its id and due time. A _pending_ job
+ * was delayed or given back, and waits for a lease. A _suspect_ job has let its lease expire, so it
+ * may have killed its worker. For its last attempt it is _reserved_: it runs alone. A job that is
+ * _ahead_ was prefetched. A dead letter has a _copy_ of its record, which outlives the log's.
+ *
  * @module
  */
 

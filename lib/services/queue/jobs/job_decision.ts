@@ -30,6 +30,7 @@ export function decideFate(
   now: number,
 ): JobFate {
   const dueAt = now + Math.ceil("delayMs" in outcome ? outcome.delayMs ?? 0 : 0);
+  // A reserved job was still waiting to run alone, so its attempt has not begun.
   if (isReserved) return { kind: "pending", attempt, dueAt };
   switch (outcome.kind) {
     case "done":

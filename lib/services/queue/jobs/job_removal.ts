@@ -2,6 +2,10 @@
  * Removes a job from a queue's bucket (partition), unless a consumer group has begun it. This is
  * the bucket's side of a writer's `remove`. The job's record stays in the log, and workers skip it.
  *
+ * A job's _label_ has its id, offset and due time. Each group that takes jobs has a _ledger_, which
+ * tracks them, and a _step_ is one atomic change to a ledger. A _pending_ job is one that the group
+ * has seen, and that waits for a lease.
+ *
  * @module
  */
 

@@ -18,6 +18,7 @@ export interface JobStore {
   readonly log: BucketLog;
   readonly storage: LockedStorage;
   readonly table: StateTable;
+  /** The job ids, due times and traces of the records. */
   readonly labels: Labels;
   /** How many bytes of records an answer may have, unless its first one is larger. */
   readonly replyBytes: number;

@@ -5,6 +5,9 @@
  * A permit is stored before its holder gets it, so the next owner knows of it. An owner counts on
  * its monotonic clock. Only the step from one owner to the next relies on wall clocks.
  *
+ * The _book_ is the list of recent starts. It has a random id, which workers send back, so that a
+ * new owner notices when an earlier book was lost.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * Reads the records of a queue's bucket (partition) by offset, for the backend "nats". The
  * JetStream stream that has them only knows its own sequence numbers.
  *
+ * Each message is one batch of records. Its _entry_ has its sequence number, and the offset and
+ * count of its records.
+ *
  * @module
  */
 

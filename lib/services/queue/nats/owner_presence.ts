@@ -5,6 +5,9 @@
  * This only keeps two clusters from taking a bucket from each other over and over. The safety of
  * the records depends on `claim.ts` alone.
  *
+ * A _writer_ names one opening of the bucket: the id of the node, a dot, and a random id. Each
+ * stored message has the name of its writer in its _entry_.
+ *
  * @module
  */
 

@@ -14,6 +14,9 @@
  * its files. It writes them to the disk within two minutes, or as its `sync_interval` says. With
  * `replicas: 3` at least two of three servers have the batch.
  *
+ * The _claim_ has this node's writers for the two subjects, `log` and `groups`. A _marker_ is a
+ * message without records, which keeps the end of the log known.
+ *
  * @module
  */
 

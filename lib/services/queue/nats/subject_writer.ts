@@ -2,6 +2,9 @@
  * Writes to one subject on a NATS server, as its only writer. The backend "nats" of queues has one
  * subject for the records of each bucket (partition), and one for its commits.
  *
+ * The _entry_ of a message has its sequence number, the offset and count of its records, its
+ * writer, and its _turn_: its number among the messages of that writer.
+ *
  * @module
  */
 
@@ -43,6 +46,7 @@ export type Outcome =
  */
 export class SubjectWriter {
   readonly stream: StreamClient;
+  /** Keeps the writes within the stream's size limit. */
   readonly space: StreamSizeLimit;
   readonly #writer: string;
   readonly #clock: Clock;

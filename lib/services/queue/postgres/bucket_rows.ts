@@ -3,6 +3,9 @@
  * queue. Writing and listing batches succeed only while this node has the claim on the bucket; see
  * `claim.ts`.
  *
+ * The _holder_ is this node in its role as owner of buckets, and a _claim_ is the number of one of
+ * its openings of a bucket. The bucket's row names both, and counts the writes.
+ *
  * @module
  */
 

@@ -2,6 +2,10 @@
  * Group commit for the backend "postgres" of queues: stores the appends and committed offsets of
  * many buckets (partitions) with one statement, and so in one transaction.
  *
+ * The _holder_ is this node in its role as owner of buckets, and a _claim_ is the number of one of
+ * its openings of a bucket. The bucket's row names both, and counts the writes. The server refuses
+ * a write whose holder or claim is not the one in the row; see `claim.ts`.
+ *
  * @module
  */
 
@@ -14,12 +18,17 @@ import type { RecordBatch } from "../storage.ts";
 
 /** One write to a bucket. It says what the bucket is afterwards, so it may be stored twice. */
 export interface BucketWrite {
+  /** The id of the bucket's row. */
   readonly id: number;
   readonly claim: number;
+  /** The number of this write among those of the bucket. */
   readonly writes: number;
+  /** The offset behind the bucket's last record. */
   readonly end: number;
+  /** The bytes of all its batches. */
   readonly size: number;
   readonly batch?: RecordBatch;
+  /** The committed offsets of all its consumer groups, as JSON. */
   readonly commits?: Uint8Array;
   /** A write to another bucket in the same transaction. If `first` is refused, so is this write. */
   readonly first?: BucketWrite | undefined;

@@ -9,6 +9,9 @@
  * The state of jobs is logged to a second bucket. That costs one row for each step, where a table of
  * jobs would leave several dead rows for each job.
  *
+ * A _claim_ is one opening of a bucket: the server refuses the writes of all earlier ones. The
+ * _holder_ is what the buckets of one node share: the client, and the list of their claims.
+ *
  * @module
  */
 

@@ -9,6 +9,9 @@
  * queue_holders   one row for each node, with the claims that it still holds
  * ```
  *
+ * A _holder_ is a node in its role as owner of buckets, and a _claim_ is the number of one of its
+ * openings of a bucket. Only the last claim of a bucket may write; see `claim.ts`.
+ *
  * @module
  */
 

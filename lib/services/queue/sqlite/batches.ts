@@ -2,6 +2,9 @@
  * The table in which the backend "sqlite" keeps the records of a queue's bucket (partition), one
  * row for each batch.
  *
+ * The _epoch_ counts the openings of the file. A write does nothing unless it has the current one,
+ * which keeps a former owner out.
+ *
  * @module
  */
 

@@ -2,6 +2,11 @@
  * The storage of one bucket (partition) of a queue in the backend "sqlite": appends, reads and
  * commits in the bucket's file, once this node has taken it over. `storage.ts` opens it.
  *
+ * The _epoch_ counts the openings of the file. A write does nothing unless it has the current one,
+ * which keeps a former owner out. The _mark_ is the offset below which all records have reached the
+ * disk; it is kept in a second file. A _lone owner_ is a node without an address, whose workers and
+ * readers all end with it.
+ *
  * @module
  */
 

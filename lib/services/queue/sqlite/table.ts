@@ -4,6 +4,9 @@
  *
  * It is created for the first job. Versions without jobs ignore it, so the file keeps its version.
  *
+ * The _epoch_ counts the openings of the file. A write does nothing unless it has the current one,
+ * which keeps a former owner out.
+ *
  * @module
  */
 

@@ -5,6 +5,11 @@
  * The holder counts a lease from when it sent its request, and the bucket from when it answered. So
  * a holder that is cut off aborts its job before the bucket gives it to another one.
  *
+ * A _report_ is one request to the bucket with renewals and _outcomes_, such as done or retry. The
+ * next request for jobs may _carry_ it, which saves a write. A job that is _ahead_ was prefetched,
+ * and a _reserved_ one must run alone. The attempts of both count only once a report says that they
+ * have begun.
+ *
  * @module
  */
 

@@ -2,6 +2,10 @@
  * Runs the handler of a queue's worker for one attempt at a job, and decides on the outcome that
  * the worker reports to the queue.
  *
+ * A `HeldJob` is a job with its lease, and `ObservedWork` is the attempt's span if the node has
+ * telemetry. The attempt is listed among the node's running work, where an operator can see and
+ * cancel it.
+ *
  * @module
  */
 

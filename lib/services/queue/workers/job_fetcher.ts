@@ -16,9 +16,12 @@ const NO_JOBS: TakeReply = { jobs: [], hasMore: false };
 
 /** Watches a bucket until the holder ends. */
 export class JobFetcher {
+  /** Calls the bucket, and repeats each call until it is answered. */
   readonly channel: HolderCalls;
+  /** The jobs that the holder has from this bucket. It renews them, and reports how they end. */
   readonly leases: HeldLeases;
   readonly #onChange: () => void;
+  /** Whether the bucket has said at least once if it has jobs. */
   #isKnown = false;
   #mayHaveJobs = false;
   #serial = 0;
@@ -55,7 +58,10 @@ export class JobFetcher {
     this.#mayHaveJobs ||= this.#isKnown;
   }
 
-  /** Asks for jobs, and passes on up to `limit` whenever they arrive. The others wait in `leases`. */
+  /**
+   * Asks for jobs, and passes on up to `limit` whenever they arrive. Up to `ahead` more are
+   * prefetched, and wait in `leases`.
+   */
   ask(
     wanted: Pick<TakeRequest, "limit" | "ahead">,
     accept: (jobs: HeldJob[]) => void,
@@ -63,6 +69,7 @@ export class JobFetcher {
     const { id: holder, group, attempts, leaseMs, isWorker } = this.channel.holder;
     const serial = this.#serial;
     this.#serial++;
+    // `canReserve`: only a worker can run a job alone, which a job that may have killed one needs.
     const request = { group, holder, serial, attempts, leaseMs, canReserve: isWorker, ...wanted };
     const { promise, resolve } = Promise.withResolvers<void>();
     const send = async (report?: ReportRequest) => {
@@ -77,6 +84,7 @@ export class JobFetcher {
       return [reply.report, sentAt] as const;
     };
     this.#mayHaveJobs = false;
+    // If outcomes of earlier jobs wait to be reported, `leases` calls `send` with that report.
     if (!this.leases.carryWith(send)) startInBackground(send);
     this.#asking = promise;
     return promise;

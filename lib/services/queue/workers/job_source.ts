@@ -3,6 +3,10 @@
  * (partitions) in turn, has the leases of the fetched jobs renewed, and gives unfinished jobs back
  * when it closes.
  *
+ * That worker or reader is the _holder_ of the leases. To _settle_ a job is to end its lease with
+ * an outcome. Jobs that are _ahead_ were prefetched. A _reserved_ job may have killed a worker, and
+ * must run alone.
+ *
  * @module
  */
 
@@ -50,6 +54,7 @@ export class JobSource {
   /** Jobs for the callers of `take`. If there is no caller, they are given back. */
   readonly #arrived: HeldJob[] = [];
   #buckets: readonly JobFetcher[] = [];
+  /** Renews the leases from another thread while a job blocks this one. */
   #kept: KeptLeases | undefined = undefined;
   #callers = 0;
   #turn = 0;

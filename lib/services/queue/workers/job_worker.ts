@@ -1,4 +1,13 @@
-/** Runs a handler for the jobs of a queue: the implementation of `queue.work`. */
+/**
+ * Runs a handler for the jobs of a queue: the implementation of `queue.work`.
+ *
+ * The worker leases jobs from its _source_, and _settles_ each with an outcome; "unused" gives a
+ * job back at no cost of an attempt. Under a rate limit, it needs a _permit_ to start jobs. A
+ * _reserved_ job may have killed a worker, so its last attempt runs _solo_: alone on this node. An
+ * operator's _hold_ keeps jobs from starting.
+ *
+ * @module
+ */
 
 import type { QueueWorker } from "../../../base/contracts/jobs.ts";
 import type { QueueWaitOptions } from "../../../base/contracts/queue_options.ts";

@@ -4,6 +4,10 @@
  *
  * The thread connects to the cluster without being a member, so it never owns a bucket of a queue.
  *
+ * A _holder_ is a worker or reader that has leased jobs. The node's _heartbeats_ to this thread
+ * list its holders, each with shared memory for the time of its last renewal at each bucket
+ * (partition).
+ *
  * @module
  */
 

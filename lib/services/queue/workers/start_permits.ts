@@ -1,6 +1,7 @@
 /**
  * A job worker's side of a queue's rate limit. Before the worker takes jobs, it gets a permit for a
- * number of starts from the bucket that counts them. Afterwards it reports how many jobs began.
+ * number of starts from bucket 0, the first partition of the queue, which counts the starts of the
+ * whole consumer group. Afterwards it reports how many jobs began.
  *
  * So a job that waits for the limit has no lease, and loses nothing with the worker.
  *
@@ -31,6 +32,7 @@ export interface Permit extends Disposable {
 
 /** Gets the permits of one worker, one at a time. */
 export class StartPermits {
+  /** Calls the bucket. Its `holder` is this worker. */
   readonly #channel: HolderCalls;
   readonly #limit: RateLimit;
   readonly #validMs: number;
@@ -38,6 +40,10 @@ export class StartPermits {
   #serial = 0;
   /** How many starts the last permit was used for, until that is reported to the bucket. */
   #used: number | undefined = undefined;
+  /**
+   * The id of the bucket's list of recent starts, from its last answer. Each request has it, so
+   * that a new owner of the bucket notices when that list was lost.
+   */
   #book: string | undefined = undefined;
 
   constructor(channel: HolderCalls, limit: RateLimit) {
