@@ -1,4 +1,11 @@
-/** Opens writers and readers of topics: the implementation of `system.topic`. */
+/**
+ * Opens writers and readers of topics: the implementation of `system.topic`.
+ *
+ * All writers and readers of a topic on this node share one _session_: the connection to the
+ * topic's broker, the actor that distributes its messages.
+ *
+ * @module
+ */
 
 import { DEFAULT_TOPIC_OUTBOX, MAX_IDLE_TOPICS } from "../../base/fixed_limits.ts";
 import {

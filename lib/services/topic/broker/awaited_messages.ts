@@ -4,6 +4,9 @@
  * The topic's broker collects the result of each reader here, and decides when to answer the
  * publisher.
  *
+ * A _session_ is one node's connection to the broker. A message has a _position_ (`at`), its number
+ * at this broker, and a `seq`, its number among the messages of its session.
+ *
  * @module
  */
 

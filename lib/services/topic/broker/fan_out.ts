@@ -4,6 +4,10 @@
  * It works without timers, network and actors; `topic_broker.ts` adds those. A session is one
  * node's connection to the broker, and a position is the number of a message at this broker.
  *
+ * A reader's _outbox_ is the messages that it has not handled; it has _room_ while that is below
+ * its capacity. _Listeners_ are sessions with readers. Readers are _absent_ while the broker
+ * expects them from a former broker, or back after their session was lost.
+ *
  * @module
  */
 

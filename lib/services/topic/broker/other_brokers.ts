@@ -5,6 +5,9 @@
  * not know the new node. Through the contact each learns of the other's members. Then the readers
  * move to the broker of the owner.
  *
+ * A _broker_ is the actor that distributes a topic's messages, and a _session_ is one node's
+ * connection to it.
+ *
  * @module
  */
 

@@ -4,6 +4,9 @@
  * A session is one node's connection to the broker, shared by the node's writers and readers of the
  * topic.
  *
+ * A _position_ (`at`) is the number of a message at this broker. A _delivery_ carries new messages
+ * to the session, and what the three lists `outcomes`, `missed` and `evicted` have collected.
+ *
  * @module
  */
 
@@ -30,8 +33,11 @@ export class SessionState {
   lastSeq = 0;
   /** The results of its last batches, in case that the answer was lost. */
   results: Map<number, BatchResult> = new Map<number, BatchResult>();
+  /** What readers did with the messages for which publishers of this session wait. */
   outcomes: Outcome[] = [];
+  /** The batches that its readers had no room for. */
   missed: MissedBatch[] = [];
+  /** Its readers that the broker has removed, for example because they were too slow. */
   evicted: Eviction[] = [];
 
   constructor(session: string, next: number) {

@@ -2,6 +2,8 @@
  * A reader of a topic as the broker tracks it: how far it has got, whether it has room for more
  * messages, and when it is evicted for missing or failing too many.
  *
+ * A _position_ is the number of a message in the broker's log.
+ *
  * @module
  */
 

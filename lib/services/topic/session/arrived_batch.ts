@@ -2,6 +2,8 @@
  * A batch of messages that a node has received from a topic's broker, decoded once for all readers
  * of that node.
  *
+ * Its _position_ (`at`) is the number of its first message at that broker.
+ *
  * @module
  */
 

@@ -1,4 +1,12 @@
-/** A batch of messages that a node publishes to a topic, on its way to the topic's broker. */
+/**
+ * A batch of messages that a node publishes to a topic, on its way to the topic's broker.
+ *
+ * A _publication_ is one message with the result that its publisher waits for. It is _awaited_ if
+ * the publisher waits for readers, not only for the broker. `seq` numbers the messages of this
+ * node, and a _position_ those of the broker.
+ *
+ * @module
+ */
 
 import type { Timer } from "../../../base/platform/clock.ts";
 import type { BatchResult, PublishedBatch } from "../broker_protocol.ts";

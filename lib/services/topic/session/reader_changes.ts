@@ -2,6 +2,9 @@
  * Collects the readers of a topic that were started or stopped on this node, until the topic's
  * broker has confirmed the change.
  *
+ * An _inbox_ stands for one reader, with the messages that wait for it. The _session_ is the node's
+ * connection to the broker, and a _position_ is the number of a message at that broker.
+ *
  * @module
  */
 

@@ -3,6 +3,9 @@
  *
  * If the topic's broker is lost, the node's `TopicSession` sends them to the next broker.
  *
+ * A _publication_ is one message with the result that its publisher waits for. A _position_ is the
+ * number of a message at the broker. A reader has _room_ while its backlog is below its capacity.
+ *
  * @module
  */
 

@@ -3,6 +3,11 @@
  * readers. The broker is the actor that distributes the topic's messages, on the node that owns the
  * topic.
  *
+ * The broker sends _deliveries_, with messages for readers and results for publishers, to a small
+ * actor of the session: the _receiver_. Each reader has an _inbox_ for the messages that wait for
+ * it. A published message is _unsettled_ from when the broker accepts it until all readers have
+ * handled it.
+ *
  * @module
  */
 
