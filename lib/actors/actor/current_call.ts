@@ -5,6 +5,10 @@
  * and trace. A call that is sent later, such as after a wait for its actor, keeps its original
  * sender.
  *
+ * An `Envelope` is such a message, and _values_ are the contents of all `AsyncLocalStorage`s. The
+ * _output gate_ of an entity (an actor with stored state) delays the entity's outgoing messages
+ * until its earlier changes are stored.
+ *
  * @module
  */
 
@@ -23,6 +27,7 @@ import type { OutputGate } from "./entity_context.ts";
 import type { Watcher } from "./termination_notice.ts";
 
 const scope = new AsyncScope<Envelope | undefined>();
+/** Overrides `scope` for synchronous code only; see {@link enterTurn}. */
 let current: Envelope | undefined;
 /** False until an entity has run, so that other programs only pay for checking this flag. */
 let hasGates = false;

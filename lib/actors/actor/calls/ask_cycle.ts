@@ -1,6 +1,10 @@
 /**
  * Detects call cycles: an actor asks itself, directly or through others, and would wait forever.
  *
+ * The check follows each message (an `Envelope`) through `from` to the message whose handler sent
+ * it. A `Wait` records that a handler waits for an actor's start or stop instead of an answer. An
+ * _interleaved_ actor handles other messages while it waits, so an ask cannot deadlock on it.
+ *
  * @module
  */
 

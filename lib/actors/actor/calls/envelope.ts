@@ -1,4 +1,12 @@
-/** A message to an actor, with everything that is needed to answer or cancel it. */
+/**
+ * A message to an actor, with everything that is needed to answer or cancel it.
+ *
+ * `from` leads to the message whose handler sent this one. A _chain_ is the trace that a call
+ * shares with all calls that it leads to. A _cell_ is the runtime's side of one actor, and an
+ * _observer_ measures and traces the calls of a thread.
+ *
+ * @module
+ */
 
 import type { ActorId, NodeId } from "../../../base/address.ts";
 import type { Random } from "../../../base/platform/random.ts";

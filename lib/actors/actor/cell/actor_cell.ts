@@ -9,6 +9,9 @@
  *                   └─────► ActorLifecycle           starts, restarts and stops the actor
  * ```
  *
+ * An `Envelope` in the mailbox is a message with its way back to the caller. A _signal_ of the
+ * runner is the notice that a watched actor has ended, which is handled before any message.
+ *
  * @module
  */
 
@@ -482,6 +485,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     this.node.loop.run(hook, () => this.#apart(() => this.#runner.handleSignal(signal)));
   }
 
+  /** Runs code outside of the active trace, in a new root span if it has a `name`. */
   #apart(body: () => void, name?: string): void {
     const { observer } = this.node;
     if (observer === undefined) body();

@@ -2,6 +2,9 @@
  * Implements a stop with `drain: true`: the actor stops once it has handled the messages that wait
  * in its mailbox.
  *
+ * The `cell` has the actor's mailbox and state. Its `runner` runs the user's object, and a restart
+ * replaces it.
+ *
  * @module
  */
 

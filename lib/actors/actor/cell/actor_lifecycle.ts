@@ -9,6 +9,10 @@
  *                         restarting ──────────┘        kill: from any state to stopped
  * ```
  *
+ * The `cell` has the actor's id, mailbox and state. Its `runner` holds the user's object and its
+ * running calls, and a restart replaces it. A `Wait` records that another handler waits for the
+ * start or the stop, so that deadlocks can be detected.
+ *
  * @module
  */
 

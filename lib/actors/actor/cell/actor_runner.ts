@@ -4,6 +4,11 @@
  * A restart replaces the runner together with the user's object. The {@link ActorCell} stays, with
  * its mailbox, name and id.
  *
+ * An `Envelope` is a message with its way back to the caller. The _body_ is the adapter through
+ * which the runner calls the user's object. A _signal_ in `#signals` is the queued notice that a
+ * watched actor has ended. `node.loop` times the user's code to detect a blocked event loop, unless
+ * it is _resting_ to save clock readings.
+ *
  * @module
  */
 

@@ -7,6 +7,10 @@
  *
  * The runner still handles each call by itself, so interceptors and spans see them all.
  *
+ * A _body_ is the adapter through which the runtime calls the user's object. A batched method takes
+ * an array of _items_ first. Calls are joined by concatenating their items, if their _further_
+ * arguments are equal, and each caller gets its slice of the result.
+ *
  * @module
  */
 

@@ -2,6 +2,10 @@
  * The scheduler of a node's actors. It lets those with waiting messages take turns, and regularly
  * yields to the event loop so that I/O and timers run.
  *
+ * A `Runnable` is an actor. The times come from `LoopWatch`, which measures the thread's work
+ * (`busyMs`) and how late its own timer is (`delayMs`). To keep that cheap it _rests_ after many
+ * clock readings, and times no messages until its next timer.
+ *
  * @module
  */
 

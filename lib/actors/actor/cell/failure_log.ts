@@ -20,7 +20,9 @@ const MAX_LOOKS = 20;
 
 /** The failures of one method with one error name, in the current period. */
 interface Sort {
+  /** How many of them had their stack read. */
   looks: number;
+  /** The source locations that have been logged. */
   readonly places: Set<unknown>;
 }
 

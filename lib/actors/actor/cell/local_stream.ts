@@ -3,6 +3,9 @@
  * method. It runs the generator as the reader asks for items, whether that reader is local or
  * behind a link.
  *
+ * The `Envelope` is the message of the call that returned the stream, and cancelling it closes the
+ * stream. The actor's `runner` counts that call as running until the stream has ended.
+ *
  * @module
  */
 

@@ -40,7 +40,10 @@ export interface Block {
 
 /** Times the work of one thread, at a cost that does not grow with the rate of calls. */
 export class LoopWatch {
-  /** While true, callers skip {@link LoopWatch.time} and {@link LoopWatch.resumed}. */
+  /**
+   * Whether this period's clock readings are used up, or the watch has stopped. While true, callers
+   * skip {@link LoopWatch.time} and {@link LoopWatch.resumed}.
+   */
   isResting = false;
   /** The last reading of the clock, in whole milliseconds. It is at most about one period old. */
   now = 0;

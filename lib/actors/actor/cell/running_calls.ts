@@ -26,8 +26,10 @@ export class RunningCalls {
   #envelopes = new Map<Envelope, number>();
   #removals = 0;
   readonly #streams = new Map<Envelope, LocalStream>();
+  /** Calls in which the actor has failed; see {@link RunningCalls.exclude}. */
   readonly #excluded = new Set<Envelope>();
   #idle: PromiseWithResolvers<void> | undefined = undefined;
+  /** Set once the actor stops: makes the error for streams that calls still return. */
   #failure: (() => Error) | undefined = undefined;
 
   get size(): number {
