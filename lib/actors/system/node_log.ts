@@ -2,6 +2,9 @@
  * The logging of a node. Adds the current actor and trace to each entry, offers a JSON logger, and
  * remembers the latest warnings, dead letters and other problems for the node's reports.
  *
+ * A _block_ is a long time in which the event loop could do nothing else. A _room_ is the part of
+ * the runtime that wrote an entry, such as `cluster` or `queue`.
+ *
  * @module
  */
 

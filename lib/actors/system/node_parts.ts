@@ -2,6 +2,9 @@
  * Builds the parts of an actor system and wires them together: its local actors, network, name
  * resolution, placement and services. Each `ActorSystem` has one set of them.
  *
+ * `threads` stands for the node's other threads: its workers, or in a worker the main thread. Only
+ * in a worker does it have a `nodeId`. The _monitor_ makes the node's reports and metrics.
+ *
  * @module
  */
 
@@ -60,17 +63,23 @@ export interface NodePlan<N extends Network> {
 
 /** Makes the parts of a node. None of them listens or dials yet. */
 export class NodeParts<N extends Network = Network> {
+  /** The actors of this thread. */
   readonly node: LocalNode;
   readonly spawning: Spawning;
+  /** Turns references into records for messages, and back. */
   readonly refs: RefTable;
+  /** The watches on actors of other nodes. */
   readonly watches: RemoteWatches;
   readonly network: N;
   readonly links: N["links"];
   readonly cluster: N["cluster"];
   readonly resolver: Resolver;
+  /** Stops and kills actors. */
   readonly ending: Ending;
   readonly placement: Placement;
+  /** What queues, topics and entities use of the system. */
   readonly services: ServiceHost;
+  /** The node as its system actor, `system/core`, sees it. */
   readonly #observed: ObservedNode;
   readonly #plan: NodePlan<N>;
   #monitor: Promise<NodeMonitor> | undefined = undefined;

@@ -2,6 +2,9 @@
  * Starts an actor in this thread from what a user passes to `spawn` or `mount`: a class, an object
  * with `receive`, a behaviour or an existing instance. It checks the options and wraps the object.
  *
+ * The result is a _cell_, the runtime's side of one actor: its id, mailbox and state. The wrapper
+ * is a _body_, through which the cell calls the user's object. Each restart makes a new body.
+ *
  * @module
  */
 

@@ -8,6 +8,10 @@
  * end          waits for queues and topics fail, and the actors of the runtime stop
  * ```
  *
+ * A stream is nobody's, or _unawaited_, if it is read outside of any call. Services register tasks
+ * for two phases: `"finish"` lets the bodies of readers' loops end, and `"deliver"` waits for
+ * messages that may have to be resent.
+ *
  * @module
  */
 

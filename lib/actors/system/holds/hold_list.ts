@@ -6,6 +6,9 @@
  *
  * The text is JSON, such as `{"version":1,"holds":[{"queue":"emails","since":1767225600000}]}`.
  *
+ * A list has the holds, a `version`, and in `restore` the id of an unfinished restore from a
+ * backup. A change raises the version to at least its own time, so the later of two lists wins.
+ *
  * @module
  */
 

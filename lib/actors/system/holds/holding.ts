@@ -3,6 +3,9 @@
  * cluster. A _hold_ is an operator's order that keeps steps, jobs, timers and schedules from
  * starting. Backups also use this file to wait until the running work has ended.
  *
+ * Two kinds of processes are not members, and learn of a hold by polling: a _visitor_ uses the
+ * cluster without joining it, and a _replica_ shares only the storage.
+ *
  * @module
  */
 

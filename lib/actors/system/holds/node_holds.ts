@@ -7,6 +7,10 @@
  *                     └───────► its notice ──► visitors, worker threads, members without a storage
  * ```
  *
+ * A _member_ has joined the cluster, a _visitor_ only uses it, and a _replica_ shares only the
+ * storage. A member's _notice_ is a named actor whose metadata is its list of holds, so the list
+ * spreads with the cluster's names.
+ *
  * @module
  */
 

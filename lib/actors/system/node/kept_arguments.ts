@@ -2,6 +2,9 @@
  * Keeps a snapshot of the constructor arguments of an actor that runs in a worker thread or on
  * another node. Each restart gets a fresh copy, unaffected by later changes to the originals.
  *
+ * The snapshot is made with the codec of messages. References and streams cannot be copied, so the
+ * codec's hooks swap each for its index in `shared` (`detach`), and back (`attachStream`).
+ *
  * @module
  */
 

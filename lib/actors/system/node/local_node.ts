@@ -2,6 +2,10 @@
  * The local half of an actor system: spawns and stops the actors of one thread, and holds what they
  * share, such as the dispatcher, the clock and the dead letters.
  *
+ * A _cell_ is the runtime's side of one actor: its id, mailbox and state. A _body_ is the adapter
+ * through which the cell calls the user's object. A _public_ actor has a name that is announced to
+ * other nodes.
+ *
  * @module
  */
 

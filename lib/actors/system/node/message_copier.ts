@@ -1,4 +1,11 @@
-/** Copies messages between actors of one node, for the option `isolate: "clone"`. */
+/**
+ * Copies messages between actors of one node, for the option `isolate: "clone"`.
+ *
+ * It encodes and decodes them as a connection would, so that the actors share no objects. The
+ * codec's hooks swap references and streams for records and ids (`detach`), and back (`attach…`).
+ *
+ * @module
+ */
 
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";

@@ -2,6 +2,10 @@
  * Delivers the messages of a reference that was resolved by name. Such a reference leads to
  * whichever actor has the name now, so it keeps working when that actor is replaced.
  *
+ * A _target_ is the object inside a reference that sends its messages. Several nodes can each have
+ * an actor of one name, and a load-balancing _policy_ chooses among them. `steps` are the options
+ * of the lookup, such as the only node to look on.
+ *
  * @module
  */
 

@@ -56,7 +56,7 @@ export function checkResolveOptions(options: ResolveOptions): void {
 export interface NamedPlace {
   readonly kind: "named";
   readonly path: ActorPath;
-  /** The given options, with the node of the address. */
+  /** The options of the lookup, with `nodeId` set if the address names a node. */
   readonly steps: ResolveSteps;
 }
 

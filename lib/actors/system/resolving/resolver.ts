@@ -2,6 +2,10 @@
  * Finds actors by name or id, on this node and on others, and makes references to them. This is the
  * code behind `system.resolve`, `system.refer` and `system.resolving()`.
  *
+ * Several nodes can each have an actor of one name, and a load-balancing _policy_ chooses among
+ * them. `steps` are the options of a lookup, as `system.resolving()` collects them: the policy, the
+ * only node to look on, and how long to wait.
+ *
  * @module
  */
 

@@ -6,6 +6,9 @@
  * A service gets the host in its constructor. Only public entry points, which are given a system,
  * look it up with {@link hostOf}.
  *
+ * _Figures_ are the numbers that a service adds to reports and metrics. A _view_ of a host differs
+ * only in its logger, which marks entries with a _room_: a part of the runtime, such as `queue`.
+ *
  * @module
  */
 

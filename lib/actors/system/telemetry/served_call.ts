@@ -2,6 +2,9 @@
  * Measures and traces one message to an actor, from its arrival at the mailbox to its end: how long
  * it waited, how long it ran, and whether it failed.
  *
+ * A monitoring tool can _follow_ an actor: the node then records a sample of its calls, and the
+ * calls that these lead to. Each such call carries a _mark_ with its depth and parent in that tree.
+ *
  * @module
  */
 

@@ -5,6 +5,10 @@
  * Actors of the runtime get neither: their calls are long polls and batches of many senders. Queues
  * and topics describe their work with {@link ThreadObserver.begin} instead.
  *
+ * A monitoring tool can _follow_ an actor, to record its calls and those that they lead to. Such a
+ * call carries a _mark_ with its place in that tree. Between threads and nodes the mark travels in
+ * a reserved header, the _notes_.
+ *
  * @module
  */
 

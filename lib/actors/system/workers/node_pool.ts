@@ -3,6 +3,10 @@
  * actors in the workers, routes the messages that workers send, and keeps the workers informed of
  * the cluster's members and names.
  *
+ * An actor in a worker has a _cell_ (its id, mailbox and name) in the main thread, which _relays_
+ * its messages to the _instance_, the user's object in the worker. `SERVICE` is the address of the
+ * requests between the two threads themselves.
+ *
  * @module
  */
 
@@ -30,6 +34,7 @@ export { shutDown } from "../../worker/start_errors.ts";
 /** The part of {@link Workers} that is loaded when the first actor is placed in a worker. */
 export class NodePool {
   readonly pool: WorkerPool;
+  /** Sends the cluster's members and names to the workers. */
   readonly feed: ViewFeed;
   readonly #workers: Workers;
   readonly #parts: ThreadParts;

@@ -5,6 +5,9 @@
  * has an `ActorSystem`. In the first thread this interface is implemented by {@link Workers}, in a
  * worker by {@link ParentNode}.
  *
+ * A _cell_ is the runtime's side of one actor, and a _target_ is the object inside a reference that
+ * sends its messages. The node's _view_ is what it knows of the cluster's members and names.
+ *
  * @module
  */
 

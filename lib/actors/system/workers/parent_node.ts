@@ -3,6 +3,10 @@
  * actors on the node's request, and asks the node for what only that can do, such as reserving a
  * name.
  *
+ * Here "the node" means that main thread. A _cell_ is the runtime's side of one actor. `SERVICE` is
+ * the address of the requests between the two threads themselves. The worker's _routes_ send each
+ * call through the node, or straight to another worker.
+ *
  * @module
  */
 
@@ -59,6 +63,7 @@ export class ParentNode implements OtherThreads {
   readonly counts: WorkerCounts = { workers: 0, silentWorkers: 0 };
   readonly #settings: WorkerSettings;
   readonly #host: WorkerHost;
+  /** Shows the node, in shared memory, whose code this thread is running. */
   readonly #current: CurrentActor;
   /** Metadata of actors that the node places here, until it is sent with the answer. */
   readonly #placed = new Map<ActorId, Metadata>();

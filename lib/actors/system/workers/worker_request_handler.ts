@@ -2,6 +2,10 @@
  * Runs in a node's main thread and answers the requests of one worker thread, such as to reserve a
  * name, to locate an actor or to write a log entry. `parent_node.ts` sends them.
  *
+ * A named actor that a worker spawns also gets a _cell_ (an id, a mailbox and the name) in the main
+ * thread. That cell _relays_ its messages to the _instance_, the user's object in the worker. The
+ * worker sends `reserve` first, and then `started`, or `release` if the start has failed.
+ *
  * @module
  */
 

@@ -2,6 +2,10 @@
  * The main thread's side of a node's worker threads. It starts the actors that have
  * `placement: "worker"` in them, and finds the actors that code in a worker has spawned.
  *
+ * A placed actor has a _cell_ (its id, mailbox and name) in both threads, and the one here relays
+ * messages through a `RelayBody`. An actor that a worker has spawned is found by its id, which
+ * begins with the worker's id. That in turn begins with the node's random _prefix_.
+ *
  * @module
  */
 
@@ -98,6 +102,7 @@ export class Workers implements OtherThreads {
     this.#unregister(this.#markOf(actorId));
   }
 
+  /** The _mark_ of a restart: an extra name that is registered while the actor restarts. */
   #markOf(actorId: ActorId): NamedCell {
     const { nodeId } = this.#parts.node;
     return { path: restartMarkOf(actorId), actorId: nodeId, nodeId, className: undefined };
