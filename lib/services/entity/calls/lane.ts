@@ -6,6 +6,9 @@
  * owner changes, later calls wait until all calls in flight have returned. Only a refused call is
  * sent again, so none runs twice.
  *
+ * Each call carries a _ticket_, a random token. A node that has refused a call refuses all later
+ * ones with the same ticket, so none overtakes it. The lane resends them with a new ticket.
+ *
  * @module
  */
 

@@ -2,6 +2,13 @@
  * Carries out `keys`, `export` and `import` of an entity class on a node that hosts the class. They
  * work directly on the stored records and their collections, and wake no entity.
  *
+ * An entity is stored as one _record_, and the _items_ of its lists and maps beside it. The record
+ * has a _head_ for each of these collections, with the id under which its items are stored. An
+ * import _stages_ large collections: it writes their items before the record that refers to them.
+ *
+ * In the host, `slots` has the keys that are in use, and `handover` knows whether their former
+ * owners have released this node's keys. `mover` is set only for the backend `"memory"`.
+ *
  * @module
  */
 

@@ -2,6 +2,8 @@
  * The caller's side of an entity class's `export`. It fetches the stored entities from the nodes
  * that host them, and turns them into a stream of bytes. Backups read entities through it too.
  *
+ * An entity arrives in _parts_: its record, batches of the items of its lists and maps, and `done`.
+ *
  * @module
  */
 

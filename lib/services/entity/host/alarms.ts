@@ -42,6 +42,7 @@ export class Alarms {
   /** How many of the ringing alarms are slow, and the encoded size of their states. */
   #slow = 0;
   #slowBytes = 0;
+  /** When this node last may have taken over keys, by the wall clock. */
   #ownedSince = Infinity;
   readonly #backoffs = new Map<string, { readonly failures: number; readonly until: number }>();
   #isScanning = false;

@@ -3,6 +3,10 @@
  * this node owns. It routes each call to the `KeySlot` of its key, fires stored timers, and gives
  * up keys when nodes join or leave.
  *
+ * A _slot_ queues the calls for one key, and keeps its instance while the entity is _awake_, that
+ * is, in memory. The _owners_ are the hosts that get keys. An operator's _hold_ keeps timers and
+ * workflow steps from starting.
+ *
  * @module
  */
 
@@ -70,11 +74,14 @@ export class EntityHost implements EntityHome, ExportHost {
   readonly owners: KnownHosts;
   readonly slots: Map<string, KeySlot> = new Map();
   readonly locks: WriteLocks = new WriteLocks();
+  /** For each key, the method whose next call interrupts a writer in another cluster. */
   readonly keysToFence: Map<string, string | undefined> = new Map();
   readonly awake: AwakeEntities;
+  /** Keeps a key from waking here while its former owner still works on it. */
   readonly handover: Handover;
+  /** The readers of `$changes`. */
   readonly watchers: ChangeWatchers = new ChangeWatchers(this);
-  /** Set for the backend `"memory"`. */
+  /** Moves records to their new owners. Set only for the backend `"memory"`. */
   readonly mover: RecordMover | undefined;
   /** Set for a workflow whose storage has an index. */
   readonly indexer: RunIndexer | undefined;

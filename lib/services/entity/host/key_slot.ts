@@ -7,6 +7,11 @@
  * an instance that was replaced on another node ends before it runs them, and the calls go to a new
  * instance with the stored state.
  *
+ * The instance is the slot's `cell`. It _retires_ when its key moves or its class is declared
+ * again: it finishes its running call, and its streams and read-only calls get a _grace_ period. A
+ * _fence_ raises the stored revision, so that the next write of an instance in another cluster
+ * fails.
+ *
  * @module
  */
 

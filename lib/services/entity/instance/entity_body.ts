@@ -48,6 +48,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   readonly #cell: EntityCell;
   readonly #instance: ActorHooks & { onIdle?(): unknown };
   readonly #methods: ClassBody;
+  /** Stores what callbacks change in the state between two turns. */
   readonly #late: LateChanges;
   /** The message that keeps the next one waiting until it is answered. */
   #exclusive: Envelope | undefined = undefined;

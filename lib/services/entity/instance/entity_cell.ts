@@ -3,6 +3,9 @@
  * extended with the entity's stored state and the writer of its record. Its messages come through
  * the `KeySlot` of its key, which outlives it.
  *
+ * A _cell_ is the runtime's side of an actor: its id, mailbox and lifecycle. _Side work_ is what
+ * the entity does in the background between its calls, as a workflow run does with its steps.
+ *
  * @module
  */
 

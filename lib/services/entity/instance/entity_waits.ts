@@ -8,6 +8,9 @@
  * Only one call of a cycle fails: among those that have not begun, the one whose sender has the
  * greatest key. So a probe is dropped at a waiting call whose sender has a greater key than its origin.
  *
+ * A _turn_ is the call, timer or hook that an entity runs now, and an _ask_ is a call that expects
+ * an answer.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * The part of `context()` that only an entity has: its key, its stored timers, `save` and `delete`.
  * It also has the output gate, which delays the entity's messages until its changes are stored.
  *
+ * Timers, `save` and `delete` work only in a _turn_: the call, timer or hook that the entity runs
+ * now, whose changes are stored or undone together.
+ *
  * @module
  */
 

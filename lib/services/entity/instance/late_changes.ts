@@ -6,6 +6,8 @@
  * reference that it has saved. To store that, the state is compared before each turn too, unless it
  * is large and has just been compared. No warning is logged if such a change is lost.
  *
+ * A _turn_ is one call, timer or hook of the entity, whose changes are stored or undone together.
+ *
  * @module
  */
 

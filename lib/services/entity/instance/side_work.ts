@@ -3,6 +3,8 @@
  * with its steps. Such work keeps the entity awake, and can store changes without going through the
  * mailbox.
  *
+ * It stores them in a _turn_: a transaction on the entity's state, like the one that each call has.
+ *
  * @module
  */
 

@@ -1,4 +1,12 @@
-/** Runs a call or a hook of an entity as one transaction: it is stored or undone before it ends. */
+/**
+ * Runs a call or a hook of an entity as one transaction, a _turn_. Its changes are stored or undone
+ * before it ends.
+ *
+ * The `writer` stores the commits in order. It is _settled_ when no write or check is pending, and
+ * its `confirm` checks that no other instance of the entity has stored meanwhile.
+ *
+ * @module
+ */
 
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { isThenable } from "../../../actors/actor/classes/methods.ts";

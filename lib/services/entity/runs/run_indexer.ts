@@ -2,6 +2,9 @@
  * Answers `list` and `counts` of a workflow on a node that hosts it. It keeps the storage's index
  * of the runs up to date, and reads it. `run_search.ts` is the caller's side.
  *
+ * The index is organized by _tenant_, the first part of a run's id if that is an array. A listing
+ * is a generator that the caller advances with one call for each `yield`, so no call takes long.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * Implements an entity's `storedList` field. The list's _head_, its entry in the entity's record,
  * says which indexes exist, so no read has to search.
  *
+ * A read sees a _view_ of the list: its current `head`, the `base` head whose items the storage
+ * has, and the `pending` changes that are not committed yet.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * Implements an entity's `storedMap` field: a map whose entries are stored one by one beside the
  * entity's record, and read on demand.
  *
+ * A read puts the `pending` changes, which are not committed yet, on top of the `base`, the map as
+ * the storage has it. Each change needs the map's _head_, its entry in the entity's record.
+ *
  * @module
  */
 

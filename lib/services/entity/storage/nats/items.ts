@@ -17,6 +17,10 @@
  * Writers delete the messages that they replace. A limit of one message per subject would not work:
  * a current server does not record such removals, so a deleted item would return after a crash.
  *
+ * A record carries a _backlog_: its committed changes that may not be applied here yet. Changes
+ * that are too large for it go into a _spill_, separate messages in this stream that the backlog
+ * names.
+ *
  * @module
  */
 

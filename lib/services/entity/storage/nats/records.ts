@@ -2,6 +2,9 @@
  * Reads and writes the records of an entity class in its NATS key-value bucket. The revision of a
  * record is its sequence number in the bucket's stream.
  *
+ * A record's message may also carry a _backlog_: changes to the entity's lists and maps that may
+ * not be in the stream of items yet. A _marker_ is the message that says that a key is deleted.
+ *
  * @module
  */
 

@@ -5,6 +5,10 @@
  * One node at a time changes it, under the lock of the workflow's row in `run_fills`. That node never
  * waits for a writer of records, so the two cannot deadlock.
  *
+ * Triggers _mark_ each written record in `changed_runs`, and `catchUp` indexes the marked ones.
+ * Records from before the triggers are indexed once, which is the _fill_. A run's _tenant_ is the
+ * first part of its id, if that is an array.
+ *
  * @module
  */
 

@@ -4,6 +4,9 @@
  *
  * The reads of many keys share a query, and their writes a commit.
  *
+ * An import _stages_ items: it writes them before the record that refers to them. Items that are
+ * trimmed or dropped become _garbage_, which a _sweep_ deletes in the background.
+ *
  * @module
  */
 

@@ -4,6 +4,10 @@
  *
  * Its tables do not raise the version of the file, so nodes of 0.2.0 go on using it.
  *
+ * Triggers _mark_ each written record in `changed_runs`, and `catchUp` indexes the marked ones.
+ * Records from before the triggers are indexed once, which is the _fill_. A run's _tenant_ is the
+ * first part of its id, if that is an array.
+ *
  * @module
  */
 

@@ -55,6 +55,7 @@ export class Session {
    * then does not tidy the file up either.
    */
   readonly #counter: WriteCounter | undefined;
+  /** Removes the copies of deleted data that SQLite leaves in the file. */
   readonly #strays: StrayCopies | undefined;
   readonly #warnings: RateLimitedWarnings;
   /** The writes that are not committed yet. */

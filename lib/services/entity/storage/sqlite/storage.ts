@@ -2,6 +2,11 @@
  * The entity backend `"sqlite"`: a file for each class, with one row for the record of each key,
  * and one for each item of a stored list or map.
  *
+ * An import _stages_ items: it writes them before the record that refers to them. Items that are
+ * trimmed or dropped become _garbage_, which a _sweep_ deletes in batches. A file is _extended_
+ * once it has the tables for items. It then also has a _floor_, the highest revision that was
+ * deleted, above which new records begin.
+ *
  * @module
  */
 
