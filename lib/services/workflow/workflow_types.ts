@@ -232,7 +232,7 @@ export interface ChildOptions<Args extends unknown[] = unknown[]> {
   readonly args: Readonly<Args>;
   /**
    * The item that the child works on, as for a step. The child's id is then such as
-   * `["r1", "ask#=ann"]`, and has at most 512 bytes like any other.
+   * `["r1", "ask#=ann"]`, and has at most 1 024 bytes like any other.
    *
    * @default none: the child is identified by its count
    */

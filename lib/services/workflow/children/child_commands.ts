@@ -8,6 +8,9 @@
  *
  * Commands, answers and ends travel between nodes, and links are stored, so their fields are fixed.
  *
+ * A child's `birth` is the index of the record in the parent's journal that has asked for it. Its
+ * `round` is the same at first, and then the index of each retry that asks for the child again.
+ *
  * @module
  */
 

@@ -3,6 +3,10 @@
  * children their commands, such as to start or to cancel, through an outbox that repeats them until
  * they arrive. It also records the outcomes that the children report in the parent's journal.
  *
+ * For each child, the journal has the parent's `wish`, the state that it wants the child in, and
+ * the `phase` that the child has reported. `birth` is the index of the record that has asked for
+ * the child, and `round` that of the last retry that has asked for it again, or else `birth`.
+ *
  * @module
  */
 

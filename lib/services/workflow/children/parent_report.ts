@@ -2,6 +2,9 @@
  * Reports the outcome of a child workflow run to the parent run that has started it. The report
  * goes through the child's outbox, which repeats it until it is delivered.
  *
+ * The child's stored _link_ identifies the parent's request that it answers, and says whether the
+ * parent has received the outcome.
+ *
  * @module
  */
 

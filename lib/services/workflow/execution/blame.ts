@@ -2,6 +2,9 @@
  * Finds the step or other entry of the journal that has made a workflow throw, so that a retry of
  * the failed run knows where to continue.
  *
+ * An _entry_ is a step, sleep, wait or child run, and the one that is blamed is the _culprit_. A
+ * _draft_ is the partial result that a step saves after a failure or a cancel.
+ *
  * @module
  */
 

@@ -5,6 +5,9 @@
  * promise the workflow awaits. Nothing here begins a step or settles an entry. `Turns`, the loop
  * that drives the workflow's code, does that.
  *
+ * The `gate` decides whether replayed code fits the journal, and _holds_ new records back until
+ * then. `blame` tracks which entry has made the workflow throw, and `mistakes` logs warnings.
+ *
  * @module
  */
 

@@ -12,6 +12,10 @@
  * `ReplayGate` decides whether code that differs from its journal pauses the run, and `Replay` what
  * happens otherwise. `Cancellation` has the rules for cancels.
  *
+ * An _entry_ is a step, sleep, wait or child run that the workflow has asked for. A _turn_ is one
+ * pass of the execution's loop, which settles the promise of at most one entry. `home` is the run
+ * that owns the execution.
+ *
  * @module
  */
 

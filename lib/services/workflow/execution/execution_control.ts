@@ -3,6 +3,10 @@
  * internal operations on a run that only `lib/ai` uses, such as pausing the run or reading its
  * output.
  *
+ * An _entry_ is a step, sleep, wait or child run in the run's journal. A _loop_ is the AI SDK's
+ * loop of model and tool calls. A timeout that ends one is recorded, so that a replay ends the loop
+ * at the same place.
+ *
  * @module
  */
 

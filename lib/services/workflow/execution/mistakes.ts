@@ -2,6 +2,9 @@
  * Watches the running code of a workflow for mistakes that do not stop its run, such as a step that
  * is never awaited, and logs warnings.
  *
+ * An _entry_ is a step, sleep, wait or child run that the workflow has asked for. Entries have the
+ * same `turn` if no other was settled between the requests for them, as in a `Promise.race`.
+ *
  * @module
  */
 

@@ -6,6 +6,9 @@
  * _postponed_ if the run lets no step begin yet. After an attempt, a step has ended, pauses in
  * `OpenWaits`, or is fresh again. A step that is queued at a rate limit pauses there too.
  *
+ * A step that was running when its process died is a _suspect_. It may have to wait in `Suspects`,
+ * so that another crash is not blamed on other steps.
+ *
  * @module
  */
 

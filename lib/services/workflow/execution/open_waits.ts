@@ -2,6 +2,9 @@
  * Tracks what a running workflow waits for: sleeps, waits for events, timeouts, and pauses between
  * the attempts of a step. It decides which of these ends next.
  *
+ * Each of them is an _entry_ of the run's journal. A _slot_ is the run's permission to work under
+ * the option `concurrency`.
+ *
  * @module
  */
 

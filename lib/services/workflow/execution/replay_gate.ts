@@ -8,6 +8,9 @@
  * would then ship. Only a result that `durable` refuses pauses the run later too, since a model
  * step may end on a node with other code.
  *
+ * An _entry_ is a step, sleep, wait or child run in the journal. It is _unasked_ if this replay has
+ * not requested it, and _binding_ if unchanged code is certain to request it.
+ *
  * @module
  */
 

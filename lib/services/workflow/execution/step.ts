@@ -3,6 +3,10 @@
  * has ended. An attempt may have to wait for a backoff, for a rate limit, or for its turn after a
  * crash.
  *
+ * A step that was running when its process died is a _suspect_. Suspects run again in ever smaller
+ * _groups_, until the one that kills its process dies alone. A _slot_ is the run's permission to
+ * work under `concurrency`. The step's _entry_ is what the run's journal has recorded about it.
+ *
  * @module
  */
 

@@ -7,6 +7,10 @@
  * ready does a turn do anything new. A first run and a replay thus go through the same turns, and
  * their promises settle in the same order.
  *
+ * An entry is _ready_ once the journal has its end. Before anything new, a replay has to pass its
+ * _gate_, the check that the code fits the journal. Its _crash guard_ then waits to see that the
+ * replay has not killed the process.
+ *
  * @module
  */
 

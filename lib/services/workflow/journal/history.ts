@@ -3,6 +3,15 @@
  * to the run. `History` applies the records one by one, and keeps the run's steps, waits, events
  * and end. Replays, live runs and `status` all use it.
  *
+ * Some terms that the rules for retries and crashes use:
+ *
+ * - The _culprit_ is the step or child whose failure has ended the run.
+ * - An _item_ is a step or child with the option `key`, such as one customer of a batch.
+ * - A _draft_ is the partial result that a step saves after a failure or a cancel.
+ * - A _suspect_ is a step that was running when its process died.
+ * - A _round_ of a run lasts from its start or a `continueWith` to the next. A child begins a new
+ *   round with each retry that asks for it again.
+ *
  * @module
  */
 
@@ -40,7 +49,9 @@ export interface Entry {
   token: number | undefined;
   /** How many suspects ran together at most in the last attempt, if that is known. */
   group: number | undefined;
+  /** What the step saves, if it does nothing else. Such a step undoes no earlier work. */
   saves: Saved | undefined;
+  /** Whether the step is a suspect that waits for its turn. */
   isHeldBack: boolean;
   /** Set while the step waits for a rate limit. */
   limited: LimitedWait | undefined;
@@ -56,6 +67,7 @@ export interface Entry {
   /** The name of the event that a `waitFor` with a list has consumed. */
   taken: string | undefined;
   hasOutput: boolean;
+  /** Whether a replay has gone on without the entry, since the code has changed. */
   isSkipped: boolean;
   /**
    * Whether the entry began after the failure of an item that a retry has reopened. A replay may

@@ -163,7 +163,7 @@ export type StepRecord =
   }
   /** In format 3: the rate limit has notified the queued step that its turn has come. */
   | { readonly kind: "called" }
-  /** A suspect waits for its turn. */
+  /** A _suspect_, a step that was running when its process died, waits for its turn. */
   | { readonly kind: "held" }
   /** Another suspect has joined the running attempt, which began alone. */
   | { readonly kind: "joined" }

@@ -5,6 +5,10 @@
  * A step that began after a failure may be its clean-up, such as a refund. The one exception is a
  * step with another `key` than the failed one, since that step works on another item of a batch.
  *
+ * An _entry_ is a step, sleep, wait or child run in the journal, and the _culprit_ is the one whose
+ * failure has ended the run. A retry _forgets_ an entry by dropping it, so that it runs anew. A
+ * step with `saves` only saves a result or a _draft_ (a partial result), and so undoes nothing.
+ *
  * @module
  */
 

@@ -5,6 +5,10 @@
  * The limiter is an entity of the runs' class, under a reserved key. So it shares the runs'
  * storage, hosts and backups, and it still empties its queue when a deploy has removed the limits.
  *
+ * A slot is the permission to work, and a _ticket_ is a run's request for one. The _book_ has the
+ * tickets that hold a slot, and the `shares`: how many are held and queued for each concurrency
+ * key.
+ *
  * @module
  */
 

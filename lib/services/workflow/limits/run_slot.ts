@@ -3,6 +3,9 @@
  * _slot_. It asks the workflow's limiter for one when it has work, and gives it back when it has
  * none.
  *
+ * Each request is a numbered _ticket_. The stored `isTold` says whether the limiter knows the
+ * ticket's current phase: queued, held or free.
+ *
  * @module
  */
 

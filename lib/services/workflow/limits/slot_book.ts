@@ -6,6 +6,9 @@
  * The queue is stored. While it is short, the book also keeps the tickets that it has queued in
  * memory. It reads no storage for a concurrency key whose tickets are all in memory.
  *
+ * A ticket's _place_ is its key in the stored queue. `shares` counts the held and queued tickets of
+ * each concurrency key, and picks the key that is served next.
+ *
  * @module
  */
 

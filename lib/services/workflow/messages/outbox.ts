@@ -6,6 +6,9 @@
  * of the entity creates them again, and the run's stored timer starts that instance. A receiver
  * must therefore expect repeats, also of a message that a later message has overtaken.
  *
+ * A _topic_ names what a message is about, such as one child. A _turn_ is one transaction on the
+ * entity's state.
+ *
  * @module
  */
 

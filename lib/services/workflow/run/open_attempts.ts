@@ -7,6 +7,9 @@
  * the node: a member of the cluster is expected to report, while any other process proves that it
  * is alive by renewing the run's lease, the stored time until which it claims to work on the run.
  *
+ * An attempt that an earlier instance of the run's entity began sends _reports_ with its output and
+ * outcome. Every attempt gets _receipts_, which say how much of it is stored, or that it is over.
+ *
  * @module
  */
 

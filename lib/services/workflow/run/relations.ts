@@ -4,6 +4,9 @@
  *
  * A run with any of these relations is stored with entity version 2, which 0.2.0 refuses.
  *
+ * The _outbox_ sends each message after the write that has caused it, and repeats it until it is
+ * delivered. The _summary_ is the run's stored `state`.
+ *
  * @module
  */
 

@@ -7,6 +7,11 @@
  * memory if the call has changed it. `loaded_run.ts` says when the run is then replayed, stored and
  * unloaded.
  *
+ * A _slot_ is the permission to work under `concurrency`, and a _ticket_ is a request for one. A
+ * _permit_ bounds how many runs a node loads at once. The _lease_ is the stored heartbeat of a
+ * working run. It is _foreign_ if a _replica_ holds it, a process that uses the same storage from
+ * outside of this cluster.
+ *
  * @module
  */
 

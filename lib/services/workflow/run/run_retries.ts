@@ -6,6 +6,10 @@
  * Like those of `run_changes.ts`, these functions work in memory. `RunKeeper` loads the run before,
  * and continues and stores it afterwards.
  *
+ * The `culprit` is the step whose failure has ended the run. A _clean-up_ is a step that began
+ * after that failure, and so may have undone earlier work, as a refund does. A _draft_ is the
+ * partial result that a step saves after a failure or a cancel.
+ *
  * @module
  */
 

@@ -32,6 +32,9 @@
  * Steps begin only while the code is `running` and the instance is `active`. No instance becomes
  * `active` again: the run continues in a new `LoadedRun`.
  *
+ * A replay's `guard` finds out whether the replay kills its process. A _suspect_ is a step or
+ * replay that was running when its process died.
+ *
  * @module
  */
 
