@@ -3,6 +3,9 @@
  * its kind, each frame goes to the part of the link that handles calls, streams, watches or large
  * messages.
  *
+ * A large (bulk) message arrives in chunks, so small ones can overtake it. Messages for the same
+ * actor or stream therefore wait behind it, in a queue that is called a lane.
+ *
  * @module
  */
 

@@ -3,6 +3,10 @@
  * The bytes are cut into pieces, or kept as whole buffers if the connection can hand those over to
  * the other side.
  *
+ * A message consists of its body (the encoded value) and the large buffers that are sent beside it.
+ * A part with `isOwn` was given away with `transfer()`, and so need not be copied. Any other part
+ * is borrowed: its owner may still write to it.
+ *
  * @module
  */
 

@@ -11,6 +11,11 @@
  * drop   = id                                 the rest of the message is not sent
  * ```
  *
+ * The body is the encoded value, and its out-of-band buffers are the large ones that are sent
+ * beside it. Until they leave as chunks, the bytes are held as pieces (`content.ts`), whose copies
+ * lie in pooled buffers, the slabs. The window limits the bytes that are sent and not yet
+ * acknowledged.
+ *
  * @module
  */
 

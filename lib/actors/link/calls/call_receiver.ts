@@ -2,6 +2,9 @@
  * The receiving side of calls over a link. It delivers the calls that another node or thread (the
  * peer) sends to actors of this node, and sends their answers back.
  *
+ * An ask is a call with an answer, and a tell one without. A refusal tells the caller that no actor
+ * has handled its call, so it can be sent elsewhere; after a failure, it may have been handled.
+ *
  * @module
  */
 
@@ -34,9 +37,11 @@ export interface CallReceiverParts {
   readonly link: { readonly nodeId: NodeId; readonly isUp: boolean };
   readonly writer: FrameWriter;
   readonly bodies: BodyReader;
+  /** Counts the memory that this link's received messages take here, up to a limit. */
   readonly load: InboundLoad;
   readonly ids: LinkIds;
   readonly names: ReceivedNames;
+  /** Queues the calls to an actor (its lane) behind a large one that is still arriving. */
   readonly order: DeliveryOrder;
 }
 

@@ -2,6 +2,10 @@
  * The sending side of calls over a link. It sends calls to the actors of another node or thread
  * (the peer), and settles their promises when the answers arrive.
  *
+ * An ask is a call with an answer, and a tell one without. `from` is the message whose handler
+ * makes the call, if an actor calls. A call is refused if certainly no actor has handled it; its
+ * `onRefused` may then send it elsewhere.
+ *
  * @module
  */
 

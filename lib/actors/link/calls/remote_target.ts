@@ -2,6 +2,9 @@
  * What a reference does with its calls when its actor is on another node or thread: it sends them
  * over the link to that node or thread, which it opens first if necessary.
  *
+ * `GatedTarget` calls `askNow` and `tellNow` once a message may leave. `onRefused` is the caller's
+ * fallback for a message that certainly no actor has handled: it may send the message elsewhere.
+ *
  * @module
  */
 

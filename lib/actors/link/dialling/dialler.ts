@@ -8,6 +8,10 @@
  * A dial ends as soon as any link to its node is up. The node may be one that can dial out but cannot
  * be dialled, and a connection that comes late must not replace a link that is in use.
  *
+ * The handshake begins with a `hello`, which carries this node's introduction: its id, address and
+ * incarnation (a counter that it raises to refute its death). With `isOnlyLink`, the `hello` tells
+ * the other node to replace any link that it still has to this one.
+ *
  * @module
  */
 

@@ -5,6 +5,9 @@
  * With a passphrase, time passes between `hello` and the proof. Meanwhile the other node may be
  * declared dead, or another link to it may come up, so the listener decides twice.
  *
+ * The dialler sends `hello`, and the listener answers with `welcome`; each carries the
+ * `Introduction` of its sender. The dialler's proof of the passphrase follows in a `confirm`.
+ *
  * @module
  */
 

@@ -2,6 +2,10 @@
  * Turns a new connection between two nodes into a link. It runs the handshake, as the dialling or
  * the listening side, and afterwards passes all frames that arrive to the `Link`.
  *
+ * The dialler sends four fixed bytes (the magic) and a `hello`, and the listener answers with
+ * `welcome` or `reject`. With a passphrase, each side then sends a proof that it knows it, in a
+ * `confirm`. `handshake_messages.ts` has the diagram.
+ *
  * @module
  */
 

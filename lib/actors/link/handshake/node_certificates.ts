@@ -34,8 +34,14 @@ export interface NodeCertificatesOptions {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Makes a key and a certificate, signed by the first authority. */
   readonly certify: Certifier;
+  /**
+   * Secrets from which the certificate authorities are derived, one for each passphrase that is
+   * accepted. That of this node's own passphrase is first.
+   */
   readonly authoritySeeds: CertificateRequest["authoritySeeds"];
+  /** The same for older nodes, which count a passphrase's trailing line breaks as part of it. */
   readonly formerSeeds?: CertificateRequest["formerSeeds"];
 }
 

@@ -2,6 +2,9 @@
  * The consumer's end of a stream whose producer is on another node or thread (the peer). It buffers
  * the items that arrive over the link, and grants the producer credit for more as they are read.
  *
+ * Unread items count towards the load of the link: the memory that the peer's messages take here,
+ * which has a limit.
+ *
  * @module
  */
 

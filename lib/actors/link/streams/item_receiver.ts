@@ -19,7 +19,9 @@ export interface ItemReceiverParts {
   readonly writer: FrameWriter;
   readonly bodies: BodyReader;
   readonly streams: StreamTable;
+  /** Counts the memory that this link's received messages take here, up to a limit. */
   readonly load: InboundLoad;
+  /** Queues the items of a stream (its lane) behind a large one that is still arriving. */
   readonly order: DeliveryOrder;
 }
 
