@@ -15,6 +15,10 @@
  * A node with a head has a `FollowerView` instead of the `GossipView`, the head a `HeadView`, and a
  * visitor a `VisitorView`.
  *
+ * A view is what this node believes about the cluster: its member nodes, and the names under which
+ * their actors are registered. Nodes either gossip, or are followers of a head, a central node that
+ * tells them all of this. A visitor uses a cluster without being a member, and polls one.
+ *
  * @module
  */
 

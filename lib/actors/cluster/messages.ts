@@ -1,4 +1,13 @@
-/** The messages with which the nodes of a cluster exchange members, names and loads. */
+/**
+ * The messages with which the nodes of a cluster exchange members, the names of their actors (as
+ * registry entries), and their loads (mainly their numbers of actors).
+ *
+ * `probe`, `probe-for`, `ack` and `nack` detect failures, as in SWIM. With `sync`, `summary` and
+ * `names`, two nodes compare what they know (`gossip/anti_entropy.ts`). For that, members are
+ * divided into 16 buckets by their ids, and each member numbers the changes of its names.
+ *
+ * @module
+ */
 
 import { isIdText, type NodeId } from "../../base/address.ts";
 import { isNodeUrl, toWireAddress } from "../wire/node_url.ts";

@@ -1,6 +1,7 @@
 /**
  * Finds named actors anywhere in the cluster. It looks them up in this node's own copy of the
- * cluster's names (its view), and can wait for a name to appear.
+ * cluster's names (its view), and can wait for a name to appear. Several nodes may each have an
+ * actor with the same name; these are its instances.
  *
  * @module
  */
@@ -63,6 +64,7 @@ export interface NameLookupOptions {
 interface Cache {
   readonly view: KnownNames;
   readonly revision: number;
+  /** Whether each actor is restarting, which its node announces by an extra name, the mark. */
   readonly marks: Map<ActorId, boolean>;
   list?: readonly NamedActors[];
 }

@@ -14,6 +14,10 @@
  * If two nodes know the same, only the small `sync` is sent. A member's bucket is the first digit
  * of its id, so one change in a large cluster does not lead to a comparison of all members.
  *
+ * Each member numbers the changes of its own actor names. A list (`NameList`) says what a node
+ * knows of one member, the owner: the numbers of its live names, and the floor, the number up to
+ * which all changes are known. An entry is one name with its actor.
+ *
  * @module
  */
 

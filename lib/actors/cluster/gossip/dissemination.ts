@@ -5,6 +5,9 @@
  * Updates travel in two ways: in rounds of `gossip` messages to a few random members, and with all
  * other messages, such as probes.
  *
+ * A node's load is mainly the number of its actors. The `ring` holds the other members that are
+ * alive or suspect.
+ *
  * @module
  */
 

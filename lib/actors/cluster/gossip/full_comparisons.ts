@@ -12,6 +12,9 @@
  * Usually a `sync` is answered only where the hashes differ, so nobody can tell whether more is to
  * come. Without hashes all buckets differ.
  *
+ * A comparison (`anti_entropy.ts`) divides the members into 16 buckets by the first digit of their
+ * ids. A `summary` has the members of one bucket, and `names` messages fetch their actors' names.
+ *
  * @module
  */
 

@@ -4,6 +4,10 @@
  * Only the node on which an actor runs changes the entry of its name, so entries are merged without
  * conflicts; {@link OwnedNames} explains how.
  *
+ * That node is the entry's owner, and numbers its changes (`version`). The floor of an owner is the
+ * number up to which all its changes are known. A `NameList` has the floor and the numbers of the
+ * live names, so that two nodes can compare what they know.
+ *
  * @module
  */
 

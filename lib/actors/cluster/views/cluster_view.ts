@@ -3,6 +3,8 @@
  *
  * There are three ways to get this knowledge: {@link GossipView} for nodes that gossip,
  * {@link HeadView} for a head, and {@link FollowerView} for the nodes that are attached to a head.
+ * A head is a central node that replaces gossip. Non-members and worker threads copy the view of a
+ * member, in a `VisitorView` or a `MirroredView`.
  *
  * A view has neither timers nor links. {@link ViewDriver} tells it the events (a message, a link,
  * the time) and sends the messages that it makes. All times are milliseconds of one monotonic

@@ -6,6 +6,10 @@
  * are linked and with every probe, and passes nothing on to others. While the head is away, the
  * follower keeps what the head last sent.
  *
+ * From time to time it also starts a comparison, to find what was lost: it sends hashes (`sync`),
+ * the head answers with a `summary` of each bucket of members that differs, and `names` messages
+ * fetch the missing actor names; see `../gossip/anti_entropy.ts`.
+ *
  * @module
  */
 

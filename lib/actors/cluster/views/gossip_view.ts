@@ -5,6 +5,11 @@
  * It combines the parts of the protocol: probes and suspicions (SWIM), the dissemination of
  * updates, and comparisons that find what gossip has missed.
  *
+ * In a comparison, one node sends hashes (`sync`), the other answers with a `summary` of each
+ * bucket of members that differs, and `names` messages fetch the missing actor names. A joining
+ * node asks for everything, in a full comparison. A time `at` is that of the clock, and `now` is
+ * the running time, which leaves out the pauses of this process.
+ *
  * @module
  */
 

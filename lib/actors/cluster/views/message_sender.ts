@@ -2,6 +2,9 @@
  * Writes the messages about the cluster's members and actor names to the links of a node. It splits
  * them into parts of limited size, and spreads long answers over several turns of the event loop.
  *
+ * The long answers are those to another node that compares its state with this one's: a `summary`
+ * lists members, and a `names` message carries actor names. All parts but the last are `gossip`.
+ *
  * @module
  */
 

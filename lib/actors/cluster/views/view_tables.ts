@@ -3,6 +3,10 @@
  * same three tables: members, actor names and loads. The subclasses (gossip, head, follower,
  * visitor) differ in how they keep the tables up to date.
  *
+ * The names are entries of the `registry`, and the owner of a name is the node of its actor. A load
+ * is mainly the number of a node's actors. In a comparison, two nodes check their tables against
+ * each other. A node that shuts down withdraws its names: only the node itself still finds them.
+ *
  * @module
  */
 

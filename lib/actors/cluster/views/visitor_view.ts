@@ -7,6 +7,10 @@
  * believes. It never says anything about a member: a laptop on a bad network must not make a node
  * suspect.
  *
+ * In a comparison, the visitor sends a `sync`. The member, its informant, answers with 16 `summary`
+ * messages, one for each bucket into which members are divided by their ids. The visitor then asks
+ * for the actor names that differ, in one `names` message for each bucket.
+ *
  * @module
  */
 
