@@ -5,6 +5,9 @@
  * caller ──► cell on the node ──► RelayBody ══ link ══► cell in the worker ──► the instance
  * ```
  *
+ * The instance is the user's object. A cell holds an actor's id, mailbox and lifecycle state, and
+ * its body is the adapter through which the instance is called. Here "the node" is the main thread.
+ *
  * @module
  */
 
