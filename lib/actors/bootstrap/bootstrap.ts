@@ -133,6 +133,7 @@ const OPTIONS = {
 /** Handles all calls of `bootstrap` in one process. Calls at the same time share the same tries. */
 export class Bootstrapper {
   readonly #options: BootstrapperOptions;
+  /** The latest run: one series of tries to start the system and join. */
   #run: BootstrapRetries | undefined = undefined;
   /** The run of the last call. `"nothing"`: neither Ray nor torchrun has started the process. */
   #last: BootstrapRetries | "existing" | "nothing" | undefined = undefined;

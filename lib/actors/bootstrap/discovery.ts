@@ -6,6 +6,9 @@
  * one finds the other. It keeps meeting the listed nodes that are no members, which also ends a
  * partition.
  *
+ * The `newcomer` is this node. To meet another node is to dial and link to it, which makes each a
+ * member of the other's cluster.
+ *
  * @module
  */
 
@@ -73,6 +76,7 @@ async function listedAddresses(
 class Meeting implements AsyncDisposable {
   readonly #cluster: string;
   readonly #newcomer: Newcomer;
+  /** The database client and the list of nodes, which this node shares with its storages. */
   readonly #shared: SharedSchema;
   #isMeeting = false;
 

@@ -2,6 +2,9 @@
  * Keeps the log of seeds up to date while a node is a member of its cluster. The log lies in the
  * store of Ray or torchrun, and names the node through which new ones join (the seed).
  *
+ * The log consists of numbered records, of which the last one is valid. A node claims the role of
+ * the seed by adding the next one. The `newcomer` is this node, also after it has joined.
+ *
  * @module
  */
 
