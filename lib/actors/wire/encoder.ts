@@ -2,6 +2,11 @@
  * The encoder of messages: writes values as MessagePack with extension types. See `codec.ts` for
  * what can be encoded.
  *
+ * The encoded bytes are the body of a message. Large buffers can be left out of it and sent beside
+ * it (out of band), which saves a copy. The hooks `detach` an actor reference or a stream: they
+ * return what is sent in its place. `hasValueForms` says that the receiver knows the newer
+ * extensions, for iterators, matches of regular expressions and streams that keep their class.
+ *
  * @module
  */
 
