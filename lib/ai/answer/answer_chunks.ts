@@ -6,6 +6,9 @@
  * approvals, and whatever steps emit. But the output has passed none of the SDK's transforms. So
  * each streamed model call, with the results of its tools, comes from the stream instead.
  *
+ * A _sub-agent_ is an agent that runs inside a tool of the same run. It reads its stream with a
+ * `readAnswer` of its own.
+ *
  * @module
  */
 
@@ -53,6 +56,9 @@ export async function chunksOf(
 
 /**
  * Copies the output, but with the stream's chunks in place of those that its calls have emitted.
+ *
+ * @param own The model calls of the stream that was just read.
+ * @param calls All streamed model calls of the run, by the ids of their steps.
  */
 async function weave(
   own: readonly StreamedCall[],

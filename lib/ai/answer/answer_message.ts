@@ -3,6 +3,9 @@
  * a client would. It also removes or completes the unfinished parts that a model would refuse when
  * it later gets the message as history.
  *
+ * A _round_ is one call of the model with its tool results: the parts from one `step-start` to the
+ * next.
+ *
  * @module
  */
 

@@ -5,6 +5,9 @@
  * The step reads the whole answer and emits it while it arrives. The SDK gets the answer only when
  * the step is stored, so it gets the same in each replay, and runs no tool inside the step.
  *
+ * With the answer it stores a _verdict_ on each tool call: whether the call is valid, has an
+ * approval rule, and how it runs. Replays follow the verdicts, also after a deploy.
+ *
  * @module
  */
 
@@ -64,6 +67,7 @@ export interface ModelRules {
 export interface ModelPlan extends Partial<ModelRules> {
   readonly name: string;
   readonly options: StepOptions | undefined;
+  /** Runs the steps, and emits their chunks to the run's output. */
   readonly steps: Steps;
   readonly tools: ToolSet;
   readonly verdicts: Verdicts;
@@ -71,7 +75,10 @@ export interface ModelPlan extends Partial<ModelRules> {
   readonly telemetry: RunTelemetry;
 }
 
-/** What the step of one call needs. Only a streamed call has a `watcher`. */
+/**
+ * What the step of one call needs. `callee` describes the model for the dashboard. Only a streamed
+ * call has a `watcher`, which learns the step's id and is called before a cancel.
+ */
 type StepPlan = ModelPlan & { readonly callee: Callee; readonly watcher?: StepWatcher };
 
 /** The result of `doGenerate` or of `doStream`. After a deploy, the SDK may want the other form. */

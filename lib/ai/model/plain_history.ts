@@ -110,6 +110,7 @@ function plainPart(part: AssistantPart): AssistantPart[] {
   return isSigned || isEmpty || isOfProvider(part) ? [] : [bare];
 }
 
+/** Whether a part has data that only its provider understands, and may later refuse. */
 function isBound(part: AssistantPart): boolean {
   return part.providerOptions !== undefined || isOfProvider(part);
 }

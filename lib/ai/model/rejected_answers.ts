@@ -26,6 +26,9 @@ export function blameIfRejected(
 }
 
 /**
+ * Returns a function that scores how well an error matches this answer, from 0 (unrelated) to 2.
+ * The step with the highest score is blamed.
+ *
  * The error for an answer that does not fit has its text, unless a middleware has changed that. An
  * answer that was cut off before its text gives no output at all.
  */

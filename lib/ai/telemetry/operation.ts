@@ -6,6 +6,9 @@
  * The SDK reveals its operations and their `timeout` only to telemetry integrations. So `durable`
  * always adds an integration, which forwards the events to those of the user.
  *
+ * A `Report` does the forwarding for one operation. It holds each start event back until `open` is
+ * called for its span, so that replayed calls are not reported again.
+ *
  * @module
  */
 

@@ -5,6 +5,9 @@
  * stream. And no timer of the SDK fires in a replay, so the journal has to say where one has ended
  * the loop.
  *
+ * The loop is that of one _operation_: a call of `generateText` or `streamText`, which alternates
+ * between the model and its tools. A timeout is _recorded_ when it is stored in the run's journal.
+ *
  * @module
  */
 

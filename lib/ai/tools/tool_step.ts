@@ -3,6 +3,11 @@
  * A tool that is listed in `inWorkflow` runs as workflow code instead. A call first waits for its
  * approval, if it needs one, and its result or error is emitted to the run's output.
  *
+ * A _sub-agent_ is an agent that runs inside a tool in `inWorkflow`. By default it emits nothing,
+ * so its requests for approval are _relayed_: the outer agent emits them under a new id. `verdicts`
+ * has the tool calls that the model's steps have stored, and whether each was valid and had an
+ * approval rule.
+ *
  * @module
  */
 

@@ -7,6 +7,10 @@
  * verdict on each call: whether it is valid, has a rule, and how it runs. Replays follow the
  * verdict. Where they cannot, the run pauses.
  *
+ * `durable` is the function that wraps a model and its tools as steps. A workflow may call it
+ * several times, and each such call, "a `durable`" below, has its own tools and its own `Verdicts`.
+ * "Today" means in the code that runs now, which may be newer than the verdict.
+ *
  * @module
  */
 
