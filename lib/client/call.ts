@@ -45,12 +45,14 @@ export class Call implements Exchange {
   readonly #options: ClientCallOptions;
   readonly #start: number;
   readonly #answer = Promise.withResolvers<unknown>();
+  /** The streams in the call's arguments. */
   readonly #uploads: Upload[] = [];
   readonly #onAbort = () => this.abort(this.#options.signal?.reason);
   #args: Uint8Array = NO_BYTES;
   #timer: Timer | undefined = undefined;
   #connection: Connection | undefined = undefined;
   #items: ItemReceiver | undefined = undefined;
+  /** The id under which the gateway keeps the stream. Set only if the stream can be resumed. */
   #streamId: unknown = undefined;
 
   constructor(host: CallHost, target: CallTarget, args: unknown[], options: ClientCallOptions) {

@@ -48,6 +48,7 @@ export class Connection {
   /** Resolves when the connection has ended and its resources are released. */
   readonly closed: Promise<unknown>;
   readonly channel: Channel;
+  /** `"leaving"`: the gateway is shutting down. It finishes running calls, and takes no more. */
   state: "opening" | "open" | "leaving" | "closed" = "opening";
   limits: Welcome = { maxBodyBytes: 0, maxCalls: 0, heartbeatMs: 0 };
   /** The ids of the calls that have neither a result nor an open stream. */
