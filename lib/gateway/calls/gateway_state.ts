@@ -38,9 +38,14 @@ export interface Work {
 /** The state of a gateway for one system. It ends with the system. */
 export class GatewayState {
   readonly settings: GatewaySettings;
+  /**
+   * The system's clock and logger, and its signals for the start (`draining`) and the end (`ended`)
+   * of a shutdown.
+   */
   readonly resources: ServiceHost;
   readonly destinations: Destinations;
   readonly store: StreamStore;
+  /** The schemas and `allow` callbacks that still run for cancelled calls. */
   readonly abandoned: AbandonedChecks;
   readonly quotas: Readonly<Record<"calls" | "streams" | "resumable" | "connections", Quota>>;
   /** The methods that have returned a stream. A gateway does not know the classes of its actors. */

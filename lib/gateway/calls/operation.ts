@@ -4,6 +4,10 @@
  *
  * The steps are: quotas, arguments, schema, `allow`, the actor, and then the result or its stream.
  *
+ * `allow` is the gateway's option that authorizes a call. A _place_ is one unit of a quota, held as
+ * the function that gives it back. `target.rule` says how the method is exposed: its schema, and
+ * whether a client can resume its stream after a lost connection.
+ *
  * @module
  */
 
@@ -63,8 +67,10 @@ export type Outcome<T extends Encoded> = { readonly value: T } | OpenStream<T>;
 export class Operation<T extends Encoded> implements Work {
   readonly #gatewayState: GatewayState;
   readonly #request: OperationRequest<T>;
+  /** Carries the user, trace and deadline to the actor. Cancelling it aborts the actor's work. */
   readonly #call: ClientCall;
   readonly #start: number;
+  /** The call's span for telemetry, if the system has an observer. */
   readonly #observed: ObservedWork | undefined;
   readonly #outcome = Promise.withResolvers<Outcome<T>>();
   readonly #streamPlaces: (() => void)[] = [];

@@ -1,4 +1,11 @@
-/** The gateway's side of one connection: who its user is, whether it is alive, and how it ends. */
+/**
+ * The gateway's side of one connection: who its user is, whether it is alive, and how it ends.
+ *
+ * The client sends its token in a `hello` frame: first to be welcomed, and again whenever the
+ * gateway asks with `renew`. Bytes travel in _pieces_, socket messages of at most `PIECE_BYTES`.
+ *
+ * @module
+ */
 
 import {
   Frame,

@@ -1,4 +1,12 @@
-/** The gateway's side of the calls, streams and uploads on one connection of the client library. */
+/**
+ * The gateway's side of the calls, streams and uploads on one connection of the client library.
+ *
+ * An _upload_ is a stream in the arguments of a call. Streams and uploads have flow control: the
+ * sender needs _credit_, in bytes, from the receiver, and can have at most one _window_ of it. An
+ * `Operation` checks one call and delivers it.
+ *
+ * @module
+ */
 
 import { joinTraceContext } from "../../actors/actor/calls/trace_chain.ts";
 import { ReplyStream, toWebStream } from "../../actors/actor/reply_stream.ts";
