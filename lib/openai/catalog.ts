@@ -2,6 +2,10 @@
  * The models that the OpenAI router on one node serves, configured or discovered, and which users
  * may use them.
  *
+ * A _configured_ model is named in the option `models`. A _discovered_ one belongs to an external
+ * server that a node offers with `serveUpstream`. A model's _instances_ are the actors that answer
+ * for it, and its `sources` are their names.
+ *
  * @module
  */
 

@@ -2,6 +2,10 @@
  * Answers a request to the OpenAI API by calling the method `chat` of a model's actor. The answer
  * is streamed or sent as a whole, in the format of the route that was called.
  *
+ * Several _instances_ (actors) can serve a model, and an `Attempt` is one call to one of them. The
+ * answer arrives in _pieces_, each with one delta, while a `Completion` tracks its finish reason
+ * and token counts. A _discovered_ model is that of an external server, such as vLLM.
+ *
  * @module
  */
 

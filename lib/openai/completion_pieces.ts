@@ -2,6 +2,9 @@
  * Turns what the method `chat` of a model's actor yields into the pieces of an answer that clients
  * of the OpenAI API expect.
  *
+ * _Extras_ are non-standard fields that a model server sends beside a delta, such as llama.cpp's
+ * `timings`. They belong to the chunk or to its choice, and are passed on to the client.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * The life of one request in the OpenAI router, from the choice of an instance of its model,
  * through any failover to another one, to the end of the answer.
  *
+ * An _instance_ is an actor that answers for the model, and a _slot_ is room for one request there.
+ * An instance that stands for an external server has `facts` about it, such as its context length.
+ *
  * @module
  */
 

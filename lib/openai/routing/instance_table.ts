@@ -2,6 +2,10 @@
  * The OpenAI router's table of instances, the actors that answer for its models. It is kept in step
  * with the named actors of the cluster.
  *
+ * An instance either is a model itself, or stands for one model of an external server. Only the
+ * second kind has `facts`: that server's name, and its _slots_, the number of requests that it
+ * works on at once.
+ *
  * @module
  */
 

@@ -5,6 +5,10 @@
  * A request is bound to an instance only when a slot is free there, so a fast server gets more
  * requests than a slow one. All models share one queue, because they can share servers.
  *
+ * An _instance_ is an actor that answers for one model on one server. A request's `turn` identifies
+ * its conversation, which prefers the server that has it in its prompt cache. A server's `lastTurn`
+ * is unrelated: it orders servers by their latest request, for round robin.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * Writes the request bodies that `serveUpstream` sends to a model server, in a form that vLLM,
  * llama.cpp and Ollama all understand, and reads their answers.
  *
+ * _Extras_ are the non-standard fields of a chunk or a choice, such as llama.cpp's `timings`. They
+ * travel inside the delta to the router, the node that answers the client.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * The errors for the failures of an external model server, as they travel from the node that runs
  * `serveUpstream` to an OpenAI router, and from there to the client.
  *
+ * On that node, an _offer_ is the actor that passes the requests for one model on to the server. An
+ * error is _relayed_ if the client gets the server's own error object.
+ *
  * @module
  */
 
