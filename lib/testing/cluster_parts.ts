@@ -43,6 +43,7 @@ export class ClusterParts {
   readonly seed: number;
   readonly options: TestClusterOptions;
   readonly time: ClusterTime;
+  /** What all nodes share, such as the SQLite databases and the trace for reports. */
   readonly stage: Stage;
   readonly history: History;
   readonly nodes: VirtualNodes;

@@ -2,6 +2,11 @@
  * `ClusterTime`: advances the simulated clock of a `TestCluster` while the test waits for
  * something, and notices when the test hangs.
  *
+ * Time passes during an _explicit wait_ (`advance`, `run` or `until`), or _by itself_: always in
+ * the mode `"auto"`, and in the mode `"calls"` while a call of the test is pending. A _skip_ sets
+ * the wall clock ahead to the next stored timer, so that a sleeping workflow does not look like a
+ * hang.
+ *
  * @module
  */
 

@@ -5,6 +5,9 @@
  * While a `TestCluster` exists, globals such as `setTimeout` and `Math.random` are replaced. The
  * replacements use the clock and the random numbers of this owner.
  *
+ * The _stage_ is the state that all nodes of the cluster share. A `Place` says where code runs and
+ * who runs it, for reports.
+ *
  * @module
  */
 

@@ -2,6 +2,11 @@
  * The conformance tests for `EntityStorage`, the interface through which entities store their
  * state. They are exported so that the author of a storage can run them against it.
  *
+ * A storage keeps one _record_ for each key, and writes it only if it still has the expected
+ * _revision_. A key is _due_ at its record's `dueAt`. Optionally it keeps the _items_ of the
+ * entity's lists and maps (_collections_), which `commit` writes together with the record. An
+ * import writes _staged_ items before any record refers to them.
+ *
  * @module
  */
 

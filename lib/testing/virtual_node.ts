@@ -31,6 +31,7 @@ const STATE_TEXTS: Readonly<Record<NodeState, string>> = {
 /** What a node uses of its cluster. */
 export interface NodeContext {
   readonly seed: number;
+  /** What all nodes share, such as the SQLite databases and the trace for reports. */
   readonly stage: Stage;
   /** Starts the user's application. */
   readonly onStart: ((node: ClusterNode) => unknown) | undefined;

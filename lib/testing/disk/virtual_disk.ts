@@ -34,7 +34,9 @@ interface StoredFile {
 export class VirtualDisk implements NodeDisk {
   /** Called after each write. */
   onWrite: (() => void) | undefined = undefined;
+  /** What all nodes of the cluster share, such as the clock and the trace. */
   readonly #stage: Stage;
+  /** The name of the host, such as `node-1`. */
   readonly #lane: string;
   readonly #random: Random;
   readonly #files = new Map<string, StoredFile>();

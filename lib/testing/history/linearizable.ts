@@ -6,6 +6,9 @@
  * returns, it tries the orders of pending operations that end with this one. If no state is left,
  * that operation is the first one that cannot be explained.
  *
+ * Each pending operation has a _slot_: an index, reused after its answer, that is its bit in a
+ * state.
+ *
  * @module
  */
 

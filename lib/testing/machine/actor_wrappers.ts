@@ -6,6 +6,10 @@
  * the test waits for, and record calls for reports. A cell is the runtime's side of an actor, and a
  * target is where a reference leads.
  *
+ * A `machine` is the node's simulated process, and its `stage` is the state that all nodes share.
+ * An `owner` says whose code is running: `lane` is the name of its node, and `who` that of its
+ * actor.
+ *
  * @module
  */
 

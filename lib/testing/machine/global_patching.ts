@@ -5,6 +5,9 @@
  * This file has the mechanism. `globals.ts`, `timers.ts` and `outside_world.ts` say what is
  * replaced.
  *
+ * Each replacement gets the _owner_ of the running code: the simulated node or scenario, with its
+ * clock and random numbers. Code without an owner gets the original function.
+ *
  * @module
  */
 

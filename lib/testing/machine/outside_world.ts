@@ -2,6 +2,9 @@
  * Watches the simulated nodes of a `TestCluster` for real I/O, which a seed cannot repeat. It
  * refuses sockets, but only warns when they use real files or threads.
  *
+ * An `owner` says whose code is running, a node's or the test's (`side`). Its `stage` is the state
+ * that all nodes of the cluster share.
+ *
  * @module
  */
 

@@ -18,6 +18,7 @@ const REFUSAL_MS = 1;
 
 /** The node that a call goes through. */
 export interface CallingNode {
+  /** The name of the node's host, such as `node-1`. */
   readonly lane: string;
   readonly isKilled: boolean;
 }

@@ -5,6 +5,10 @@
  * The wrappers let simulated time pass while the test waits for one of their methods, run the
  * user's callbacks as code of the node, and record messages for reports.
  *
+ * A `machine` is the node's simulated process. Its `perform` lets time pass for an operation that
+ * the test has begun, and fails it if the node is killed. A _channel_ is a queue or a topic, and a
+ * _handle_ is anything opened on one, such as a writer, a reader or a job.
+ *
  * @module
  */
 

@@ -2,6 +2,11 @@
  * `VirtualMachine`: stands for the process of a simulated node in a `TestCluster`, from its start
  * until it stops or is killed. Each restart of the node makes a new one.
  *
+ * The _stage_ is the state that all nodes of the cluster share. An _owner_ gives running code its
+ * clock and random numbers, and says whether it belongs to a node or to the test. The system passes
+ * its references, actors and services to the `adopt…` methods, which wrap them so that the
+ * simulation sees their calls.
+ *
  * @module
  */
 

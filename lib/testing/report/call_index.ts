@@ -4,6 +4,11 @@
  *
  * The report of a failed `simulate` uses it to find likely causes; see `clues.ts`.
  *
+ * In an event, `lane` is the node, `who` is the actor or the part of the test, and `post` describes
+ * a message of a queue or a topic. Its `cause` is the call whose handler was running. A call has up
+ * to four _stages_, each an event: `sent`, `begun` and `finished` by the actor, and `settled` for
+ * the caller.
+ *
  * @module
  */
 

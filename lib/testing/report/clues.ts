@@ -2,6 +2,10 @@
  * Finds the clues for the report of a failed `simulate`, and chooses those that are related to the
  * failure. A clue is a suspicious pattern in the recorded run, such as a lost or repeated message.
  *
+ * In an event, `lane` is the node, `who` is the actor or the part of the test, and `post` describes
+ * a message of a queue or a topic. _Shrinking_ has removed the faults and steps that the failure
+ * does not need.
+ *
  * @module
  */
 

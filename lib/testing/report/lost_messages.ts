@@ -2,6 +2,10 @@
  * Searches a recorded simulation for calls, queue records and topic messages that nobody has
  * handled. The report of a failed `simulate` lists them as clues to the cause.
  *
+ * In an event, `lane` is the node, `who` is the actor or the part of the test, and `post` describes
+ * a message of a queue or a topic. A call has the events `sent`, `begun` (by the actor) and
+ * `settled` (for the caller), as far as it got.
+ *
  * @module
  */
 

@@ -2,6 +2,10 @@
  * `Relevance`: decides which actors and events of a simulation can have a part in its failure, so
  * that the report of `simulate` can leave out the others.
  *
+ * In an event, `lane` is the node, `who` is the actor or the part of the test, and `post` describes
+ * a message of a queue or a topic. A _step_ is one step of the test's workload, and the _root_ of a
+ * call is the first call of its chain.
+ *
  * @module
  */
 

@@ -2,6 +2,10 @@
  * Searches a recorded simulation for messages that have taken effect twice, and for the reason why
  * they were sent again. The report of a failed `simulate` lists them as clues to the cause.
  *
+ * An _effect_ is a changed field, a written file or a sent message. In an event, `lane` is the node
+ * and `who` is the actor or the part of the test. A call is `settled` when its caller has the
+ * answer or an error.
+ *
  * @module
  */
 

@@ -4,6 +4,10 @@
  * A successful call takes one line, and repetitions that changed nothing are folded. If that is
  * still too long, it keeps the lines that changed something, or are close to a fault or to the end.
  *
+ * A call has up to four _stages_, each an event: `sent`, `begun` and `finished` by the actor, and
+ * `settled` for the caller. In an event, `lane` is the node and `who` is the actor or the part of
+ * the test. A _belief_ (kind `"member"`) is one node's view of whether another is alive.
+ *
  * @module
  */
 

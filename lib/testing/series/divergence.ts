@@ -2,6 +2,9 @@
  * Finds the first event in which two runs of one seed differ. `simulate` runs a failed seed twice,
  * and reports such a difference, since the scenario is then not repeatable.
  *
+ * It compares each cluster's history, merged with its `trail`: the messages that its actors have
+ * handled.
+ *
  * @module
  */
 

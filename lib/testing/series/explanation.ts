@@ -2,6 +2,10 @@
  * Explains a seed for which a scenario of `simulate` has failed: shrinks the run to the faults and
  * steps that the failure needs, records it, and puts the report together.
  *
+ * The faults and steps that take place in a run are its _schedule_. A _clue_ is a suspicious
+ * pattern in the recording, and the _story_ is a summary of its events. A recording hides unhandled
+ * rejections, so it takes them from its `twin`, the same run without a recording.
+ *
  * @module
  */
 

@@ -55,6 +55,7 @@ export interface Begun {
 /** One run, and afterwards what has happened in it. */
 export class SeedRun {
   readonly plan: RunPlan;
+  /** Runs the scenario's checks, and keeps its first failure. */
   readonly verdict: Verdict = new Verdict();
   readonly faults: (Begun & PlannedFault)[] = [];
   readonly steps: Begun[] = [];
@@ -62,6 +63,10 @@ export class SeedRun {
   readonly caused: string[] = [];
   /** The history that the scenario wants to have shown. */
   shown: History | undefined = undefined;
+  /**
+   * For each cluster that the scenario has started: its parts, and the clock of the scenario's own
+   * timers.
+   */
   readonly #scenes: (FaultScene & { readonly clock: NodeClock })[] = [];
   readonly #work: Promise<unknown>[] = [];
   readonly #planned = { faults: 0, steps: 0 };
@@ -223,7 +228,7 @@ export class SeedRun {
     throw new TypeError("Cannot run chaos or steps: there is no cluster, await run.start() first");
   }
 
-  /** The owner of the scenario's own code, or of one step. */
+  /** The owner that gives the scenario's own code, or one step, its clock and random numbers. */
   #owner(who: string, random: Random): () => Owner {
     const preferred = random.next();
     return () => {

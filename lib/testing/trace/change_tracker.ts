@@ -5,6 +5,10 @@
  * The calls of an actor take turns at their awaits, and no runtime reports those. So the fields are
  * compared whenever a call begins to wait for something simulated, and whenever such a wait ends.
  *
+ * An _author_ is the code to which a change is credited. When an actor restarts, `undone` is how
+ * its fields differ from the last ones before, and `lost` leaves out the work of calls that never
+ * finished.
+ *
  * @module
  */
 
