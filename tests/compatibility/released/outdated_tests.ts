@@ -182,6 +182,13 @@ const V0_4_0: readonly OutdatedTests[] = [
   },
 ];
 
+const V0_5_0: readonly OutdatedTests[] = [
+  {
+    reason: "a backup reads the smallest file first, which is not always that of a queue",
+    tests: ["both commands show their progress"],
+  },
+];
+
 /** Any other failure means that a released program may break. */
 export const OUTDATED: Readonly<
   Record<"first" | "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0", readonly OutdatedTests[]>
@@ -190,5 +197,5 @@ export const OUTDATED: Readonly<
   "0.2.0": V0_2_0,
   "0.3.0": V0_3_0,
   "0.4.0": V0_4_0,
-  "0.5.0": [],
+  "0.5.0": V0_5_0,
 };

@@ -1,3 +1,5 @@
-/** Inner functions with which the tests of 0.2.0 look at entities, wherever they are today. */
+/** Inner names that the tests of the releases import from one module, wherever they are today. */
 
 export { routerOf } from "../../../lib/services/entity/node_entities.ts";
+export { followRun, startNew } from "../../../lib/services/workflow/run_handle.ts";
+export * from "../../../lib/services/workflow/workflow.ts";

@@ -220,6 +220,7 @@ const V0_5_0: Suite = {
   replaced: V0_4_0.replaced,
   probes: {
     ...V0_4_0.probes,
+    "lib/ai/chat/chat_feeds.ts": "lib/ai/chat/chat_feeds.ts",
     "lib/ai/telemetry/registered_integrations.ts": "lib/ai/telemetry/registered_integrations.ts",
     "lib/backup/restore_mark.ts": "lib/operations/backup/restore_mark.ts",
     "lib/backup/restore_target.ts": "lib/operations/backup/restore_target.ts",
@@ -232,17 +233,17 @@ const V0_5_0: Suite = {
     "lib/system/holds/node_holds.ts": "lib/actors/system/holds/node_holds.ts",
     "lib/system/services/storage_watch.ts": "lib/actors/system/services/storage_watch.ts",
     "lib/workflow/messages/run_calls.ts": "lib/services/workflow/messages/run_calls.ts",
+    "lib/workflow/workflow.ts": "tests/compatibility/released/probes.ts",
   },
   tools: [
     ...V0_4_0.tools,
     ...["lib/ai/answer/answer_message.ts", "lib/ai/model/model_errors.ts"],
-    ...["lib/ai/chat/chat_feeds.ts", "lib/ai/history/edits.ts"],
-    ...["lib/ai/history/history.ts", "lib/ai/history/json.ts"],
+    ...["lib/ai/history/edits.ts", "lib/ai/history/history.ts", "lib/ai/history/json.ts"],
     ...["lib/backup/backup_format.ts", "lib/backup/snapshot.ts", "lib/entity/backup/frames.ts"],
     ...["lib/cli/machine/files.ts", "lib/entity/key.ts", "lib/link/handshake/labels.ts"],
     ...["lib/system/options/environment_options.ts", "lib/world/async_scope.ts"],
   ],
-  patches: [],
+  patches: [["tests/system/pool/guide_test.ts", "${ROOT}deno.json", "${ROOT}../deno.json"]],
   outdated: OUTDATED["0.5.0"],
 };
 
