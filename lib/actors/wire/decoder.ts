@@ -314,7 +314,7 @@ export class Decoder {
       : head === 0xdc
       ? this.#reader.uint16()
       : head & 0x0f;
-    if (head < 0xdc && (head & 0xf0) !== 0x90) {
+    if (head !== 0xdc && head !== 0xdd && (head & 0xf0) !== 0x90) {
       throw malformed("an extension does not contain a list");
     }
     this.#checkCount(count);

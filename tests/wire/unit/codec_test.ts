@@ -66,6 +66,13 @@ test("an integer of 64 bits from another writer is never rounded", () => {
   assert.throws(() => decodeValue(asKey), { kind: "not-decodable" });
 });
 
+test("decodeValue refuses a set whose content is not a list", () => {
+  assert.deepEqual(decodeValue(Uint8Array.of(0xd5, 0x07, 0x91, 0x05)), new Set([5]));
+  for (const bytes of [[0xd4, 0x07, 0xe0], [0xd5, 0x07, 0xf1, 0x05], [0xd4, 0x07, 0x80]]) {
+    assert.throws(() => decodeValue(Uint8Array.from(bytes)), { kind: "not-decodable" });
+  }
+});
+
 test("encodeValue keeps cycles and shared references", () => {
   const shared = { n: 1 };
   const value: Record<string, unknown> = {
