@@ -23,6 +23,11 @@ export function isSameValue(one: unknown, other: unknown): boolean {
   if (one instanceof Date) return Object.is(one.getTime(), Number(other));
   if (one instanceof Map || one instanceof Set) return isSameList([...one], listOf(other));
   if (ArrayBuffer.isView(one)) return isSameList(bytesOf(one), bytesOf(other as ArrayBufferView));
+  if (one instanceof ArrayBuffer) {
+    return isSameValue(new Uint8Array(one), new Uint8Array(other as ArrayBuffer)); // the same class
+  }
+  if (one instanceof RegExp || one instanceof URL) return `${one}` === `${other}`;
+  if (one instanceof Error && one.message !== Reflect.get(other, "message")) return false;
   if (Array.isArray(one)) return isSameList(one, listOf(other));
   const names = Object.keys(one);
   return names.length === Object.keys(other).length &&

@@ -129,6 +129,9 @@ test("isSameValue compares values by their contents", () => {
     [new Set(["a"]), new Set(["a"])],
     [new Date(5), new Date(5)],
     [Uint8Array.of(1, 2), Uint8Array.of(1, 2)],
+    [new ArrayBuffer(2), new ArrayBuffer(2)],
+    [/a/g, /a/g],
+    [new Error("a"), new Error("a")],
     [undefined, undefined],
   ];
   for (const [one, other] of same) assert.ok(isSameValue(one, other), String(one));
@@ -143,6 +146,10 @@ test("isSameValue compares values by their contents", () => {
     [new Date(5), new Date(6)],
     [new Map([[1, 2]]), new Map([[1, 3]])],
     [Uint8Array.of(1), Uint16Array.of(1)],
+    [new ArrayBuffer(1), new ArrayBuffer(2)],
+    [/a/, /b/],
+    [new URL("http://a/"), new URL("http://b/")],
+    [new Error("a"), new Error("b")],
     [new (class A {})(), new (class B {})()],
   ];
   for (const [one, other] of different) assert.ok(!isSameValue(one, other), String(one));
