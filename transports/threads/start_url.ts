@@ -25,16 +25,22 @@ const BUNDLED = 'this package is part of a bundle, mark "@pulsing/core" as exter
 export function startUrl(entry: string | undefined, greeting?: string): URL {
   const url = entry === undefined ? undefined : new URL(entry);
   if (url === undefined || !OWN_FILE.test(url.pathname)) throw new Error(BUNDLED);
-  if (!needsLoader(url)) return url;
-  return new URL(`data:text/javascript,${encodeURIComponent(loaderOf(url, greeting))}`);
+  if (mayBeTypeChecked(url)) return dataUrl(loaderOf(url, greeting));
+  // Deno loads packages of JSR from `https:`, but starts threads only from `file:` and `data:`.
+  return url.protocol === "file:" ? url : dataUrl(`import ${JSON.stringify(url.href)};`);
 }
 
-function needsLoader(url: URL): boolean {
-  // Deno loads packages of JSR from `https:`, but starts threads only from `file:` and `data:`.
-  if (url.protocol !== "file:") return true;
-  if (!("Deno" in globalThis) || !url.pathname.endsWith(".ts")) return false;
+/** Whether the entry is TypeScript that Deno loads as such, unlike in a program of `deno compile`. */
+function mayBeTypeChecked(url: URL): boolean {
+  const { Deno: deno } = globalThis as { readonly Deno?: { readonly build: object } };
+  if (deno === undefined || Reflect.get(deno.build, "standalone")) return false;
+  if (!url.pathname.endsWith(".ts")) return false;
   // Without the permission, `new Worker` asks for it or throws, which is clearer than a dead thread.
-  return isGranted({ name: "read", path: fileURLToPath(url) });
+  return url.protocol !== "file:" || isGranted({ name: "read", path: fileURLToPath(url) });
+}
+
+function dataUrl(source: string): URL {
+  return new URL(`data:text/javascript,${encodeURIComponent(source)}`);
 }
 
 /**
