@@ -25,7 +25,7 @@ if (runtime === "deno") {
     {
       await using member = await startSystem({ storage: copy, seeds: [old.addr] });
       await eventually(() => member.members().length === 2);
-      await assert.rejects(member.restore(reader.backup()), { message: /older than 0\.5\.0/ });
+      await assert.rejects(member.restore(reader.backup()), { message: /needs version 0\.5\.0/ });
     }
     {
       await using restorer = await pul.actorSystem({ storage: copy, logger });

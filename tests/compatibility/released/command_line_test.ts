@@ -77,7 +77,7 @@ test("an entity on a host of 0.3.0 shows its state and the size of its list, but
   const pulsing = inThisProcess({ PULSING_SEEDS: old.addr });
   const [{ state, collections: [list] }] = await pulsing("entity Chat ann").values();
   assert.deepEqual([state, list.size, list.items], [{ title: "parcel" }, 1, []]);
-  assert.match(list.error, /before 0.4.0/);
+  assert.match(list.error, /needs version 0\.4\.0/);
   assert.equal((await pulsing("entity Chat ann --items messages").error(1)).message, list.error);
 });
 

@@ -12,7 +12,7 @@ test("a node of 0.4.0 makes $stop, $kill and unique fail, and its actor notices 
   await using old = await startNode<typeof start>("0.4.0", program);
   await using system = await startSystem({ seeds: [old.addr] });
   const listener = await system.resolve("listener", { timeoutMs: 20_000 });
-  const tooOld = { kind: "unsupported", message: /runs version 0.4.0 or older, upgrade/ };
+  const tooOld = { kind: "unsupported", message: /needs version 0\.5\.0 .*upgrade node/ };
   await assert.rejects(listener.asAny().$stop(), tooOld);
   await assert.rejects(listener.asAny().$stop({ drain: true }), tooOld);
   await assert.rejects(listener.asAny().$kill(), tooOld);

@@ -26,6 +26,6 @@ for (const release of releasesSince("0.2.0")) {
       assert.deepEqual(choices[0].message, { role: "assistant", content: "a", refusal: null });
     }
     if (release !== "0.2.0") return;
-    assert.match((await post(system.addr, "messages", "llm")).error.message, /upgrade them/);
+    assert.match((await post(system.addr, "messages", "llm")).error.message, /needs version 0\.3/);
   });
 }

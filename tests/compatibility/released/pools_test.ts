@@ -32,7 +32,7 @@ for (const release of runtime === "deno" ? ["0.4.0"] as const : []) {
     assert.equal(await (await Porters.resolve("placed", { system })).node(), await placed.node());
     await assert.rejects(Porters.pool({ system, timeoutMs: 0 }), {
       kind: "unsupported",
-      message: /upgrade the older ones/,
+      message: /needs version 0\.5\.0 .*upgrade node/,
     });
     await using upgraded = await startSystem({ seeds: [old.addr] });
     const nodeId = await placed.node();

@@ -38,7 +38,7 @@ for (const release of runtime === "deno" ? ["0.4.0"] as const : []) {
     await using system = await pul.actorSystem({ seeds: [old.addr], logger });
     await assert.rejects(system.queue.write("new"), {
       kind: "unsupported",
-      message: /too old to tell its storage, upgrade all nodes/,
+      message: /needs version 0\.5\.0 .*or set "backend"/,
     });
     await using _named = await system.queue.write("new", { backend: "memory" });
     await using own = await pul.actorSystem({ seeds: [old.addr], logger, storage: "memory" });

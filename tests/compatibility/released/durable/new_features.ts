@@ -52,7 +52,7 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
   for (const candidates of ids) refused.push(await firstRefused(Order, candidates));
   const rewound = await refuseRetryFrom(Order, ending);
   const paused = await firstPaused(Order, renamed);
-  const refusal = 'Cannot use the option "schedule" in workflow "order": upgrade all its hosts';
+  const refusal = 'Cannot use the option "schedule" in workflow "order": that needs version 0.5.0';
   await eventually(() => errors.some((error) => error.includes(refusal)));
   assert.equal(planned.length, 0);
 
@@ -90,7 +90,7 @@ async function firstRefused(runs: Pick<pul.Workflows, "at">, ids: string[]): Pro
     if (error === undefined) continue;
     assert.equal(error.kind, "unsupported");
     assert.ok(error.message.startsWith(`Cannot use ${id.split("/")[0]} in`), error.message);
-    assert.match(error.message, /upgrade all its hosts/);
+    assert.match(error.message, /that needs version 0\.5/);
     return id;
   }
   assert.fail("0.4.0 owns all runs");
@@ -120,7 +120,8 @@ async function refuseRetryFrom(runs: Pick<pul.Workflows, "at">, ids: string[]): 
     byResult.set(await runs.at(id).result(), id);
     await assert.rejects(runs.at(id).retry({ from: "go#1" }), {
       kind: "unsupported",
-      message: /^Cannot use the option "from" of retry in workflow "order": upgrade all its hosts/,
+      message:
+        /^Cannot use the option "from" of retry in workflow "order": that needs version 0\.5/,
     });
     if (byResult.size === 2) return byResult.get(undefined)!;
   }

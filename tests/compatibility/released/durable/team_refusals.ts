@@ -43,7 +43,7 @@ async function refusedRun(runs: pul.Workflows<[]>, reason: RegExp): Promise<pul.
     return await run.start().then(() => run.result()).then(() => {}, (error) => ({ run, error }));
   }))!;
   assert.match(error.message, reason);
-  assert.match(error.message, /"fate": upgrade all its hosts/);
+  assert.match(error.message, /"fate": that needs version 0\.3\.0/);
   assert.equal(error.kind, "unsupported");
   return run;
 }
