@@ -1,4 +1,12 @@
-/** The promise that a `tell` returns, which is pending while the mailbox is full. */
+/**
+ * The promise of a _tell_, a message to an actor that expects no reply. It is pending while the
+ * actor's mailbox is full.
+ *
+ * It rejects if the actor _refuses_ the message, for example because it has stopped. A reference to a
+ * name then tries another actor of that name, through `onRefused`.
+ *
+ * @module
+ */
 
 import { Envelope } from "./envelope.ts";
 import type { OnRefused } from "./refusal.ts";

@@ -6,6 +6,11 @@
  * messages through a `RelayBody`. An actor that a worker has spawned is found by its id, which
  * begins with the worker's id. That in turn begins with the node's random _prefix_.
  *
+ * The system calls this class through `OtherThreads`, which a worker's own system implements in
+ * another way; hooks that matter only there are empty here. Every name and restart of the node's
+ * actors passes through it too, since the workers must learn of them as well as the cluster.
+ * `NodePool` is the part that is loaded for the first worker, and its `WorkerPool` has the threads.
+ *
  * @module
  */
 

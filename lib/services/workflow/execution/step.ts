@@ -3,6 +3,10 @@
  * has ended. An attempt may have to wait for a backoff, for a rate limit, or for its turn after a
  * crash.
  *
+ * A `Step` lasts for one _execution_, which is one call of the workflow's function; a run has another
+ * after each crash. It reaches its run through `home`. Its `StepTurn` queues it in the _line_ of its
+ * rate limit, and gets the permit for each attempt.
+ *
  * A step that was running when its process died is a _suspect_. Suspects run again in ever smaller
  * _groups_, until the one that kills its process dies alone. A _slot_ is the run's permission to
  * work under `concurrency`. The step's _entry_ is what the run's journal has recorded about it.
@@ -36,7 +40,7 @@ export class Step {
   /** Gets the permits for the step's attempts from its rate limit; `undefined` if it has none. */
   readonly #turn: StepTurn | undefined;
   /**
-   * Withdraws the step from `Suspects`. It is set only while the step waits for its round there.
+   * Withdraws the step from `Suspects`. It is set only while the step waits for its group there.
    */
   #leaveSuspects: (() => void) | undefined = undefined;
 

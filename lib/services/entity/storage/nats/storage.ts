@@ -12,9 +12,12 @@
  * current server finds replaced messages in its files again, and without the marker the last of
  * them would become the record.
  *
- * A marker also fences the import of a key without a record. The import's commit expects the
- * message that the key had before its first item, and a sweep writes a marker before it drops any
- * item.
+ * The _head_ of a key is its last message in the stream of records: a record or a marker.
+ *
+ * An `import` of exported entities writes a key's items before its record, and a periodic _sweep_
+ * drops the items of imports that never finished. So that a slow import cannot commit without its
+ * items, it expects the head that the key had before its first item, and a sweep writes a marker
+ * before it drops any.
  *
  * @module
  */
