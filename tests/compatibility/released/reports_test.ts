@@ -22,7 +22,7 @@ for (const name of runtime === "deno" ? ["first", "second"] as const : []) {
     const id = `${nodes[0].nodeId.slice(0, 8)}-1`;
     assert.match(
       (await pulsing(`calls --cancel ${id} --timeout 1m`).error(1)).message,
-      /upgrade it/,
+      /needs version 0\.2\.0 .*upgrade node/,
     );
   });
 }
