@@ -2,8 +2,10 @@
  * The in-memory state that `durable`, `readAnswer` and `chat` share while an AI agent runs in one
  * workflow run.
  *
- * The user's code calls these functions one by one, and passes them only `run`. So they look the
- * state up here, and pass each helper only the part that it needs.
+ * `durable` turns the calls of a model and its tools into steps, and `readAnswer` builds a message
+ * from the streamed answer. The user's code calls these functions one by one, and passes them only
+ * `run`. So they look the state up here, by the call of the workflow's function (`ownCall`), and
+ * pass each helper only the part that it needs.
  *
  * Nothing here is stored. Each execution of a workflow begins with an empty state, and its replay
  * fills that again. The length of the journal bounds the size of the state.

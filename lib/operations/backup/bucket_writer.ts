@@ -2,6 +2,9 @@
  * Restores one bucket (partition) of a queue from a backup. Each record keeps its offset, but the
  * workers and readers of the original cluster lose their leases and claims.
  *
+ * A bucket's _commits_ are the named numbers that it stores beside its records: the offsets of its
+ * groups, and metadata. One such is a group's _grant_, which says whether a reader has the bucket.
+ *
  * @module
  */
 

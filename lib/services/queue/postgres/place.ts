@@ -2,6 +2,9 @@
  * Checks whether two sets of `backendOptions` of the backend "postgres" keep a queue's records in
  * the same place: the same server, database and schema.
  *
+ * A node compares its `own` options with those that the cluster has `known` for the queue. If they
+ * differ, it refuses to open the queue, which would otherwise be split over two places.
+ *
  * @module
  */
 

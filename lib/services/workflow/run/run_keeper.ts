@@ -12,6 +12,10 @@
  * working run. It is _foreign_ if a _replica_ holds it, a process that uses the same storage from
  * outside of this cluster.
  *
+ * To its entity the keeper is `SideWork`: work that goes on between calls, and that must be handed
+ * over when another node becomes the run's owner. A _wish_ is the state in which a parent wants this
+ * run as its child.
+ *
  * @module
  */
 
