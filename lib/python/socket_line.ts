@@ -7,7 +7,7 @@
 
 import type { Duplex } from "node:stream";
 
-/** The longest line. It has a path, or the options of a node. */
+/** The longest line. Python sends its pid and version, with its path or the options of a node. */
 const MAX_LINE_BYTES = 1_048_576;
 const LINE_FEED = 10;
 

@@ -40,7 +40,10 @@ export class Server {
     this.#logger = logger;
   }
 
-  /** Whether it comes last. After its pause it gets one request at a time, until one succeeds. */
+  /**
+   * Whether it is only a last resort. After its pause, that holds again while it has an open
+   * request, until one succeeds.
+   */
   isSetAside(now: number): boolean {
     return this.#pauses > 0 && (now < this.#pausedUntil || this.open > 0);
   }

@@ -21,7 +21,6 @@ import {
 import type { ScheduleHost } from "../entity/entity_types.ts";
 import { SCHEDULE_KEY, SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
 import { storedList, storedMap } from "../entity/stored_collections.ts";
-import { boolean } from "../../base/options.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
 import type { AttemptId, Report } from "./attempt/reports.ts";

@@ -16,7 +16,6 @@ import {
   checkArgument,
   integer,
   nonEmptyText,
-  object,
   type OptionTable,
   readOptionBag,
   withDefault,

@@ -2,7 +2,7 @@
  * The rows in which a queue's bucket (partition) stores the state of one consumer group's jobs.
  * They are in the bucket's state table, a sorted key-value table beside its log of records.
  *
- * A job at `next` or behind it is only in the log, so a backlog takes no rows. A job before `next`
+ * A job at or after `next` is only in the log, so a backlog takes no rows. A job before `next`
  * is finished unless it has a row. This is a stored format: do not rename keys or fields.
  *
  * ```text
