@@ -158,7 +158,9 @@ export function markOutput(): void {
 
 /** Registers a failed test for a file that cannot be loaded, whichever tests are selected. */
 export function failToLoad(file: string, error: unknown): void {
-  runner.test(`${file} can be loaded`, () => Promise.reject(error), DEFAULT_TIMEOUT_MS);
+  // Bun reports no text for what its own loader throws, such as a missing import.
+  const failure = new Error(`Cannot load ${file}: ${error}`, { cause: error });
+  runner.test(`${file} can be loaded`, () => Promise.reject(failure), DEFAULT_TIMEOUT_MS);
 }
 
 /**

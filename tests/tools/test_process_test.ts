@@ -32,6 +32,14 @@ for (const on of runtime === "deno" ? ["deno", "bun"] as const : []) {
     assert.match(faults.join(), /that began: crash: is killed\n[^]*last words/);
   }, { tier: "timed" });
 
+  test(`a file that cannot be loaded fails with the reason (${on})`, async () => {
+    await using folder = await temporaryFolder();
+    const files = ["tests/tools/missing.ts"];
+    const job = { name: "missing", runtime: on, files, env: {}, shows: "failures" } as const;
+    const { counts: { failed } } = await runProcess(job, folder.path, () => {});
+    assert.match(failed.join(), /Module not found|Cannot find module/);
+  }, { tier: "slow" });
+
   test(`output that is shown whole has no marks (${on})`, async () => {
     const { output } = await runSamples(on, "sample:", "live");
     assert.match(output, /noise of a test that passes/);
