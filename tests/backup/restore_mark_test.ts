@@ -65,11 +65,14 @@ test("memory with an unfinished restore is not backed up through a node that has
   await assert.rejects(bytesOf(other.backup()), /a restore into it has not finished/);
 });
 
-test("the log does not advise to resume while a restore has not finished", async () => {
+test("the log advises to resume only once a restore has finished", async () => {
   const warnings: string[] = [];
   const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
   await using system = await start("memory", { addr, logger });
-  await new RestoreMark(hostOf(system)).set({ mayBeInUse: false });
-  const aboutHolds = warnings.filter((message) => message.startsWith("work is held"));
-  assert.deepEqual(aboutHolds, ["work is held, since a restore has not finished"]);
+  const mark = new RestoreMark(hostOf(system));
+  const aboutHolds = () => warnings.filter((message) => message.startsWith("work is held"));
+  await mark.set({ mayBeInUse: false });
+  assert.deepEqual(aboutHolds(), ["work is held, since a restore has not finished"]);
+  await mark.remove();
+  assert.deepEqual(aboutHolds().slice(1), ['work is held until "pulsing resume"']);
 });

@@ -202,7 +202,9 @@ export class NodeHolds {
     const warning = after.restore === undefined
       ? 'work is held until "pulsing resume"'
       : "work is held, since a restore has not finished";
-    for (const held of current.difference(earlier)) logger.warn(warning, { held });
+    const isRestored = before.restore !== undefined && after.restore === undefined;
+    const news = isRestored ? current : current.difference(earlier);
+    for (const held of news) logger.warn(warning, { held });
     for (const held of earlier.difference(current)) logger.info("a hold is lifted", { held });
   }
 
