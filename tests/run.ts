@@ -224,6 +224,8 @@ async function run(job: Job): Promise<void> {
   const on = (test: string) => `on ${job.runtime}: ${test}`;
   for (const fault of faults) noteFailure(on(`${job.name}: ${fault}`));
   if (isCut && job.files.length > 1) {
+    // These may have caused the cut, and may pass when their file runs alone.
+    for (const test of counts.failed) noteFailure(on(`${job.name}: ${test}`));
     for (const file of job.files) await run({ ...job, name: file, files: [file] });
     return;
   }
