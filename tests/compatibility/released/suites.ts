@@ -57,6 +57,9 @@ function distancePatches(folder: string): Suite["patches"] {
   ];
 }
 
+/** The test looks for a run's id among the metrics, and the digits of a duration can match it. */
+const WHOLE_ID = ["doesNotMatch(text, /4711/)", "doesNotMatch(text, /order-4711/)"] as const;
+
 const FIRST: Suite = {
   folders: ["distances", "integration", "interop", "simulation"],
   excluded: [],
@@ -151,6 +154,7 @@ const V0_2_0: Suite = {
     ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
     NAME_IN_USE,
     ...distancePatches("distances"),
+    ["tests/telemetry/metrics_test.ts", ...WHOLE_ID],
   ],
   outdated: OUTDATED["0.2.0"],
 };
@@ -177,6 +181,7 @@ const V0_3_0: Suite = {
     ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
     NAME_IN_USE,
     ...distancePatches("distances"),
+    ["tests/telemetry/metrics_test.ts", ...WHOLE_ID],
   ],
   outdated: OUTDATED["0.3.0"],
 };
@@ -210,6 +215,7 @@ const V0_4_0: Suite = {
   patches: [
     ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
     ...distancePatches("compatibility/distances"),
+    ["tests/system/telemetry/metrics_test.ts", ...WHOLE_ID],
   ],
   outdated: OUTDATED["0.4.0"],
 };
@@ -243,7 +249,10 @@ const V0_5_0: Suite = {
     ...["lib/cli/machine/files.ts", "lib/entity/key.ts", "lib/link/handshake/labels.ts"],
     ...["lib/system/options/environment_options.ts", "lib/world/async_scope.ts"],
   ],
-  patches: [["tests/system/pool/guide_test.ts", "${ROOT}deno.json", "${ROOT}../deno.json"]],
+  patches: [
+    ["tests/system/pool/guide_test.ts", "${ROOT}deno.json", "${ROOT}../deno.json"],
+    ["tests/system/telemetry/metrics_test.ts", ...WHOLE_ID],
+  ],
   outdated: OUTDATED["0.5.0"],
 };
 

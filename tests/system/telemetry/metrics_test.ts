@@ -180,5 +180,5 @@ test("metrics: runs of workflows count by their end, and steps by their attempts
   assert.equal(sum(text, "pulsing_workflow_starts_total", 'workflow="pay"'), 1);
   assert.equal(sum(text, "pulsing_workflow_run_duration_seconds_count", 'state="done"'), 1);
   assert.deepEqual([sum(text, steps, 'step="charge"'), sum(text, steps, "RangeError")], [2, 1]);
-  assert.doesNotMatch(text, /4711/);
+  assert.doesNotMatch(text, /order-4711/);
 });
