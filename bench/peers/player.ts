@@ -3,12 +3,14 @@
  *
  * `player.ts <URL of the contestant> serve|<row> <address>`. A server sends its address. A client
  * answers "<phase> <milliseconds>" with the number of operations that it has done in that time, and
- * "<phase>" with the {@link Percentiles} of all turns of that phase.
+ * "<phase>" with the {@link Percentiles} of all turns of that phase. At "age <calls>" it makes single
+ * calls until it has done that many operations since its start.
  *
  * @module
  */
 
 import process from "node:process";
+import { oneAtATime } from "../harness.ts";
 import type { Contestant, Session } from "./contestant.ts";
 import { ROWS } from "./rows.ts";
 
@@ -29,15 +31,21 @@ if (row === undefined) {
   // A row lists only contestants that have its part.
   const session = await contestant[row.distance](address) as Session;
   const phases = new Map<string, number[]>();
+  let age = 0;
   process.on("message", async (message) => {
-    const [phase = "", ms] = String(message).split(" ");
+    const [phase = "", amount] = String(message).split(" ");
     const latencies = phases.get(phase) ?? [];
-    if (ms === undefined) return void process.send?.(percentilesOf(latencies));
+    if (amount === undefined) return void process.send?.(percentilesOf(latencies));
     phases.set(phase, latencies);
     const record = (latencyMs: number) => void latencies.push(latencyMs);
-    const endsAt = performance.now() + Number(ms);
     let count = 0;
-    while (performance.now() < endsAt) count += await row.run(session, record);
+    if (phase === "age") {
+      count = await oneAtATime(Math.max(0, Number(amount) - age), session.echo, record);
+    } else {
+      const endsAt = performance.now() + Number(amount);
+      while (performance.now() < endsAt) count += await row.run(session, record);
+    }
+    age += count;
     process.send?.(count);
   });
   process.send?.("ready");

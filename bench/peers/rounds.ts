@@ -3,7 +3,8 @@
  *
  * `rounds.ts <plan as JSON>`. In each round every contestant gets new processes, and runs its first
  * second as soon as they have started. Then all stay alive and take short turns, because a shared
- * machine changes its speed within seconds.
+ * machine changes its speed within seconds. If the first phase of a row begins after a number of
+ * calls, it is measured in turns too.
  *
  * @module
  */
@@ -13,6 +14,7 @@
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { NatsProcess } from "../../tests/nats/nats_server.ts";
 import { Peer } from "../processes.ts";
 import type { Percentiles } from "./player.ts";
@@ -36,7 +38,7 @@ export interface Sample extends Percentiles {
   readonly cpuMs: number;
 }
 
-/** The first second of new processes, or the turns after the warm-up. */
+/** The first second of new processes, or the turns after the warm-up. See also `afterCalls`. */
 export type Phase = "first" | "settled";
 
 /** The samples of each round, by contestant. */
@@ -47,6 +49,8 @@ const FIRST_MS = 1_000;
 const TURNS = 4;
 const TURN_MS = 150;
 const PACED_TURN_MS = 400;
+/** The time in which the compilers finish the work that a burst of calls has given them. */
+const COMPILING_MS = 300;
 /** The unit of CPU time in `/proc`. */
 const TICK_MS = 10;
 
@@ -75,6 +79,11 @@ class Team {
     for (const { peer } of await Promise.all(clients)) this.#clients.push(peer);
     if (!row.isOnOneCore || CORE === undefined) return;
     for (const pid of this.#pids) execFileSync("taskset", ["-a", "-c", "-p", CORE, `${pid}`]);
+  }
+
+  async ageTo(calls: number): Promise<void> {
+    await Promise.all(this.#clients.map((one) => one.ask(`age ${calls}`)));
+    await sleep(COMPILING_MS);
   }
 
   async turn(phase: Phase | "warm-up", ms: number): Promise<void> {
@@ -120,25 +129,41 @@ console.log(JSON.stringify(results));
 
 async function play(row: PeerRow, contestants: Plan["contestants"]): Promise<void> {
   await using stack = new AsyncDisposableStack();
-  const teams: (readonly [string, Team])[] = [];
+  const teams = new Map<string, Team>();
+  const startsAtOnce = row.afterCalls?.first === undefined;
   for (const [name, url] of contestants) {
     const team = new Team();
-    teams.push([name, team]);
+    teams.set(name, team);
     await team.start(row, name, url, stack);
+    if (!startsAtOnce) continue;
     await team.turn("first", FIRST_MS);
     await team.turn("warm-up", (FIRST_MS + row.warmUpMs) * plan.stretch - FIRST_MS);
   }
+  if (!startsAtOnce) await takeTurns(row, [...teams.values()], "first", FIRST_MS / TURNS);
   const turnMs = (row.isPaced ? PACED_TURN_MS : TURN_MS) * plan.stretch;
-  for (let turn = 0; turn < TURNS; turn++) {
-    for (const [, team] of turn % 2 === 0 ? teams : teams.toReversed()) {
-      // One stream of a slow library can take seconds.
-      if (team.msOf("settled") < 2 * TURNS * turnMs) await team.turn("settled", turnMs);
-    }
-  }
+  await takeTurns(row, [...teams.values()], "settled", turnMs);
   for (const [name, team] of teams) {
     results[name]?.push({
       first: await team.sample("first"),
       settled: await team.sample("settled"),
     });
+  }
+}
+
+async function takeTurns(
+  row: PeerRow,
+  teams: readonly Team[],
+  phase: Phase,
+  turnMs: number,
+): Promise<void> {
+  const calls = row.afterCalls?.[phase];
+  if (calls !== undefined) {
+    for (const team of teams) await team.ageTo(calls);
+  }
+  for (let turn = 0; turn < TURNS; turn++) {
+    for (const team of turn % 2 === 0 ? teams : teams.toReversed()) {
+      // One stream of a slow library can take seconds.
+      if (team.msOf(phase) < 2 * TURNS * turnMs) await team.turn(phase, turnMs);
+    }
   }
 }

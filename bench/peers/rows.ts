@@ -7,6 +7,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expectCount, inFlight, oneAtATime, type Record } from "../harness.ts";
 import { type Session, tokenAt } from "./contestant.ts";
+import type { Phase } from "./rounds.ts";
 import { nextNews, publishedCount, sharedNow, TOPIC_MESSAGES } from "./subscriber.ts";
 
 /** Where the called code runs. */
@@ -22,6 +23,12 @@ export interface PeerRow {
   readonly others: readonly string[];
   /** The load between the first second and the settled rate, in milliseconds. */
   readonly warmUpMs: number;
+  /**
+   * How many calls each client has made when a phase begins. Those that are missing are made one at
+   * a time, without waiting. Runtimes compile a function by how often it has run, so every library
+   * is measured at the same age, however fast it is.
+   */
+  readonly afterCalls?: { readonly [phase in Phase]?: number };
   /** Waits between its operations. Its result is their latency, and its turns are longer. */
   readonly isPaced?: true;
   /** Runs on one core: on two, most of the time of a single call goes to waking the other core. */
@@ -51,16 +58,18 @@ export const ROWS: readonly PeerRow[] = [
     title: "remote call, one at a time",
     distance: "remote",
     others: NETWORK,
-    warmUpMs: 1_000,
+    warmUpMs: 0,
+    afterCalls: { settled: 50_000 },
     isOnOneCore: true,
     run: ({ echo }, record) => oneAtATime(200, echo, record),
   },
   {
     name: "remote-paced",
-    title: "remote call, 200 a second",
+    title: "remote call, 200 a second, young → after a minute",
     distance: "remote",
     others: ["control", "socket_io", "ws"],
     warmUpMs: 0,
+    afterCalls: { first: 300, settled: 60_000 / PACE_MS },
     isPaced: true,
     run: ({ echo }, record) => paced(() => oneAtATime(1, echo, record)),
   },

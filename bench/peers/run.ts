@@ -57,7 +57,15 @@ ${ROWS.map(({ name, title }) => `    ${name.padEnd(18)}${title}`).join("\n")}
 Each row runs in new processes. "first" is their first second, and "settled" follows a warm-up.
 Figures are medians of the rounds. "CPU" is the time of all processes for one operation. "Pulsing /
 it" is the ratio of the speeds, with its range: above 1, Pulsing is faster. Rows that wait between
-their operations compare the p50.`;
+their operations compare the p50.
+
+Two rows count their warm-up in calls, which are made without waiting. remote-one is settled after
+50 000 calls. remote-paced is measured in young processes, after 300 calls, and again after 12 000,
+which such a service has made in a minute. --long does not change these numbers.
+
+One row beside one library or commit is quick:
+  deno task bench peers remote-paced --with ws
+  deno task bench peers spawn --with none --against HEAD~1`;
 const OPTIONS = {
   runtime: { type: "string" },
   rounds: { type: "string" },

@@ -30,7 +30,7 @@ const NAMES: Readonly<Record<string, string>> = {
 /** Has a line for each contestant of a row, with the medians of its rounds. */
 export function rowTable(title: string, row: PeerRow, results: Results): string {
   const columns = ["rate/s", "p50 µs", "p99 µs", "CPU µs", "Pulsing / it"];
-  const head = [title, ...PHASES.flatMap((phase) => [`${phase}:`, ...columns])];
+  const head = [title, ...PHASES.flatMap((phase) => [`${phaseName(row, phase)}:`, ...columns])];
   const lines = Object.keys(results).map((name) => [
     `  ${name}`,
     ...PHASES.flatMap((phase) => {
@@ -77,6 +77,11 @@ export function readmeTable(runtimes: ReadonlyMap<Runtime, RowResults>): string 
     ]);
   }
   return markdown(["thousands a second", ...head], [...lines.values()]);
+}
+
+function phaseName({ afterCalls }: PeerRow, phase: Phase): string {
+  const calls = afterCalls?.[phase];
+  return calls === undefined ? phase : `after ${figure(calls)} calls`;
 }
 
 function titleOf({ title, isPaced }: PeerRow): string {

@@ -16,13 +16,17 @@ await obey({
       seed++;
     }
   }),
-  async open(size: number, distance: "threads" | "processes", callsPerMember: number) {
+  async open(
+    size: number,
+    distance: "threads" | "processes",
+    options: { callsPerMember?: number },
+  ) {
     const isThreads = distance === "threads";
     const system = await pul.actorSystem(
       isThreads ? { workers: size } : { seeds: await startNodes(size), logger: pul.silentLogger },
     );
     const placement = isThreads ? "worker" : "remote";
-    pool = await Computer.pool({ system, size, placement, callsPerMember });
+    pool = await Computer.pool({ system, size, placement, ...options });
     const nodes = new Set(pool.$members().map(({ $ref }) => $ref.nodeId));
     if (!isThreads && nodes.size < size) throw new Error("Cannot go on: members share a node");
   },

@@ -35,7 +35,8 @@ const HELP = `deno task bench pools [options]
 
 Each pool has one member for each core, and its items compute. piscina and tinypool are installed
 with npm into ~/.cache, and run on the same runtime as Pulsing. Ray needs a network namespace, and
-"deno task install:python ray". Figures are medians of the rounds, with their range.`;
+"deno task install:python ray". Figures are medians of the rounds, with their range. The line
+"Pulsing" is $map with the default options.`;
 
 const OPTIONS = {
   on: { type: "string" },
@@ -52,7 +53,8 @@ const OPTIONS = {
 const DENO = [process.execPath, "run", "-A", "--unstable-detect-cjs"];
 const DISTANCES = ["threads", "processes"];
 const ITEM_MS = [0.01, 1, 100];
-const CALLS_PER_MEMBER = [1, 16];
+/** The options of our pools, by what is added to their names. */
+const VARIANTS = { "": {}, ", callsPerMember 16": { callsPerMember: 16 } };
 const SIZE = availableParallelism();
 const TURN_SECONDS = 0.4;
 /** Rounds of the shortest items, in which the runtimes compile the code. */
@@ -120,12 +122,11 @@ async function start(
   const contestants = [{ name: "control", isOurs: false, ask: control, bytesPerMs }];
   const libraries = new Map([["Pulsing", "../pools/pulsing.ts"]]);
   if (commit !== undefined) libraries.set(`@${commit}`, contestantAt(commit, "pools/pulsing.ts"));
-  for (const calls of CALLS_PER_MEMBER) {
+  for (const [suffix, options] of Object.entries(VARIANTS)) {
     for (const [library, file] of libraries) {
       const ask = stage.contestant(command, file);
-      await ask("open", SIZE, distance, calls);
-      const name = calls === 1 ? library : `${library}, callsPerMember ${calls}`;
-      contestants.push({ name, isOurs: true, ask, bytesPerMs });
+      await ask("open", SIZE, distance, options);
+      contestants.push({ name: library + suffix, isOurs: true, ask, bytesPerMs });
     }
   }
   for (const [name, version] of distance === "threads" ? Object.entries(VERSIONS) : []) {
