@@ -49,11 +49,8 @@ const CHANGE = {
 /** Holds work on all nodes, and returns the answers of the members. */
 export async function hold(host: ServiceHost, options: HoldOptions): Promise<HoldAnswer[]> {
   checkOptions("hold", options, OPTIONS);
-  const lacking = host.cluster.reachable().filter((member) => !host.hasRelease(member, "0.5.0"));
-  if (lacking.length > 0) {
-    const nodeIds = lacking.map(({ nodeId }) => nodeId);
-    throw needsRelease("0.5.0", `hold ${subjectOf(options)}`, { nodeIds });
-  }
+  const nodeIds = host.membersBefore("0.5.0");
+  if (nodeIds.length > 0) throw needsRelease("0.5.0", `hold ${subjectOf(options)}`, { nodeIds });
   const answers = await tellMembers(host, "hold", options);
   const mayHaveReplicas = answers.some(({ isStored }) => isStored);
   const mayHaveVisitors = host.cluster.reachable().some(({ addr }) => addr !== "");
@@ -136,7 +133,8 @@ async function tellMembers(
 ): Promise<HoldAnswer[]> {
   const at = Math.max(Math.floor(host.clock.wallTime()), notBefore);
   const change = { kind, workflow, queue, at };
-  const members = host.cluster.reachable().filter((member) => host.hasRelease(member, "0.5.0"));
+  const older = host.membersBefore("0.5.0");
+  const members = host.cluster.reachable().filter(({ nodeId }) => !older.includes(nodeId));
   if (members.length === 0) {
     throw new PulsingRuntimeError(
       `Cannot ${kind} ${subjectOf(change)}: no node of version 0.5.0 or later answers`,

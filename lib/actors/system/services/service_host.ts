@@ -26,7 +26,7 @@ import type { Limits } from "../../../base/limits.ts";
 import { type Clock, machineOf } from "../../../base/platform/clock.ts";
 import { inRoom, type Logger, type LogRoom } from "../../../base/platform/logger.ts";
 import type { Random } from "../../../base/platform/random.ts";
-import { hasRelease, type MemberSigns } from "../../../base/releases.ts";
+import { hasRelease } from "../../../base/releases.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { RefTable } from "../node/ref_table.ts";
 import type { NodeReport, ServiceFigures } from "../node_report.ts";
@@ -223,9 +223,11 @@ export class ServiceHost {
     return this.cluster.reachable().some((member) => member.nodeId === nodeId);
   }
 
-  /** Whether a member runs a release, or a later one. This node always does. */
-  hasRelease(member: MemberSigns & { readonly nodeId: NodeId }, release: "0.5.0"): boolean {
-    return member.nodeId === this.nodeId || hasRelease(member, release);
+  /** The reachable members that run a release before the given one. This node never does. */
+  membersBefore(release: "0.5.0"): NodeId[] {
+    return this.cluster.reachable()
+      .filter((member) => member.nodeId !== this.nodeId && !hasRelease(member, release))
+      .map(({ nodeId }) => nodeId);
   }
 
   /** Measures and traces work; `undefined` while nothing asks for that, so do not keep it. */

@@ -182,7 +182,7 @@ export class QueueHandle implements KnownQueue {
       if (fallback.hasSystemStorage && hasServer(fallback.backend)) {
         // A node of 0.4.0 looks for the database server only in the queue's own options. So while
         // there is one, a new queue with its own options does not get the system's storage.
-        if (existing.backend === undefined && !allHave(this.#host, "0.5.0")) return;
+        if (existing.backend === undefined && this.#host.membersBefore("0.5.0").length > 0) return;
         await this.#completeOptions(fallback);
       }
     }
@@ -235,11 +235,6 @@ export class QueueHandle implements KnownQueue {
       });
     }
   }
-}
-
-/** Whether all members run a release, or a later one. */
-function allHave(host: ServiceHost, release: "0.5.0"): boolean {
-  return host.cluster.reachable().every((member) => host.hasRelease(member, release));
 }
 
 /** Turns a bucket's error about options back into the `TypeError` or `RangeError` that it threw. */
