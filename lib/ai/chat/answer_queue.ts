@@ -29,7 +29,7 @@ import {
 } from "./answer_run.ts";
 import type { ChatInput } from "./chat_types.ts";
 import type { ChatParts } from "./conversation.ts";
-import { chatHostsBefore } from "./node_calls.ts";
+import { olderChatHosts } from "./node_calls.ts";
 import { type RunInput, withFileNotes, withNewestFiles } from "./run_input.ts";
 import { RunWatchers, WATCH_AGAIN_MS } from "./run_watchers.ts";
 
@@ -225,7 +225,7 @@ export class AnswerQueue {
 
   async #inputOf(answerId: string, { history, body }: Material): Promise<RunInput> {
     const { messages, summary, cutMessages } = this.#history.plan(answerId, history);
-    const older = await chatHostsBefore("0.5.0", servicesOf(undefined), this.#parts.runs.name);
+    const older = await olderChatHosts(servicesOf(undefined), this.#parts.runs.name);
     return {
       uiMessages: older.length > 0
         ? await withNewestFiles(messages, this.#transcript)

@@ -47,7 +47,7 @@ export class ChatFeeds {
    * @throws {HttpError} 429: the user has too many feeds. 503: the node shuts down.
    */
   async open(chat: UserChat): Promise<Response> {
-    await chat.requireRelease("0.5.0", "follow");
+    await chat.requireUpgradedHosts("follow");
     const { clock, draining } = this.#services;
     if (draining.aborted || chat.parts.disposed.aborted || clock.now() < this.#closedUntil) {
       throw new HttpError(503, "shutdown", "Cannot follow the chat: the server shuts down");

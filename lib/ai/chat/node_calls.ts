@@ -86,13 +86,9 @@ export function runSource(
   };
 }
 
-/** Returns the ids of the nodes that host the chat of this name, and run an earlier release. */
-export function chatHostsBefore(
-  release: "0.5.0",
-  services: ServiceHost,
-  name: string,
-): Promise<NodeId[]> {
-  return hostsBefore(services, `chat-${name}`, release);
+/** Returns the ids of the nodes that host the chat of this name, and run a release before 0.5.0. */
+export function olderChatHosts(services: ServiceHost, name: string): Promise<NodeId[]> {
+  return hostsBefore(services, `chat-${name}`, "0.5.0");
 }
 
 /** Rethrows an error, unless it says that a host of version 0.4.0 lacks the called method. */

@@ -158,7 +158,7 @@ async function rename(chat: UserChat, visit: Visit): Promise<Response> {
 }
 
 async function view(chat: UserChat, query: URLSearchParams): Promise<Response> {
-  await chat.requireRelease("0.5.0", "load");
+  await chat.requireUpgradedHosts("load");
   const before = beforeOf(query);
   if (before !== undefined) return json(await chat.page({ before }));
   const given = query.get("since");

@@ -24,8 +24,8 @@ import { CallOrder } from "./call_order.ts";
 import type { ChatParts, Conversation, FoundAnswer, PageQuery } from "./conversation.ts";
 import {
   asChatCall,
-  chatHostsBefore,
   ignoreMissingMethod,
+  olderChatHosts,
   pollWhile,
   retryInterrupted,
   systemOf,
@@ -102,19 +102,19 @@ export class UserChat {
   }
 
   /**
-   * Throws unless all hosts of the chat run a release, or a later one.
+   * Throws unless all hosts of the chat run 0.5.0 or a later release.
    *
    * @param verb Completes "Cannot … the chat".
    * @throws {PulsingRuntimeError} Kind `"unsupported"`: it names the nodes to upgrade.
    */
-  async requireRelease(release: "0.5.0", verb: string): Promise<void> {
-    const nodeIds = await chatHostsBefore(release, this.services, this.#access.parts.runs.name);
-    if (nodeIds.length > 0) throw needsRelease(release, `${verb} the chat`, { nodeIds });
+  async requireUpgradedHosts(verb: string): Promise<void> {
+    const nodeIds = await olderChatHosts(this.services, this.#access.parts.runs.name);
+    if (nodeIds.length > 0) throw needsRelease("0.5.0", `${verb} the chat`, { nodeIds });
   }
 
   /** Makes a change that needs 0.5.0 on all hosts, and brings the user's list up to date. */
   async change<T>(verb: string, call: Call<T>): Promise<T> {
-    await this.requireRelease("0.5.0", verb);
+    await this.requireUpgradedHosts(verb);
     const result = await this.#call(call);
     await this.#advanceNow();
     return result;
@@ -137,7 +137,7 @@ export class UserChat {
 
   /** Stops the answers with these ids, even if their questions have not arrived yet. */
   async stopAnswers(ids: string[]): Promise<void> {
-    await this.requireRelease("0.5.0", "stop");
+    await this.requireUpgradedHosts("stop");
     if (await this.#call((conversation) => conversation.stopAnswers(ids))) await this.#settle();
   }
 
@@ -153,7 +153,7 @@ export class UserChat {
    * @throws {HttpError} 409: a page of `openChat` has not seen all that its request would remove.
    */
   async ask(question: Question): Promise<Accepted> {
-    if (question.request !== undefined) await this.requireRelease("0.5.0", "write to");
+    if (question.request !== undefined) await this.requireUpgradedHosts("write to");
     return await this.#begin(await this.#call(this.#storing(question)));
   }
 
