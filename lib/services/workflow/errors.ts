@@ -6,6 +6,7 @@
  */
 
 import { PulsingRuntimeError, PulsingTimeoutError } from "../../base/errors.ts";
+import { needsRelease } from "../../base/releases.ts";
 import { type Entry, nameOf } from "./journal/history.ts";
 
 /** The most steps, sleeps and waits of a run until a `continueWith`. A replay reads them all. */
@@ -190,6 +191,10 @@ export function tooLongEventText(label: string): Error {
       "put the data into the value",
     { kind: "limit-exceeded" },
   );
+}
+
+export function childNeedsUpgrade(workflow: string): Error {
+  return needsRelease("0.3.0", `start a child of workflow "${workflow}"`);
 }
 
 export function idIsTaken(label: string): Error {

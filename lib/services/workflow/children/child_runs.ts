@@ -12,7 +12,7 @@
 
 import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
 import { isPulsingError } from "../../../base/errors.ts";
-import { needsRelease } from "../../../base/releases.ts";
+import { childNeedsUpgrade } from "../errors.ts";
 import { type Child, isCancel } from "../journal/child_table.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callRun } from "../messages/run_calls.ts";
@@ -131,11 +131,7 @@ export class ChildRuns {
     } catch (error) {
       if (command.args === undefined) throw error;
       if (isPulsingError(error, "method-not-found")) {
-        return {
-          refusal: values.encodeError(
-            needsRelease("0.3.0", `start a child of workflow "${workflow}"`),
-          ),
-        };
+        return { refusal: values.encodeError(childNeedsUpgrade(workflow)) };
       }
       if (!isPulsingError(error, "limit-exceeded") || error.retryable) throw error;
       return { refusal: values.encodeError(error) };

@@ -39,7 +39,15 @@ import {
   decideCommand,
   type ParentLink,
 } from "../children/child_commands.ts";
-import { cancelled, deleted, ended, hasUnsent, idIsTaken, wrongState } from "../errors.ts";
+import {
+  cancelled,
+  childNeedsUpgrade,
+  deleted,
+  ended,
+  hasUnsent,
+  idIsTaken,
+  wrongState,
+} from "../errors.ts";
 import { isCancel } from "../journal/child_table.ts";
 import { Journal } from "../journal/journal.ts";
 import type { JournalRecord } from "../journal/journal_records.ts";
@@ -545,9 +553,7 @@ export class RunKeeper implements SideWork {
     const { values, label } = this.env;
     let slot: StoredRunSlot | undefined;
     try {
-      if (!this.env.entity.hosts.allHave("0.3.0")) {
-        throw needsRelease("0.3.0", `start a child of workflow "${this.env.workflow}"`);
-      }
+      if (!this.env.entity.hosts.allHave("0.3.0")) throw childNeedsUpgrade(this.env.workflow);
       values.checkSize(command.args, `the arguments of ${label}`);
       if (!isCancel(command.wish)) slot = this.#firstSlot(() => values.decode(command.args));
     } catch (error) {
