@@ -29,7 +29,7 @@ import { lacksSharedMemory, openToRead, statOf } from "../../databases/sqlite/fi
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { type Clock, machineOf, sleep } from "../../base/platform/clock.ts";
 import { TimeSlice } from "../../base/platform/time_slice.ts";
-import { boundsOf, type ListedFile, listFiles } from "../storage_readers/sqlite_reader.ts";
+import { type ListedFile, listFiles } from "../storage_readers/sqlite_reader.ts";
 import { bucketPages, lostBatch } from "./bucket_pages.ts";
 import { frozenPages } from "./entity_pages.ts";
 import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
@@ -219,7 +219,10 @@ function entitiesIn(file: Frozen, name: string, codec: RecordCodec) {
 }
 
 function bucketIn(file: Frozen, name: BucketName) {
-  const { start, end } = boundsOf(new SqliteBatches(file.database, 0));
+  const batches = new SqliteBatches(file.database, 0);
+  const { start } = batches;
+  const last = batches.find(Number.MAX_SAFE_INTEGER);
+  const end = last === undefined ? start : last.offset + last.count;
   const read = (first: number) => {
     const from = "FROM batches WHERE offset >= ? ORDER BY offset";
     const query = { columns: "offset, count, checksum, bytes", size: "bytes", from };

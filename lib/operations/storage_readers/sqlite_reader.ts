@@ -87,16 +87,6 @@ export function listFiles({ storagePath }: StorageOptions): ListedFile[] {
   return [...classes, ...buckets];
 }
 
-/**
- * The offset of a bucket's first record, and the offset behind its last one. `intactEnd` leaves out
- * the last batch if that is damaged.
- */
-export function boundsOf(batches: SqliteBatches): Record<"start" | "end" | "intactEnd", number> {
-  const last = batches.find(Number.MAX_SAFE_INTEGER);
-  const end = last === undefined ? batches.start : last.offset + last.count;
-  return { start: batches.start, end, intactEnd: last && !isIntact(last) ? last.offset : end };
-}
-
 function queuesIn(files: readonly ListedFile[]): Omit<StoredNames, "classes"> {
   const queues: string[] = [];
   const hashedQueues: string[] = [];
@@ -143,7 +133,8 @@ function viewOf(
     return undefined;
   }
   const batches = new SqliteBatches(database, NO_EPOCH);
-  const { start, intactEnd: end } = boundsOf(batches);
+  const { start } = batches;
+  const end = intactEndOf(batches);
   const commits = new SqliteGroups(database, NO_EPOCH).all();
   const state = has("state") ? database.prepare("SELECT key, value FROM state").all() : [];
   database.exec("COMMIT");
@@ -187,4 +178,11 @@ function readBatches(
     next = batch.offset + batch.count;
   }
   return found;
+}
+
+/** The offset behind a bucket's last record. The last batch is left out if it is damaged. */
+function intactEndOf(batches: SqliteBatches): number {
+  const last = batches.find(Number.MAX_SAFE_INTEGER);
+  if (last === undefined) return batches.start;
+  return isIntact(last) ? last.offset + last.count : last.offset;
 }
