@@ -32,10 +32,11 @@ const PARTS: Readonly<Record<string, number>> = {
   "tests/python/": 1, // it declares the classes of distances/, whose names other tests use too
   "tests/ai/": 1, // tests of one subject share what the runtime has loaded and compiled
   "tests/workflow/": 1,
-  [OTHERS]: 7,
-  "tests/robustness/hostile/": 2,
+  "tests/e2e/tutorial/": 1,
   "tests/robustness/simulation/": 1,
   "/unit/": 1,
+  [OTHERS]: 7,
+  "tests/robustness/hostile/": 2,
   "tests/robustness/leak/": 2,
 };
 
