@@ -3,17 +3,19 @@
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
 import { eventually, runtime } from "../../harness.ts";
+import { isLong } from "../../tools/test_length.ts";
 import { startNode } from "./node_process.ts";
 import { startSystem } from "./package.ts";
 import { test } from "./release.ts";
 import { Porter, type start, type Visits } from "./visited_host.ts";
 
 const PROGRAM = new URL("./visited_host.ts", import.meta.url);
+const CLUSTERS = { gossip: {}, ...(isLong && { head: { isHeadNode: true } }) };
 const logger = pul.silentLogger;
 const Porters = pul.remote(Porter);
 
 for (const release of runtime === "deno" ? ["0.4.0"] as const : []) {
-  for (const [kind, options] of Object.entries({ gossip: {}, head: { isHeadNode: true } })) {
+  for (const [kind, options] of Object.entries(CLUSTERS)) {
     test(`a visitor uses the actors, entities and topics of ${release} (${kind})`, async () => {
       await using old = await startNode<typeof start>(release, PROGRAM, options);
       await using system = await pul.actorSystem({ seeds: [old.addr], logger });

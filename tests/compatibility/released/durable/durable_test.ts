@@ -8,7 +8,7 @@ import { ALL_CHECKS, backendTests, type CheckChoice } from "./backend_tests.ts";
 // The short form opens what each release has stored, and shares a cluster with the newest.
 // "newFeatures" needs a node that lacks what 0.5.0 has added.
 const ON_SQLITE: CheckChoice = isLong ? ALL_CHECKS : {
-  "0.2.0": ["crash", "queues"],
+  "0.2.0": ["crash"],
   "0.3.0": ["storedTeams", "replay"],
   "0.4.0": ["storedChats", "paused", "newFeatures"],
   "0.5.0": ["storedApp"],
