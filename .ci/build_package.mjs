@@ -1,5 +1,5 @@
 /**
- * Builds the npm package: a few bundles with source maps, and their declarations.
+ * Builds the npm package: a few bundles, and their declarations.
  *
  * npm runs this before it packs the package, or installs it from git or a folder, because Node and
  * Deno do not run TypeScript in `node_modules`. JSR gets the sources instead.
@@ -139,7 +139,7 @@ function clean() {
   const bundles = existsSync(join(ROOT, "dist")) ? readdirSync(join(ROOT, "dist")) : [];
   const built = [
     ...bundles.map((name) => `dist/${name}`).filter((path) => path.startsWith(PREFIX)),
-    ...Object.keys(ENTRIES).flatMap((stem) => [`${stem}.js`, `${stem}.js.map`, `${stem}.d.ts`]),
+    ...Object.keys(ENTRIES).flatMap((stem) => [`${stem}.js`, `${stem}.d.ts`]),
   ];
   for (const path of built) rmSync(join(ROOT, path), { force: true });
 }
@@ -164,7 +164,6 @@ async function buildAll() {
       codeSplitting: { groups: groups() },
       keepNames: true, // nodes know a class by its name
       comments: { jsdoc: false },
-      sourcemap: true,
     },
   });
   await build({

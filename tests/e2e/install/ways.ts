@@ -7,7 +7,7 @@
  */
 
 import assert from "node:assert/strict";
-import { globSync, readFileSync, renameSync } from "node:fs";
+import { globSync, readFileSync, renameSync, statSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import config from "../../../deno.json" with { type: "json" };
@@ -50,10 +50,13 @@ const ESBUILD: Command = [
 /** Well above what the bundles need, and far below a file for each module. */
 const MOST_FILES = 300;
 
-/** Fails unless the runtime's frames match its argument, and the log names the user's line. */
+/** The bound on the unpacked package. Source maps alone would exceed it. */
+const MOST_BYTES = 5_500_000;
+
+/** Fails unless the package's frames have a name and a bundle, and the log names the user's line. */
 const STACKS = `import * as pul from "${config.name}";
 import assert from "node:assert/strict";
-assert.throws(() => pul.context(), ({ stack }) => RegExp(process.argv[2]).test(stack));
+assert.throws(() => pul.context(), ({ stack }) => /currentContext .*dist.pulsing_core/.test(stack));
 const logged = [];
 const log = (_, fields) => logged.push(JSON.stringify(fields));
 const system = await pul.actorSystem({ logger: { debug: log, info: log, warn: log, error: log } });
@@ -162,8 +165,10 @@ export const WAYS: readonly Way[] = [
     async check(sources) {
       const project = await sources.installed("npm", "tarball");
       const folder = join(project.path, "node_modules", config.name);
-      const count = globSync("**/*.{js,ts,map}", { cwd: folder }).length;
-      assert.ok(count <= MOST_FILES, `${count} scripts, declarations and maps`);
+      const count = globSync("**/*.{js,ts}", { cwd: folder }).length;
+      assert.ok(count <= MOST_FILES, `${count} scripts and declarations`);
+      const bytes = bytesIn(folder);
+      assert.ok(bytes <= MOST_BYTES, `the unpacked package has ${bytes} bytes`);
       project.write({ "page.js": `export * from "${config.name}/client";` });
       const forBrowsers: Command = ["npx", ...ESBUILD_PACKAGE, "--bundle", "page.js"];
       await project.run(...forBrowsers); // the client needs nothing of Node
@@ -216,6 +221,11 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
   };
 }
 
+function bytesIn(folder: string): number {
+  const entries = globSync("**/*", { cwd: folder }).map((path) => statSync(join(folder, path)));
+  return entries.filter((entry) => entry.isFile()).reduce((sum, { size }) => sum + size, 0);
+}
+
 /** Asserts that a checkout has the original `package.json`, and nothing that was built. */
 function assertUnchanged(checkout: string): void {
   const manifestIn = (folder: string) => readFileSync(join(folder, "package.json"), "utf8");
@@ -225,10 +235,7 @@ function assertUnchanged(checkout: string): void {
 
 async function checkStacks(project: Project, runtime: keyof typeof RUN) {
   project.write({ "stacks.mjs": STACKS });
-  const script = runtime === "Node" // the others do not read the source maps of packages
-    ? ["--enable-source-maps", "stacks.mjs", "lib.actors.actor.context.ts:"]
-    : ["stacks.mjs", "currentContext"];
-  const command: Command = [...RUN[runtime], ...script];
+  const command: Command = [...RUN[runtime], "stacks.mjs"];
   await project.run(...command);
 }
 
