@@ -401,16 +401,32 @@ test("architecture: processes, sockets and cryptography are loaded late", () => 
 });
 
 test("architecture: importing the package loads no links, gossip, pool, sockets or packages", () => {
-  const imports = new Map(
-    sourceFiles(...PUBLISHED).map((file) => [file.path, staticImports(file)]),
-  );
-  const loaded = new Set(["mod.ts"]);
-  for (const path of loaded) for (const next of imports.get(path) ?? []) loaded.add(next);
+  const loaded = loadedWith("mod.ts");
   assert.ok(loaded.has("lib/actors/actor/cell/actor_cell.ts"));
   const heavy = /\/(?:links?|handshake_messages|cluster|view_tables|worker_pool|listener)\.ts$/;
   assert.deepEqual([...loaded].filter((path) => heavy.test(path)), []);
   // On Deno, "node:process" alone takes two thirds of the time of an empty script.
-  assert.deepEqual([...loaded].filter((path) => !imports.has(path)), ["node:async_hooks"]);
+  assert.deepEqual([...loaded].filter((path) => !path.endsWith(".ts")), ["node:async_hooks"]);
+});
+
+test("architecture: a node with a port loads a bounded number of modules", () => {
+  const loaded = loadedWith(
+    "mod.ts",
+    "lib/actors/system/network/cluster_network.ts",
+    "transports/tcp_sockets.ts",
+  );
+  // Each module adds to the start. Before raising the bound, see whether it can be loaded late.
+  assert.ok(loaded.size <= 345, `${loaded.size} modules`);
+});
+
+test("architecture: only one file imports the values of each npm module", () => {
+  // Deno checks `node_modules` at each start, once for every such import in a late module.
+  // No import of "mod.ts" leads to lib/ai, not even a late one.
+  const files = sourceFiles(...PUBLISHED).filter(({ path }) => !path.startsWith("lib/ai/"));
+  const names = files.flatMap((file) => [...new Set(staticImports(file))])
+    .filter((name) => !name.endsWith(".ts") && !name.startsWith("node:"));
+  assert.ok(names.includes("@nats-io/jetstream"));
+  assert.deepEqual(names.filter((name, index) => names.indexOf(name) < index), []);
 });
 
 test("architecture: what is loaded late is loaded outside of all calls", () => {
@@ -434,6 +450,16 @@ test("architecture: property tests get fast-check from the module that sets its 
   const importers = sourceFiles("tests").filter(({ imports }) => imports.includes("fast-check"));
   assert.deepEqual(importers.map(({ path }) => path), ["tests/tools/properties.ts"]);
 });
+
+/** These modules, and all files, packages and built-ins that are loaded together with them. */
+function loadedWith(...paths: readonly string[]): ReadonlySet<string> {
+  const imports = new Map(
+    sourceFiles(...PUBLISHED).map((file) => [file.path, staticImports(file)]),
+  );
+  const loaded = new Set(paths);
+  for (const path of loaded) for (const next of imports.get(path) ?? []) loaded.add(next);
+  return loaded;
+}
 
 function holds(rule: Rule, places: readonly string[]): void {
   const files = sourceFiles(...places);

@@ -5,19 +5,14 @@
  * @module
  */
 
-import {
-  jetstream,
-  JetStreamApiError,
-  type JetStreamClient,
-  type JetStreamManager,
-  jetstreamManager,
-} from "@nats-io/jetstream";
+import type { JetStreamClient, JetStreamManager } from "@nats-io/jetstream";
 import type { NatsConnection } from "@nats-io/transport-node";
 import { isPulsingError } from "../../base/errors.ts";
 import { type Clock, endsWithin, sleep } from "../../base/platform/clock.ts";
 import { Backoff } from "../../base/platform/backoff.ts";
 import { hasNoResponders, type NatsFailure, natsFailure, problemOf } from "./failure.ts";
 import { installedVersion, internals, warnIfUntested } from "./internals.ts";
+import { jetstream, JetStreamApiError, jetstreamManager } from "./library.ts";
 import type { NatsOptions } from "./options.ts";
 import { type LoggingNode, outageLog } from "./outage_log.ts";
 import { connectGuarded, type GuardedConnection } from "./connection_assembly.ts";

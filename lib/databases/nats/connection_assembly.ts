@@ -8,16 +8,16 @@
  * @module
  */
 
-import {
-  ConnectionError,
-  type NatsConnection,
-  type NatsConnectionImpl,
-  type NodeConnectionOptions,
-  type ProtocolHandler,
-  type Transport,
+import type {
+  NatsConnection,
+  NatsConnectionImpl,
+  NodeConnectionOptions,
+  ProtocolHandler,
+  Transport,
 } from "@nats-io/transport-node";
 import { asError } from "../../base/errors.ts";
 import { internals } from "./internals.ts";
+import { ConnectionError } from "./library.ts";
 import { GUARDED_TRANSPORTS, GuardedTransport } from "./transport.ts";
 
 /** A connection that reconnects by itself. */

@@ -8,12 +8,11 @@
  * @module
  */
 
-// No named imports: a missing export would be a `SyntaxError` before any check has run.
-import * as client from "@nats-io/transport-node";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
 import type { Logger } from "../../base/platform/logger.ts";
+import { client } from "./library.ts";
 
 /** The version of the client that `tests/nats/` has passed with. */
 export const TESTED_VERSION = "3.4.0";

@@ -1,12 +1,7 @@
 /** The `backendOptions` of everything that is stored on NATS servers. */
 
 import type { JetStreamOptions } from "@nats-io/jetstream";
-import {
-  type Authenticator,
-  credsAuthenticator,
-  nkeyAuthenticator,
-  type NodeConnectionOptions,
-} from "@nats-io/transport-node";
+import type { Authenticator, NodeConnectionOptions } from "@nats-io/transport-node";
 import {
   anything,
   boolean,
@@ -18,6 +13,7 @@ import {
   text,
   withDefault,
 } from "../../base/options.ts";
+import { credsAuthenticator, nkeyAuthenticator } from "./library.ts";
 
 const DEFAULT_SERVER = "127.0.0.1:4222";
 /** A valid prefix. It has no "_" or ".", because those separate it from the rest of a name. */

@@ -5,10 +5,11 @@
  * @module
  */
 
-import { JetStreamApiError, type StreamConfig, type StreamInfo } from "@nats-io/jetstream";
+import type { StreamConfig, StreamInfo } from "@nats-io/jetstream";
 import { asError } from "../../base/errors.ts";
 import type { NatsClient } from "./client.ts";
 import { problemOf } from "./failure.ts";
+import { JetStreamApiError } from "./library.ts";
 import { riskySettings, type StreamNeeds } from "./stream_settings.ts";
 
 /** The settings of a stream that is to be created. */

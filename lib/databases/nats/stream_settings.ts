@@ -5,7 +5,8 @@
  * @module
  */
 
-import { DiscardPolicy, RetentionPolicy, type StreamConfig } from "@nats-io/jetstream";
+import type { StreamConfig } from "@nats-io/jetstream";
+import { DiscardPolicy, RetentionPolicy } from "./library.ts";
 
 /** One stream, as one of its writers uses it. */
 export interface StreamNeeds {

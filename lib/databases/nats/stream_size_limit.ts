@@ -19,9 +19,10 @@
  * @module
  */
 
-import { DiscardPolicy, JetStreamApiError, type StreamConfig } from "@nats-io/jetstream";
+import type { StreamConfig } from "@nats-io/jetstream";
 import { MAX_BUCKETS } from "../../base/fixed_limits.ts";
 import type { Clock } from "../../base/platform/clock.ts";
+import { DiscardPolicy, JetStreamApiError } from "./library.ts";
 import type { NatsStream } from "./stream.ts";
 
 /** The share of a stream that is reserved for markers, and again for allowances. */

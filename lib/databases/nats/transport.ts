@@ -13,16 +13,16 @@ import { lookup } from "node:dns/promises";
 import { readFile } from "node:fs/promises";
 import { createConnection, isIP, type Socket } from "node:net";
 import * as tls from "node:tls";
-import {
-  ConnectionError,
-  type ConnectionOptions,
-  type Server,
-  type ServerInfo,
-  type TlsOptions,
-  type Transport,
-  type TransportFactory,
+import type {
+  ConnectionOptions,
+  Server,
+  ServerInfo,
+  TlsOptions,
+  Transport,
+  TransportFactory,
 } from "@nats-io/transport-node";
 import { internals } from "./internals.ts";
+import { ConnectionError } from "./library.ts";
 
 const { checkOptions, DataBuffer, extractProtocolMessage, INFO } = internals;
 

@@ -23,9 +23,9 @@
  * @module
  */
 
-import { nuid } from "@nats-io/transport-node";
 import type { NatsClient } from "../../../databases/nats/client.ts";
 import { problemOf } from "../../../databases/nats/failure.ts";
+import { nuid } from "../../../databases/nats/library.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
 import { decodeCommits } from "./commit_codec.ts";

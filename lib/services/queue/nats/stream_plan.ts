@@ -8,7 +8,7 @@
  * @module
  */
 
-import { DiscardPolicy } from "@nats-io/jetstream";
+import { DiscardPolicy } from "../../../databases/nats/library.ts";
 import type { NatsOptions } from "../../../databases/nats/options.ts";
 import type { NewStream } from "../../../databases/nats/stream.ts";
 import type { StreamNeeds } from "../../../databases/nats/stream_settings.ts";

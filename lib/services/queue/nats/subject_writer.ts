@@ -8,10 +8,10 @@
  * @module
  */
 
-import { headers } from "@nats-io/transport-node";
 import { publishAfter } from "../../../databases/nats/conditional_publish.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
 import { type Entry, ENTRY_HEADER, formatEntry, NO_ENTRY } from "./message_header.ts";
+import { headers } from "../../../databases/nats/library.ts";
 import { StreamSizeLimit } from "../../../databases/nats/stream_size_limit.ts";
 import { notCurrent } from "../../../databases/nats/stream.ts";
 import type { Message, StreamClient } from "./stream_client.ts";

@@ -8,8 +8,8 @@
  * @module
  */
 
-import { JetStreamApiError } from "@nats-io/jetstream";
 import { problemOf } from "../../../../databases/nats/failure.ts";
+import { JetStreamApiError } from "../../../../databases/nats/library.ts";
 import type { NatsStream } from "../../../../databases/nats/stream.ts";
 import {
   admit,

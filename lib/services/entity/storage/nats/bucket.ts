@@ -13,8 +13,9 @@
  * @module
  */
 
-import { DiscardPolicy, RetentionPolicy, StorageType, type StreamConfig } from "@nats-io/jetstream";
+import type { StreamConfig } from "@nats-io/jetstream";
 import type { MsgHdrs } from "@nats-io/transport-node";
+import { DiscardPolicy, RetentionPolicy, StorageType } from "../../../../databases/nats/library.ts";
 import type { NatsOptions } from "../../../../databases/nats/options.ts";
 import type { NewStream } from "../../../../databases/nats/stream.ts";
 import { missingSetting, type StreamNeeds } from "../../../../databases/nats/stream_settings.ts";

@@ -14,12 +14,12 @@
  */
 
 import type { StoredMsg, StreamConfig } from "@nats-io/jetstream";
-import { headers as emptyHeaders } from "@nats-io/transport-node";
 import { asError, PulsingRuntimeError } from "../../../../base/errors.ts";
 import type { NatsClient } from "../../../../databases/nats/client.ts";
 import { publishAfter } from "../../../../databases/nats/conditional_publish.ts";
 import { DirectReads } from "../../../../databases/nats/direct_reads.ts";
 import { hasNoResponders, problemOf, wasTurnedAway } from "../../../../databases/nats/failure.ts";
+import { headers as emptyHeaders } from "../../../../databases/nats/library.ts";
 import { findOrCreate, NatsStream, notCurrent } from "../../../../databases/nats/stream.ts";
 import { type MessageKind, StreamSizeLimit } from "../../../../databases/nats/stream_size_limit.ts";
 import { sleep } from "../../../../base/platform/clock.ts";

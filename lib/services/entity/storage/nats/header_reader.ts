@@ -5,10 +5,11 @@
  * @module
  */
 
-import { AckPolicy, type Consumer, DeliverPolicy } from "@nats-io/jetstream";
-import { type MsgHdrs, nanos } from "@nats-io/transport-node";
+import type { Consumer } from "@nats-io/jetstream";
+import type { MsgHdrs } from "@nats-io/transport-node";
 import { asError } from "../../../../base/errors.ts";
 import { problemOf } from "../../../../databases/nats/failure.ts";
+import { AckPolicy, DeliverPolicy, nanos } from "../../../../databases/nats/library.ts";
 import { notCurrent } from "../../../../databases/nats/stream.ts";
 import { fromToken } from "./bucket.ts";
 import type { EntityStream } from "./entity_stream.ts";

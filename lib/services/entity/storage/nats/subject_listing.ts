@@ -8,7 +8,8 @@
  * @module
  */
 
-import { JetStreamApiError, type StreamInfo } from "@nats-io/jetstream";
+import type { StreamInfo } from "@nats-io/jetstream";
+import { JetStreamApiError } from "../../../../databases/nats/library.ts";
 import { type NatsStream, notCurrent } from "../../../../databases/nats/stream.ts";
 
 /** The share of a page that the next one repeats. */
