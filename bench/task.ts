@@ -48,7 +48,8 @@ const BENCHES: NamedCommands = {
   },
   start: {
     ...script("tests/e2e/install/start.ts", "download size and start-up time of a hello world"),
-    isPlain: true,
+    options: `  npm               only the bundles of the npm package
+  --against COMMIT  only a node with a port, from the sources and from those of this commit`,
   },
 };
 

@@ -3,7 +3,8 @@
  *
  * ```sh
  * deno task bench start
- * deno run -A tests/e2e/install/start.ts npm # only the bundles of the npm package
+ * deno task bench start npm # only the bundles of the npm package
+ * deno task bench start --against COMMIT # only a node with a port, from the sources of both
  * ```
  *
  * @module
@@ -13,7 +14,10 @@
 
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { parseArgs } from "node:util";
 import { gzipSync } from "node:zlib";
+import { contestantAt } from "../../../bench/checkout.ts";
+import { outputOn, type Runtime } from "../../../bench/runtimes.ts";
 import config from "../../../deno.json" with { type: "json" };
 import { median } from "../../tools/median.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
@@ -22,11 +26,44 @@ import { BUN, DENO, NODE, Sources } from "./sources.ts";
 
 const ROUNDS = 20;
 
+const { values: { against }, positionals } = parseArgs({
+  args: Deno.args,
+  options: { against: { type: "string" } },
+  allowPositionals: true,
+});
+
 await using folder = await temporaryFolder();
 await using sources = new Sources(folder.path);
 
-if (!Deno.args.includes("npm")) await measureJsr();
-await measurePackage();
+if (against === undefined) {
+  if (!positionals.includes("npm")) await measureJsr();
+  await measurePackage();
+} else {
+  await compareWith(against, "deno");
+  await compareWith(against, "bun");
+}
+
+/** Starts a node from the working tree and from a commit in turn, and prints the medians. */
+async function compareWith(commit: string, runtime: Runtime): Promise<void> {
+  const older = contestantAt(commit, "listening_node.ts");
+  const rounds = [];
+  for (let round = -2; round < ROUNDS; round++) {
+    const ours = await startOf(runtime, "listening_node.ts");
+    const theirs = await startOf(runtime, older);
+    if (round >= 0) rounds.push({ ours, theirs });
+  }
+  for (const kind of ["wall", "CPU"] as const) {
+    const ms = median(rounds.map(({ ours }) => ours[kind])).toFixed(0);
+    const ratio = median(rounds.map(({ ours, theirs }) => ours[kind] / theirs[kind])).toFixed(2);
+    console.log(`${runtime}, ${kind} time: ${ms} ms, ${ratio} times that of ${commit}`);
+  }
+}
+
+async function startOf(runtime: Runtime, file: string) {
+  const began = performance.now();
+  const output = await outputOn(runtime, file, []);
+  return { wall: performance.now() - began, CPU: Number(output) };
+}
 
 async function measureJsr(): Promise<void> {
   const deno = sources.project({
