@@ -41,8 +41,8 @@ const HELP = `deno task test [deno] [bun] [node] [FOLDER|FILE...] [OPTION...]
 Runs the first tier of the tests, or both tiers of the given folders and files.
 
   deno, bun    the tests on this runtime; both if none is named
-  node         the tests of workflows, agents, the gateway, the client, the node's port, the router
-               and Python on Node
+  node         the tests of workflows, agents, the gateway, the client, the node's port and
+               sockets, the router and Python on Node
   FOLDER       only the tests in this folder of tests/, such as entity or queue/unit, or those
                of a folder of lib/, such as lib/actors/pool
   FILE         only this file, such as tests/base/address_test.ts; it may be a *_check.ts
@@ -69,10 +69,14 @@ const ON_NODE: readonly string[] = [
   "tests/cluster/visitor_test.ts",
   "tests/compatibility/distances/async_values_test.ts",
   "tests/gateway/",
+  "tests/link/socket_delivery_test.ts",
   "tests/openai/official_client_test.ts",
   "tests/openai/upstream/",
   "tests/python/",
   "tests/pool/",
+  "tests/transports/contract/tcp_test.ts",
+  "tests/transports/contract/tls_test.ts",
+  "tests/transports/contract/websocket_test.ts",
   "tests/transports/hand_over_test.ts",
   "tests/transports/http_handler_test.ts",
   "tests/workflow/",

@@ -4,6 +4,7 @@
  * @module
  */
 
+import { formatHostPort, parseHostPort } from "../../../lib/base/address.ts";
 import type {
   CertificateRequest,
   Credentials,
@@ -11,6 +12,7 @@ import type {
 import { randomId, systemRandom } from "../../../lib/base/platform/random.ts";
 import type { Transport } from "../../../lib/base/contracts/transport.ts";
 import { tcp } from "../../../transports/tcp.ts";
+import { websocket } from "../../../transports/websocket.ts";
 
 const HOUR_MS = 3_600_000;
 
@@ -41,5 +43,15 @@ export function withCredentials(transport: Transport, credentials: Credentials):
     listen: (options) =>
       transport.listen({ ...options, credentials: () => Promise.resolve(credentials) }),
     dial: (address, options) => transport.dial(address, { ...options, credentials }),
+  };
+}
+
+/** Makes a transport that dials every address as a `ws://` URL, so that TLS runs inside. */
+export function websocketByUrl(): Transport {
+  const transport = websocket();
+  const urlOf = (address: string) => `ws://${formatHostPort(parseHostPort(address))}`;
+  return {
+    ...transport,
+    dial: async (address, options) => await transport.dial(urlOf(address), options),
   };
 }

@@ -1,4 +1,4 @@
 import { tcp } from "../../../transports/tcp.ts";
-import { transportContract } from "./transport_contract.ts";
+import { socketContract } from "./socket_contract.ts";
 
-transportContract("tcp", tcp);
+socketContract("tcp", tcp);

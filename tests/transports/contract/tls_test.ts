@@ -1,18 +1,10 @@
-import { formatHostPort, parseHostPort } from "../../../lib/base/address.ts";
 import { tcp } from "../../../transports/tcp.ts";
 import { websocket } from "../../../transports/websocket.ts";
-import { makeCredentials, withCredentials } from "./secured_transport.ts";
-import { transportContract } from "./transport_contract.ts";
+import { makeCredentials, websocketByUrl, withCredentials } from "./secured_transport.ts";
+import { socketContract } from "./socket_contract.ts";
 
 const credentials = await makeCredentials();
 
-transportContract("tcp over TLS", () => withCredentials(tcp(), credentials));
-transportContract("websocket over TLS", () => withCredentials(websocket(), credentials));
-transportContract("TLS inside a websocket", () => {
-  const secured = withCredentials(websocket(), credentials);
-  const urlOf = (address: string) => `ws://${formatHostPort(parseHostPort(address))}`;
-  return {
-    ...secured,
-    dial: async (address, options) => await secured.dial(urlOf(address), options),
-  };
-});
+socketContract("tcp over TLS", () => withCredentials(tcp(), credentials));
+socketContract("websocket over TLS", () => withCredentials(websocket(), credentials));
+socketContract("TLS inside a websocket", () => withCredentials(websocketByUrl(), credentials));

@@ -19,7 +19,7 @@ import { repetitions } from "../../tools/test_length.ts";
 import { freePort } from "../loopback.ts";
 
 /** One end of a connection, and everything that it has received. */
-class End implements ConnectionHandler {
+export class End implements ConnectionHandler {
   readonly connection: Connection;
   readonly pieces: Uint8Array[] = [];
   /** Buffers that were handed over, and how many bytes were received before each of them. */
@@ -27,6 +27,10 @@ class End implements ConnectionHandler {
   drains = 0;
   closes = 0;
   length = 0;
+  /** Called within `onBytes`, after the piece was noted. */
+  afterBytes = (): void => {};
+  /** Called within `onDrain`. */
+  afterDrain = (): void => {};
 
   constructor(connection: Connection) {
     this.connection = connection;
@@ -36,6 +40,7 @@ class End implements ConnectionHandler {
   onBytes(bytes: Uint8Array): void {
     this.pieces.push(bytes);
     this.length += bytes.length;
+    this.afterBytes();
   }
 
   onHanded(buffers: readonly ArrayBuffer[]): void {
@@ -44,6 +49,7 @@ class End implements ConnectionHandler {
 
   onDrain(): void {
     this.drains++;
+    this.afterDrain();
   }
 
   onClose(): void {
@@ -63,7 +69,7 @@ class End implements ConnectionHandler {
 }
 
 /** A listener with the connections that were accepted and dialled. */
-class Network implements AsyncDisposable {
+export class Network implements AsyncDisposable {
   readonly accepted: End[] = [];
   readonly dialled: End[] = [];
   readonly transport: Transport;

@@ -1,4 +1,4 @@
 import { websocket } from "../../../transports/websocket.ts";
-import { transportContract } from "./transport_contract.ts";
+import { socketContract } from "./socket_contract.ts";
 
-transportContract("websocket", websocket);
+socketContract("websocket", websocket);
