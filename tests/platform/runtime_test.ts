@@ -6,7 +6,8 @@ import { symlinkSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { isMainScript } from "../../lib/cli/machine/process_terminal.ts";
-import { oldRuntimeError } from "../../lib/base/platform/runtime.ts";
+import { isTestedRuntime, oldRuntimeError } from "../../lib/base/platform/runtime.ts";
+import { TESTED_VERSIONS } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { runtime, test } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";
@@ -40,6 +41,16 @@ test("oldRuntimeError names the version that is needed, and only for older runti
   }
   for (const agent of ["Bun/1.4.0", "Bun/1.10.1", "Deno/2.10.0", "Node.js/24", "Other/1", ""]) {
     assert.equal(oldRuntimeError("listen", agent), undefined, agent);
+  }
+});
+
+test("isTestedRuntime holds for the versions that the tests run on, and for no newer one", () => {
+  const { deno, bun, node } = TESTED_VERSIONS;
+  for (const agent of [`Deno/${deno}`, `Bun/${bun}`, `Node.js/${parseInt(node)}`]) {
+    assert.ok(isTestedRuntime(agent), agent);
+  }
+  for (const agent of ["Bun/1.5.0", "Bun/1.40.0", "Deno/2.90.0", "Deno/3.0.0", "Node.js/26", ""]) {
+    assert.ok(!isTestedRuntime(agent), agent);
   }
 });
 

@@ -8,7 +8,14 @@
 import type { Duplex } from "node:stream";
 import type { Trust } from "../../lib/base/contracts/tls_credentials.ts";
 import { freeBytes } from "../../lib/base/platform/byte_allocation.ts";
+import { isTestedRuntime } from "../../lib/base/platform/runtime.ts";
 import type { Connection, ConnectionHandler } from "../../lib/base/contracts/transport.ts";
+import {
+  HAS_NATIVE_SOCKETS,
+  idleNativeSocket,
+  type NativeSocket,
+  readPastStream,
+} from "./stream_bypass.ts";
 
 /** How many bytes may be in the send buffer before a writer should wait. */
 const HIGH_WATER_BYTES = 1_048_576;
@@ -24,12 +31,20 @@ export interface SocketEnd {
   readonly trust?: Trust | undefined;
 }
 
+/** Whether all bytes go through the socket's stream, or past it while it is empty. */
+export type SocketWay = "stream" | "bypass";
+
+const USUAL_WAY: SocketWay = isTestedRuntime() ? "bypass" : "stream";
+
 /** Sends and receives bytes on a socket without a copy. */
 export class SocketConnection implements Connection {
   readonly remoteAddress: string;
   readonly trust: Trust | undefined;
   readonly #socket: Duplex;
+  readonly #way: SocketWay;
   #handler: ConnectionHandler | undefined = undefined;
+  /** Set while writes bypass the stream, which then holds no bytes to write. */
+  #native: NativeSocket | undefined = undefined;
   #isPaused = false;
   #isClosed = false;
   #isFull = false;
@@ -38,8 +53,9 @@ export class SocketConnection implements Connection {
   #error: Error | undefined = undefined;
 
   /** @param socket A connected socket, with or without TLS, that has no listener for data. */
-  constructor(socket: Duplex, { remoteAddress, trust }: SocketEnd) {
+  constructor(socket: Duplex, { remoteAddress, trust }: SocketEnd, way: SocketWay = USUAL_WAY) {
     this.#socket = socket;
+    this.#way = way;
     this.remoteAddress = remoteAddress;
     this.trust = trust;
     // Without a listener, an error would end the process. The "close" that follows reports it.
@@ -47,16 +63,18 @@ export class SocketConnection implements Connection {
   }
 
   get bufferedBytes(): number {
-    return this.#socket.writableLength;
+    return this.#native === undefined ? this.#socket.writableLength : 0;
   }
 
   start(handler: ConnectionHandler, highWaterBytes: number = HIGH_WATER_BYTES): void {
     const socket = this.#socket;
     this.#handler = handler;
     this.#highWaterBytes = highWaterBytes;
-    socket.on("data", (bytes: Uint8Array) => {
+    const onBytes = (bytes: Uint8Array) => {
       if (!this.#isClosed) handler.onBytes(bytes);
-    });
+    };
+    if (this.#way === "bypass") readPastStream(socket, onBytes);
+    else socket.on("data", onBytes);
     socket.on("end", () => this.close());
     socket.on("close", () => {
       this.#isClosed = true;
@@ -66,13 +84,15 @@ export class SocketConnection implements Connection {
   }
 
   write(bytes: Uint8Array, onTaken?: () => void): boolean {
-    if (this.#isClosed || this.#socket.destroyed) return true;
-    const socket = this.#socket;
-    this.#isFull = socket.writableLength + bytes.length >= this.#highWaterBytes;
-    if (onTaken !== undefined) this.#writeReusable(bytes, onTaken);
-    else if (this.#isFull) socket.write(bytes, this.#onSent);
-    else socket.write(bytes);
-    return !this.#isFull;
+    if (this.#isClosed) return true;
+    if (HAS_NATIVE_SOCKETS && this.#way === "bypass") {
+      this.#native ??= idleNativeSocket(this.#socket);
+    }
+    const taken = this.#native?.write(bytes) ?? 0;
+    if (taken <= 0) return this.#writeToStream(bytes, onTaken);
+    if (taken < bytes.length) return this.#writeToStream(bytes.subarray(taken), onTaken);
+    onTaken?.();
+    return true;
   }
 
   release(piece: Uint8Array): void {
@@ -107,6 +127,17 @@ export class SocketConnection implements Connection {
   abort(): void {
     this.#isClosed = true;
     this.#socket.destroy();
+  }
+
+  #writeToStream(bytes: Uint8Array, onTaken: (() => void) | undefined): boolean {
+    const socket = this.#socket;
+    this.#native = undefined;
+    if (socket.destroyed) return true;
+    this.#isFull = socket.writableLength + bytes.length >= this.#highWaterBytes;
+    if (onTaken !== undefined) this.#writeReusable(bytes, onTaken);
+    else if (this.#isFull) socket.write(bytes, this.#onSent);
+    else socket.write(bytes);
+    return !this.#isFull;
   }
 
   /**

@@ -12,6 +12,9 @@ import { propertiesOf } from "../properties.ts";
 /** The first versions on which every part works, by the name in `navigator.userAgent`. */
 const OLDEST: Readonly<Record<string, string>> = { "Deno": "2.9", "Bun": "1.4", "Node.js": "24" };
 
+/** The versions on which the tests have run, as in `navigator.userAgent` without the patch number. */
+const TESTED: readonly string[] = ["Deno/2.9", "Bun/1.4", "Node.js/24"];
+
 /**
  * How many descriptors {@link isOutOfFiles} tries to open. This is more than a failed operation
  * releases: a bucket in SQLite has five.
@@ -94,6 +97,11 @@ export function oldRuntimeError(
 export function checkRuntime(): void {
   const error = "union" in Set.prototype ? undefined : oldRuntimeError("start a system");
   if (error !== undefined) throw error;
+}
+
+/** Whether the tests have run on this version, so that code may rely on what it does not document. */
+export function isTestedRuntime(userAgent: string = ownUserAgent()): boolean {
+  return TESTED.some((tested) => `${userAgent}.`.startsWith(`${tested}.`));
 }
 
 /** Node 20 has no `navigator`. */
