@@ -13,6 +13,7 @@ import type { DeadLetters } from "../actor/dead_letters.ts";
 import type { Interceptor } from "../actor/calls/interceptors.ts";
 import { type ActorClass, type ActorProxy, owning, typedProxy } from "../actor/classes/proxy.ts";
 import { definitionOf } from "../actor/classes/remote_class.ts";
+import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "../actor/spawn_options.ts";
 import { endModeOf, type StopOptions } from "../actor/stop_options.ts";
 import { type ActorId, isId, lookupPath, type NodeId } from "../../base/address.ts";
@@ -331,25 +332,35 @@ export class ActorSystem implements AsyncDisposable {
     return observeWait(() => this.#spawnClass(cls, options));
   }
 
-  async #spawnClass<C extends ActorClass>(
+  /** Not async, which would take a tenth of the time of a local spawn. */
+  #spawnClass<C extends ActorClass>(
     cls: C,
     options: ClassSpawnOptions<ConstructorParameters<C>>,
   ): Promise<ActorProxy<InstanceType<C>>> {
-    if (typeof cls !== "function") {
-      throw new TypeError(`Cannot spawn actor of "${String(cls)}": expected a class`);
+    try {
+      if (typeof cls !== "function") {
+        throw new TypeError(`Cannot spawn actor of "${String(cls)}": expected a class`);
+      }
+      const { placement = "local", unique } = options;
+      if (unique === true || placement !== "local") return this.#place(cls, options);
+      const definition = definitionOf(cls);
+      const started = this.#parts.spawning.ofClass(definition, options);
+      const proxyOf = ({ ref }: ActorCell) => owning(typedProxy(ref, cls, definition.methods));
+      return started instanceof Promise ? started.then(proxyOf) : Promise.resolve(proxyOf(started));
+    } catch (error) {
+      return Promise.reject(error);
     }
-    const { placement, unique } = options;
-    if (unique === true) {
-      const ref = await uniqueSpawnsOf(this.#placement).ofClass(definitionOf(cls), options);
-      return ref.asType(cls);
-    }
-    if (placement !== undefined && placement !== "local") {
-      return owning((await this.#placement.spawn(definitionOf(cls), options)).asType(cls));
-    }
+  }
+
+  async #place<C extends ActorClass>(
+    cls: C,
+    options: ClassSpawnOptions<ConstructorParameters<C>>,
+  ): Promise<ActorProxy<InstanceType<C>>> {
     const definition = definitionOf(cls);
-    const started = this.#parts.spawning.ofClass(definition, options);
-    const cell = started instanceof Promise ? await started : started;
-    return owning(typedProxy(cell.ref, cls, definition.methods));
+    if (options.unique !== true) {
+      return owning((await this.#placement.spawn(definition, options)).asType(cls));
+    }
+    return (await uniqueSpawnsOf(this.#placement).ofClass(definition, options)).asType(cls);
   }
 
   /**

@@ -154,6 +154,7 @@ export class Ending {
     const waiter = currentEnvelope();
     const stopped = mode === "drain" ? cell.lifecycle.drain(waiter) : cell.stop("stopped", waiter);
     if (refuses) return stopped.then(microtasksDone).then(() => this.#threads.onStopped(cell));
+    if (this.#threads.nodeId === undefined) return stopped; // only a worker has to report it
     if (cell.state !== "stopped") return stopped.then(() => this.#threads.onStopped(cell));
     return Promise.resolve(this.#threads.onStopped(cell)); // an idle actor stops synchronously
   }
