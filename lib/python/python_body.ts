@@ -86,7 +86,7 @@ export class PythonBody implements ActorBody {
     if (method.body !== body) return this.#names.run(method, envelope); // such as `$methods`
     const { link, target } = this.#object as PythonObject; // attached before the first message
     const cell = envelope.cell as ActorCell; // only cells handle messages
-    const answer = link.relay(target, this.#relayed(envelope), cell.path);
+    const answer = link.calls.relay(target, this.#relayed(envelope), cell.path);
     if (link.isCongested && !this.#isWaitingForRoom) this.#waitForRoom(link, cell);
     return method.form === "plain" ? this.#holdMailbox(answer, link, envelope) : answer;
   }
@@ -168,7 +168,7 @@ export function withoutLastUndefined(args: readonly unknown[]): unknown[] {
 
 /** Calls a method of the Python process itself: of `Process` in `_calls.py`, or of `_Control`. */
 export function askProcess(link: Link, method: string, ...args: unknown[]): Promise<unknown> {
-  return link.ask({ target: "process", method, payload: args });
+  return link.calls.ask({ target: "process", method, payload: args });
 }
 
 /** Resolves when Python has finished the `def` that it runs, or the link has ended. */

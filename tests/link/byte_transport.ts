@@ -38,7 +38,11 @@ export function reusing(transport: Transport, onReleased: (isWhole: boolean) => 
   });
 }
 
-function wrapped(transport: Transport, wrap: (connection: Connection) => Connection): Transport {
+/** The same transport, with each connection replaced. */
+export function wrapped(
+  transport: Transport,
+  wrap: (connection: Connection) => Connection,
+): Transport {
   return {
     ...transport,
     listen: ({ accept, ...options }) =>

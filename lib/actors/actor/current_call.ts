@@ -224,6 +224,7 @@ export abstract class GatedTarget implements ActorOperations {
     options?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
+    if (!hasGates) return this.askNow(method, payload, options, onRefused);
     return currentGate()?.ask(this, method, payload, options, onRefused) ??
       this.askNow(method, payload, options, onRefused);
   }

@@ -177,7 +177,7 @@ export class Cluster {
 
   /** Changes whenever members or names change. */
   get revision(): number {
-    return this.#view.revision + this.#localChanges;
+    return this.#driver.revision + this.#localChanges;
   }
 
   /** Adds a listener for changes of members and names; the returned function removes it. */

@@ -44,14 +44,14 @@ export class Backpressure {
   }
 
   /**
-   * Stops reading when `outboxCapacityBytes` or more wait to be sent.
+   * Stops reading when `outboxCapacityBytes` or more wait to be sent. Called after each frame that
+   * arrives while the outbox is blocked.
    *
    * Otherwise a peer that asks and does not read the answers would fill the memory of this node. A
    * node with calls of its own to the peer keeps reading up to `maxHeldBytes`: the peer may have
    * stopped reading until its own answers are taken, and both would wait forever.
    */
   pauseReadIfFull(): void {
-    if (!this.#outbox.isBlocked) return;
     const { frameBytes } = this.#outbox;
     if (frameBytes < this.#limits.outboxCapacityBytes) return;
     if (frameBytes < this.#limits.maxHeldBytes && this.#isCalling()) return;

@@ -12,6 +12,12 @@ import type { HeadReader } from "./frames/head_reader.ts";
 import type { InboundStream } from "./streams/inbound_stream.ts";
 import type { StreamTable } from "./streams/stream_table.ts";
 
+/**
+ * Bytes of memory counted for each object of a message, in addition to its bytes on the wire: a
+ * date takes some 20, an error some 1 000.
+ */
+const OBJECT_BYTES = 256;
+
 /** The body of a large message, which arrived apart from its frame. */
 export interface Body {
   readonly bytes: Uint8Array;
@@ -23,7 +29,7 @@ export class BodyReader {
   readonly #decoder: Decoder;
   readonly #streams: StreamTable;
   #found: readonly InboundStream[] = NO_STREAMS;
-  #objects = 0;
+  #bytes = 0;
 
   constructor(decoder: Decoder, streams: StreamTable) {
     this.#decoder = decoder;
@@ -43,11 +49,10 @@ export class BodyReader {
     const start = body === undefined ? head.position : 0;
     const end = body === undefined ? head.end : bytes.length;
     this.#found = NO_STREAMS;
-    this.#objects = 0;
+    this.#bytes = body === undefined ? end - start : sizeOf(head, body);
     if (start === end) return undefined;
     try {
       const value = this.#decoder.decode(bytes, start, end, body?.buffers);
-      this.#objects = this.#decoder.objects;
       if (streams === "drop") this.#streams.dropAttached();
       this.#found = this.#streams.takeAttached();
       return value;
@@ -62,9 +67,9 @@ export class BodyReader {
     return this.#found;
   }
 
-  /** The number of objects in the body that was read last. */
-  get objects(): number {
-    return this.#objects;
+  /** The bytes of memory that the body that was read last counts for, while this node holds it. */
+  get cost(): number {
+    return this.#bytes === 0 ? 0 : this.#bytes + this.#decoder.objects * OBJECT_BYTES;
   }
 
   /** Decodes an error. */

@@ -81,11 +81,6 @@ export class BodyWriter {
     return this.#outbox.bufferedBytes < this.#limits.maxHeldBytes;
   }
 
-  /** @throws {PulsingRuntimeError} kind `"limit-exceeded"`: no room for an answer. */
-  checkRoomForAnswer(): void {
-    if (!this.canAnswer) throw noRoomForAnswer();
-  }
-
   /**
    * Writes a value behind the fields of a frame, and ends the frame.
    *
@@ -95,22 +90,20 @@ export class BodyWriter {
   write(kind: FrameKind, mark: number, value: unknown, call?: CallHead): Sent {
     if (typeof value !== "object") return this.#encode(kind, mark, value, call); // has no streams
     // This message may be sent by code that runs while another one is encoded.
-    const outer = this.#streams.takeOpened();
+    const outer = this.#streams.openedCount;
     try {
       const sent = this.#encode(kind, mark, value, call);
-      const streams = this.#streams.startOpened(sent.transfer);
-      return streams.length === 0 ? sent : { ...sent, streams };
+      if (this.#streams.openedCount === outer) return sent;
+      return { ...sent, streams: this.#streams.startOpened(outer, sent.transfer) };
     } catch (error) {
-      this.#streams.stopOpened();
+      this.#streams.stopOpened(outer);
       throw error;
-    } finally {
-      this.#streams.giveBackOpened(outer);
     }
   }
 
   #encode(kind: FrameKind, mark: number, value: unknown, call?: CallHead): Sent {
     const { writer } = this.#outbox;
-    const bodyMark = writer.mark();
+    const bodyMark = writer.pending;
     const encoder = this.#encoder.isBusy ? new Encoder(this.#limits, this.#hooks) : this.#encoder;
     const role = call?.method === undefined ? undefined : "arguments";
     let buffers: readonly Uint8Array[];
@@ -120,7 +113,7 @@ export class BodyWriter {
       this.#outbox.abandon(mark);
       throw error;
     }
-    const bytes = writer.mark() - bodyMark;
+    const bytes = writer.pending - bodyMark;
     if (buffers.length > 0 || bytes >= this.#limits.chunkThresholdBytes) {
       return this.#sendLarge(kind, mark, bodyMark, buffers, call);
     }
@@ -136,13 +129,13 @@ export class BodyWriter {
   #endSmall(mark: number, bodyBytes: number): void {
     this.#outbox.end(mark);
     this.#counters.bytesInline += bodyBytes;
-    this.#bulk.smallSent();
+    this.#bulk.window.smallSent();
   }
 
   /** Moves the frame of a call from the outbox to the backlog. */
   #holdSmall(kind: FrameKind, mark: number, bodyBytes: number, { target }: CallHead): BulkTransfer {
     const outbox = this.#outbox;
-    const frame = copyBytes(this.#written(mark + FIELDS_OFFSET, outbox.writer.mark()));
+    const frame = copyBytes(this.#written(mark + FIELDS_OFFSET, outbox.writer.pending));
     outbox.abandon(mark);
     const refusal = this.#backlog.refusal();
     if (refusal !== undefined) throw refusal;
@@ -165,7 +158,7 @@ export class BodyWriter {
     const { writer } = this.#outbox;
     const bulk = this.#bulk;
     const head = this.#written(mark + FIELDS_OFFSET, bodyMark);
-    const segments = [this.#written(bodyMark, writer.mark()), ...buffers];
+    const segments = [this.#written(bodyMark, writer.pending), ...buffers];
     const bytes = segments.reduce((sum, segment) => sum + segment.length, 0);
     const mustWait = call !== undefined && this.#backlog.holdsLarge();
     let message: BulkMessage;
@@ -229,7 +222,8 @@ const SENT_SHORT: readonly Sent[] = Array.from(
 const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
 
 /** The error for an answer that cannot be sent. It is not retryable, since the call was handled. */
-function noRoomForAnswer(): PulsingRuntimeError {
+/** The error for an answer that {@link BodyWriter.canAnswer} rules out. */
+export function noRoomForAnswer(): PulsingRuntimeError {
   return new PulsingRuntimeError(
     "Cannot send answer: too many bytes wait to be sent to the node that called, " +
       'which should call less at the same time or read faster (limit "maxHeldBytes")',

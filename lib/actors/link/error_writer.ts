@@ -110,10 +110,10 @@ export class ErrorWriter {
     const { writer } = outbox;
     const encoder = this.#encoder.isBusy ? new Encoder(limits, this.#hooks) : this.#encoder;
     writeHead();
-    const bodyMark = writer.mark();
+    const bodyMark = writer.pending;
     try {
       encoder.encode(record, writer);
-      if (writer.mark() - mark <= maxBytes) {
+      if (writer.pending - mark <= maxBytes) {
         onBody?.(writer.bytes.subarray(writer.indexOf(bodyMark), writer.position));
         outbox.end(mark);
         return true;

@@ -7,7 +7,7 @@
 
 import { type Terminated, TERMINATION_REASONS } from "../actor/termination_notice.ts";
 import { FrameKind } from "../wire/frame.ts";
-import { BodyWriter, type BodyWriterParts, type Sent } from "./body_writer.ts";
+import { BodyWriter, type BodyWriterParts, noRoomForAnswer, type Sent } from "./body_writer.ts";
 import { internNames, writeCallHead } from "./calls/call_head.ts";
 import type { OutboundCall } from "./calls/outbound_call_data.ts";
 import { ErrorWriter } from "./error_writer.ts";
@@ -42,25 +42,30 @@ export class FrameWriter {
     this.#errors = new ErrorWriter({ outbox, bodies, hooks, limits });
   }
 
-  /** Asks an actor. */
-  ask(callId: number, call: OutboundCall): Sent {
-    return this.#call(FrameKind.ask, callId, call);
+  /**
+   * Asks an actor.
+   *
+   * @param isLone See {@link Outbox.begin}.
+   */
+  ask(callId: number, call: OutboundCall, isLone = false): Sent {
+    return this.#call(FrameKind.ask, callId, call, isLone);
   }
 
   /** Tells an actor. */
   tell(call: OutboundCall): Sent {
-    return this.#call(FrameKind.tell, 0, call);
+    return this.#call(FrameKind.tell, 0, call, false);
   }
 
   /**
    * Answers an ask.
    *
+   * @param isLone See {@link Outbox.begin}.
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: the peer does not read, and its answers
    * would fill the memory of this node.
    */
-  reply(callId: number, value: unknown): Sent {
-    this.#bodies.checkRoomForAnswer();
-    const mark = this.#outbox.begin(FrameKind.reply);
+  reply(callId: number, value: unknown, isLone = false): Sent {
+    if (!this.#bodies.canAnswer) throw noRoomForAnswer();
+    const mark = this.#outbox.begin(FrameKind.reply, isLone);
     this.#outbox.writer.varint(callId);
     return this.#bodies.write(FrameKind.reply, mark, value);
   }
@@ -178,9 +183,9 @@ export class FrameWriter {
     this.#bodies.write(FrameKind.control, this.#outbox.begin(FrameKind.control), message);
   }
 
-  #call(kind: FrameKind, callId: number, call: OutboundCall): Sent {
+  #call(kind: FrameKind, callId: number, call: OutboundCall, isLone: boolean): Sent {
     internNames(this.#names, call);
-    const mark = this.#outbox.begin(kind);
+    const mark = this.#outbox.begin(kind, isLone);
     const { writer } = this.#outbox;
     if (kind === FrameKind.ask) writer.varint(callId);
     writeCallHead(writer, this.#names, call);

@@ -8,17 +8,6 @@
 
 import { PulsingRuntimeError } from "../../base/errors.ts";
 
-/**
- * Bytes of memory counted for each object of a message, in addition to its bytes on the wire: a
- * date takes some 20, an error some 1 000.
- */
-const OBJECT_BYTES = 256;
-
-/** The bytes that a message counts for while this node holds it. */
-export function costOf(bytes: number, objects: number): number {
-  return bytes + objects * OBJECT_BYTES;
-}
-
 /** Counts the messages that arrived over one link and wait in mailboxes, in calls or in streams. */
 export class InboundLoad {
   readonly #limit: number;

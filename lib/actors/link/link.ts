@@ -2,7 +2,7 @@
  * The link between two nodes: calls, answers and streams both ways over one connection.
  *
  * ```text
- * call     RemoteTarget ─► Link ─► CallSender ─► FrameWriter ─► Outbox ─► Connection
+ * call     RemoteTarget ─────────► CallSender ─► FrameWriter ─► Outbox ─► Connection
  *                                                                             │
  *          actor ◄─ InboundCall ◄─ CallReceiver ◄─ FrameReceiver ◄─ Link ◄────┘
  *
@@ -16,11 +16,8 @@
  * @module
  */
 
-import type { CallOptions } from "../actor/calls/call_options.ts";
-import type { Envelope } from "../actor/calls/envelope.ts";
-import type { OnRefused } from "../actor/calls/refusal.ts";
 import { iteratorOf } from "../actor/reply_stream.ts";
-import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
+import type { ActorId, NodeId } from "../../base/address.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import { asError, type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";
 import type { Connection } from "../../base/contracts/transport.ts";
@@ -32,7 +29,6 @@ import { Backpressure } from "./backpressure.ts";
 import { BodyReader } from "./body_reader.ts";
 import { BulkSender } from "./bulk/sender.ts";
 import { CallSender } from "./calls/call_sender.ts";
-import type { RemoteMessage } from "./calls/outbound_call_data.ts";
 import { FrameReceiver } from "./frame_receiver.ts";
 import { FrameWriter } from "./frame_writer.ts";
 import { SentNames } from "./frames/interned_names.ts";
@@ -61,6 +57,8 @@ export class Link implements StreamLink, KeptLink {
   /** Whether this side dialled. */
   readonly isDialler: boolean;
   readonly writer: FrameWriter;
+  /** Sends calls to the actors of the peer. */
+  readonly calls: CallSender;
   /** Counts the messages of the peer that this node holds. */
   readonly load: InboundLoad;
   readonly #host: LinkHost;
@@ -69,7 +67,6 @@ export class Link implements StreamLink, KeptLink {
   readonly #bulk: BulkSender;
   readonly #backlog: Backlog;
   readonly #streams: StreamTable;
-  readonly #calls: CallSender;
   readonly #receiver: FrameReceiver;
   readonly #backpressure: Backpressure;
   readonly #goodbye: Goodbye;
@@ -101,7 +98,7 @@ export class Link implements StreamLink, KeptLink {
     this.#bulk = bulk;
     const backlog = new Backlog(outbox, bulk, limits);
     this.#backlog = backlog;
-    const isCalling = () => this.#calls.size + backlog.size > 0;
+    const isCalling = () => this.calls.size + backlog.size > 0;
     this.#backpressure = new Backpressure(connection, outbox, limits, isCalling);
     const ids = new LinkIds(isDialler);
     const streams = new StreamTable(this, peer.window, ids);
@@ -125,7 +122,7 @@ export class Link implements StreamLink, KeptLink {
       closedError: () => this.#lost("it was closed", { kind: "node-unreachable" }),
       unsentError: () => this.#lost("it ended before the message was sent"),
     });
-    this.#calls = calls;
+    this.calls = calls;
     this.#receiver = new FrameReceiver({ ...parts, streams, calls, bulk, goodbye });
   }
 
@@ -164,12 +161,7 @@ export class Link implements StreamLink, KeptLink {
 
   /** The number of pending calls and open streams, in both directions. */
   get pendingCount(): number {
-    return this.#calls.size + this.#receiver.callCount + this.#streams.size;
-  }
-
-  /** The asks that wait for an answer of the peer. */
-  pendingAsks(): ReturnType<CallSender["pendingAsks"]> {
-    return this.#calls.pendingAsks();
+    return this.calls.size + this.#receiver.callCount + this.#streams.size;
   }
 
   /** The streams that this node sends to the peer, and those that it reads. */
@@ -209,27 +201,6 @@ export class Link implements StreamLink, KeptLink {
     this.#streams.failUnawaited(error, isKept);
   }
 
-  /** Asks an actor of the peer; resolves with its answer. */
-  ask(message: RemoteMessage, options?: CallOptions, onRefused?: OnRefused): Promise<unknown> {
-    return this.#calls.ask(message, options, onRefused);
-  }
-
-  /** Tells an actor of the peer; resolves when the link has taken the message. */
-  tell(message: RemoteMessage, options?: CallOptions): Promise<void> {
-    return this.#calls.tell(message, options);
-  }
-
-  /**
-   * Passes a message on to an actor of the peer, which sees the original sender and not this node.
-   *
-   * @param path The actor's path, for its errors.
-   * @returns The answer; for a tell nothing, once the link has taken it.
-   * @throws {Refusal} No actor has handled it, and none will.
-   */
-  relay(target: ActorId, call: Envelope, path: ActorPath | undefined): Promise<unknown> {
-    return this.#calls.relay(target, call, path);
-  }
-
   /** Asks the peer to tell when one of its actors ends. */
   watch(actorId: ActorId): void {
     if (this.#isUp) this.writer.watch(actorId);
@@ -248,7 +219,7 @@ export class Link implements StreamLink, KeptLink {
   /** Called when bytes have arrived, even if they are only a part of a frame. */
   heard(): void {
     this.#silence.end();
-    this.#heardAt = this.clock.now();
+    this.#heardAt = this.#host.clock.now();
   }
 
   checkAlive(isProbed: boolean): void {
@@ -268,7 +239,7 @@ export class Link implements StreamLink, KeptLink {
     } catch (error) {
       this.#cutForBreach(error);
     }
-    this.#backpressure.pauseReadIfFull();
+    if (this.#outbox.isBlocked) this.#backpressure.pauseReadIfFull();
   }
 
   /** Takes a part of a `chunk` frame, of which `left` bytes are still to come. */
@@ -322,7 +293,7 @@ export class Link implements StreamLink, KeptLink {
     } catch (error) {
       this.#cutForBreach(error);
     }
-    this.#backpressure.pauseReadIfFull();
+    if (this.#outbox.isBlocked) this.#backpressure.pauseReadIfFull();
   }
 
   #cutForBreach(error: unknown): void {
@@ -351,7 +322,7 @@ export class Link implements StreamLink, KeptLink {
     this.#outbox.close();
     this.#bulk.close();
     this.#backlog.close();
-    this.#calls.failAll(error);
+    this.calls.failAll(error);
     this.#streams.failAll(error);
     this.#receiver.close(error);
     this.#backpressure.close();

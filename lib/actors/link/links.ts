@@ -131,6 +131,14 @@ export class Links {
     return this.#host.limits;
   }
 
+  /**
+   * Whether {@link Links.open} returns a link for as long as that is open. It does not if the
+   * transport may have to catch up first.
+   */
+  get keepsLinks(): boolean {
+    return this.#host.transport.catchUp === undefined;
+  }
+
   /** Measures deadlines. */
   get clock(): Clock {
     return this.#host.clock;

@@ -62,13 +62,13 @@ export class ReadTurns {
   }
 
   /** Reads something that has arrived, now or after what waits for later turns. */
-  arrived(read: () => void): void {
+  arrived<T>(what: T, read: (what: T) => void): void {
     if (this.#later.length > 0) {
-      this.#later.push(read);
+      this.#later.push(read.bind(undefined, what));
       return;
     }
     if (this.#nextTurn === undefined) this.#cost = 0;
-    read();
+    read(what);
     if (this.#cost < LIGHT_TURN_COST || this.#isEnded) return;
     this.#nextTurn ??= this.#scheduleTurn();
     if (this.#options.reader.isStopped) this.#options.connection.pause();
@@ -84,23 +84,20 @@ export class ReadTurns {
     const isCall = kind === FrameKind.ask || kind === FrameKind.tell;
     const isError = kind === FrameKind.failure || kind === FrameKind.refusal;
     const shift = kind === FrameKind.control ? CONTROL_SHIFT : BODY_SHIFT;
-    this.#add((isCall || isError ? CALL_COST : 1) + (bytes >> shift));
+    this.#cost += (isCall || isError ? CALL_COST : 1) + (bytes >> shift);
+    if (this.#cost >= MAX_TURN_COST) this.#options.reader.isStopped = true;
   }
 
   /** Adds the cost of a part of a chunk. */
   chunkPart(bytes: number): void {
-    this.#add(1 + (bytes >> CHUNK_SHIFT));
+    this.#cost += 1 + (bytes >> CHUNK_SHIFT);
+    if (this.#cost >= MAX_TURN_COST) this.#options.reader.isStopped = true;
   }
 
   /** Called when the connection has ended. */
   end(): void {
     this.#isEnded = true;
     this.#nextTurn?.cancel();
-  }
-
-  #add(cost: number): void {
-    this.#cost += cost;
-    if (this.#cost >= MAX_TURN_COST) this.#options.reader.isStopped = true;
   }
 
   /**

@@ -27,7 +27,10 @@ export class ByteWriter {
   position = 0;
   #taken = 0;
 
-  /** How many bytes were written and not taken. */
+  /**
+   * How many bytes were written and not taken. Until the next take, that number is also a _mark_ of
+   * the current position.
+   */
   get pending(): number {
     return this.position - this.#taken;
   }
@@ -58,11 +61,6 @@ export class ByteWriter {
     this.reserve(source.length);
     this.bytes.set(source, this.position);
     this.position += source.length;
-  }
-
-  /** Marks the current position for {@link ByteWriter.rewind}; valid until the next take. */
-  mark(): number {
-    return this.position - this.#taken;
   }
 
   /** Removes everything that was written after a mark. */

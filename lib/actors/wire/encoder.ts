@@ -123,7 +123,7 @@ export class Encoder {
     role: "value" | "arguments" = "value",
   ): readonly Uint8Array[] {
     if (writeIfSmall(writer, value)) return NO_BUFFERS;
-    const mark = writer.mark();
+    const mark = writer.pending;
     this.#writer = writer;
     this.#isArgumentList = role === "arguments";
     this.#isOutOfBand = buffers === "outOfBand";
@@ -360,7 +360,7 @@ export class Encoder {
   #nested(type: number, items: readonly unknown[]): void {
     const writer = this.#writer;
     writer.reserve(10);
-    const mark = writer.mark();
+    const mark = writer.pending;
     writer.position += 6;
     writeCount(this.#writer, items.length, 0x90, 0xdc);
     for (let index = 0; index < items.length; index++) this.#at(index, items[index]);

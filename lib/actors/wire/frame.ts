@@ -159,7 +159,9 @@ export class FrameReader {
    */
   push(bytes: Uint8Array): number {
     this.canRelease = true;
-    let offset = this.#chunkLeft > 0 ? this.#takeChunkPart(bytes) : this.#finishPartial(bytes);
+    let offset = 0;
+    if (this.#chunkLeft > 0) offset = this.#takeChunkPart(bytes);
+    else if (this.#partial !== undefined) offset = this.#finishPartial(this.#partial, bytes);
     while (offset < bytes.length && !this.isStopped) {
       if (this.#headerFilled > 0 || bytes.length - offset < LENGTH_BYTES) {
         offset = this.#takeHeader(bytes, offset);
@@ -180,9 +182,7 @@ export class FrameReader {
     return taken;
   }
 
-  #finishPartial(bytes: Uint8Array): number {
-    const partial = this.#partial;
-    if (partial === undefined) return 0;
+  #finishPartial(partial: Uint8Array, bytes: Uint8Array): number {
     const taken = Math.min(partial.length - this.#filled, bytes.length);
     partial.set(taken === bytes.length ? bytes : bytes.subarray(0, taken), this.#filled);
     this.#filled += taken;

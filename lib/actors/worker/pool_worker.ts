@@ -149,7 +149,7 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   ): Promise<Awaited<ReturnType<WorkerRequests[N]>>> {
     this.onSend();
     try {
-      const answer = await this.link.ask({ target: SERVICE, method, payload }, options);
+      const answer = await this.link.calls.ask({ target: SERVICE, method, payload }, options);
       this.#hasAnswered = true;
       return answer as Awaited<ReturnType<WorkerRequests[N]>>; // both threads run the same version
     } catch (error) {
@@ -163,7 +163,7 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
     this.onSend();
     // Flush first, since the drain request could overtake large messages to the actor. The flush
     // fails if the actor has ended already, which does not matter here.
-    await this.link.ask({ target: actorId, method: FLUSH, payload: [] }).catch(() => {});
+    await this.link.calls.ask({ target: actorId, method: FLUSH, payload: [] }).catch(() => {});
     await this.ask("drain", [actorId]);
   }
 
@@ -176,7 +176,7 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
     // Outside of the current call, whose deadline does not apply to it.
     const confirmed = outsideCalls(() => this.ask("kill", [actorId]));
     void confirmed.catch(() => { // too many calls are pending, which does not limit a tell
-      void this.link.tell({ target: SERVICE, method: "kill", payload: [actorId] });
+      void this.link.calls.tell({ target: SERVICE, method: "kill", payload: [actorId] });
     }).finally(() => this.#killed.delete(actorId));
   }
 

@@ -87,7 +87,7 @@ export class RelayBody implements ActorBody, RelayedActor {
     const worker = this.#worker as PoolWorker; // set by the start, which comes before all messages
     worker.onSend();
     const { link } = worker;
-    const answer = link.relay(this.#actorId, envelope, this.#path);
+    const answer = link.calls.relay(this.#actorId, envelope, this.#path);
     return link.isCongested ? this.#whenRoom(link, answer, envelope) : answer;
   }
 

@@ -49,11 +49,6 @@ const loading = new Set<Promise<unknown>>();
 /** See {@link AsyncScope.keepAcrossCallers}. */
 let kept: AsyncScope<unknown> | undefined;
 
-/** Returns the values that all async variables have now, for {@link runWithValues}. */
-export function captureValues(): AsyncValues | undefined {
-  return carrier.capture();
-}
-
 /**
  * Runs code, and everything that it starts, with captured values in place of the current ones.
  *
@@ -328,3 +323,6 @@ const carrier: ValueCarrier = chooseCarrier();
 const plainRunOver: RunOver = (values, storage, value, body, a, b) =>
   runWithValues(values, () => storage.run(value, body, value, a, b));
 const quickRunOver: RunOver = carrier.runOver ?? plainRunOver;
+
+/** Returns the values that all async variables have now, for {@link runWithValues}. */
+export const captureValues: () => AsyncValues | undefined = carrier.capture;

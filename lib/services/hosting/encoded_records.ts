@@ -53,7 +53,7 @@ export class RecordWriter {
   #add(value: unknown): void {
     const writer = this.#writer;
     if (writer.pending === 0) this.#skip(this.#headBytes);
-    const mark = writer.mark();
+    const mark = writer.pending;
     this.#skip(LENGTH_BYTES);
     try {
       // A getter of the value may use the shared encoder meanwhile.
@@ -63,7 +63,7 @@ export class RecordWriter {
       writer.rewind(mark);
       throw error;
     }
-    writer.view.setUint32(writer.indexOf(mark), writer.mark() - mark - LENGTH_BYTES);
+    writer.view.setUint32(writer.indexOf(mark), writer.pending - mark - LENGTH_BYTES);
   }
 
   /** Removes the values that were added after {@link RecordWriter.length} had this value. */

@@ -40,7 +40,7 @@ export const headTarget: Target = {
     // One name is all there is room for, so that the others are written in full.
     const none = new SentNames(resolveLimits({ maxInternedNames: 1 }), outbox);
     none.numberOf("no name of a head");
-    const mark = outbox.writer.mark();
+    const mark = outbox.writer.pending;
     writeCallHead(outbox.writer, none, head);
     const written = outbox.writer.bytes.slice(outbox.writer.indexOf(mark), outbox.writer.position);
     const again = readCallHead(readerOf(written), names());

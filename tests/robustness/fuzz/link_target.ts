@@ -119,7 +119,7 @@ async function askPeer(link: Link): Promise<unknown> {
     for (let n = 0; n < 30; n++) yield n;
   };
   const asked = [[items()], [], []].map((payload) =>
-    link.ask({ target: "a", method: "m", payload }).then((value) => {
+    link.calls.ask({ target: "a", method: "m", payload }).then((value) => {
       if (value instanceof pul.ReplyStream) void value.cancel();
       return undefined;
     }, (error: unknown) => error)

@@ -179,7 +179,7 @@ test("an answer that is given twice, or for another call, settles one call once"
   await using place = await arena();
   const { at, peer } = place;
   const asks = [1, 2].map(() =>
-    at.linkOf(peer).ask({ target: "somebody", method: "any", payload: [] })
+    at.linkOf(peer).calls.ask({ target: "somebody", method: "any", payload: [] })
   );
   await eventually(() => peer.ofKind(FrameKind.ask).length === 2);
   const [first, second] = peer.ofKind(FrameKind.ask).map(({ payload }) => payload[0]!);

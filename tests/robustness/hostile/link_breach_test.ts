@@ -204,7 +204,7 @@ test("credit far beyond the window lets the producer go on and nothing overflows
   const numbers = (async function* () {
     for (let n = 0; n < 100; n++) yield n;
   })();
-  const call = at.link.ask({ target: "somebody", method: "any", payload: [numbers] }).catch((
+  const call = at.link.calls.ask({ target: "somebody", method: "any", payload: [numbers] }).catch((
     error: unknown,
   ) => error);
   await eventually(() => at.peer.ofKind(FrameKind.item).length > 0, { what: "the first item" });

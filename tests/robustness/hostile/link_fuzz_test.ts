@@ -256,7 +256,7 @@ function askPeer(link: Link) {
       state.settled++;
       if (value instanceof pul.ReplyStream) void value.cancel();
     };
-    link.ask({ target: "anybody", method: "any", payload: [items] }).then(done, done);
+    link.calls.ask({ target: "anybody", method: "any", payload: [items] }).then(done, done);
   }
   return state;
 }

@@ -84,7 +84,7 @@ test("a generator of large items in a call is not run to its end for a peer that
       yield new Uint8Array(100_000);
     }
   })();
-  const asked = at.linkOf(peer).ask({ target: "somebody", method: "any", payload: [items] });
+  const asked = at.linkOf(peer).calls.ask({ target: "somebody", method: "any", payload: [items] });
   const lost = assert.rejects(asked, (error) => pul.isPulsingError(error, "node-lost"));
   await turns(200);
   assert.ok(Victim.produced > 0 && Victim.produced < 50, `${Victim.produced} items were made`);
@@ -165,7 +165,7 @@ test("reads of one stream that wait for items are bounded", async () => {
   await using place = await arena();
   const { at } = place;
   const peer = await at.link();
-  const asked = at.linkOf(peer).ask({ target: "somebody", method: "items", payload: [] });
+  const asked = at.linkOf(peer).calls.ask({ target: "somebody", method: "items", payload: [] });
   await eventually(() => peer.ofKind(FrameKind.ask).length === 1, { what: "the ask" });
   peer.send(
     rawFrame(FrameKind.reply, fields(peer.ofKind(FrameKind.ask)[0]!.payload[0]!, streamOf(1))),

@@ -78,7 +78,7 @@ test("ByteWriter never changes bytes that were taken, also when it grows", () =>
 test("ByteWriter rewinds to a mark after it has grown", () => {
   const writer = new ByteWriter();
   writer.byte(5);
-  const mark = writer.mark();
+  const mark = writer.pending;
   writer.append(new Uint8Array(50_000));
   writer.rewind(mark);
   writer.byte(6);

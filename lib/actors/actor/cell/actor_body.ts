@@ -93,7 +93,9 @@ export class ClassBody implements ActorBody {
 
   lookup(envelope: Envelope): Method {
     const known = envelope.method === undefined ? undefined : this.#methods.get(envelope.method);
-    return known === undefined ? this.#lookupRare(envelope) : this.#current(known);
+    if (known === undefined) return this.#lookupRare(envelope);
+    const current = this.#instance[known.name]; // what `this.method()` would call now
+    return current === known.body ? known : replacementOf(known, current);
   }
 
   run(method: Method, envelope: Envelope): unknown {
@@ -116,17 +118,10 @@ export class ClassBody implements ActorBody {
     return [...new Set([...this.#methods.keys(), ...fields])].sort();
   }
 
-  /** Returns the function that `this.method()` would call now, which may be a replacement. */
-  #current(declared: Method): Method {
-    const current = this.#instance[declared.name];
-    return current === declared.body ? declared : replacementOf(declared, current);
-  }
-
   #lookupRare(envelope: Envelope): Method {
     if (envelope.method === undefined) unfoldCall(envelope);
     const name = envelope.method ?? "";
-    const known = this.#methods.get(name);
-    if (known !== undefined) return this.#current(known);
+    if (envelope.method !== undefined && this.#methods.has(name)) return this.lookup(envelope);
     if (name === READ_ATTRIBUTE) {
       const body = (attribute: unknown) => this.#attribute(`${attribute}`);
       return { name, body, form: "plain" };

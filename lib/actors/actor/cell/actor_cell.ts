@@ -272,7 +272,8 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
       return refuse(this, envelope, this.stoppedError());
     }
     this.node.observer?.arrived(this, envelope);
-    if (envelope.wantsReply && this.isSequential) breakCycle(envelope, this);
+    const isSequential = this.#state !== "running" || this.#runner.isSequential;
+    if (isSequential && envelope.wantsReply) breakCycle(envelope, this);
     if (!this.#mailbox.push(envelope)) {
       const { overflow } = this.#mailbox;
       const oldest = overflow === "drop-oldest" ? this.#mailbox.shift() : undefined;

@@ -14,7 +14,7 @@ import type { Limits } from "../../../base/limits.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
 import { inMicrotask } from "../../../base/platform/microtask.ts";
 import { TimeSlice, TurnQuota } from "../../../base/platform/time_slice.ts";
-import { outsideCalls } from "../current_call.ts";
+import { runWithValues } from "../../../base/platform/async_scope.ts";
 import type { LoopWatch } from "./loop_watch.ts";
 
 /** The maximum number of stops that complete in one turn of the event loop. */
@@ -69,9 +69,7 @@ export class Dispatcher {
   /** The value of `#handled` at the next look at the clock. */
   #looksAt = MESSAGES_PER_LOOK;
   readonly #slice: TimeSlice;
-  readonly #run = (): void => this.#runAll();
   readonly #resume = (): void => this.#beginTurn();
-  readonly #queueRun = (): void => this.#queue();
   /** Called with each actor before its turn, and with `undefined` after it. */
   onTurn: ((runnable: Runnable | undefined) => void) | undefined = undefined;
 
@@ -98,7 +96,9 @@ export class Dispatcher {
   /** Schedules a turn. The caller makes sure that nothing is scheduled twice. */
   schedule(runnable: Runnable): void {
     this.#ready.push(runnable);
-    if (!this.#isScheduled) this.#scheduleRun();
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    runWithValues(undefined, this.#queueRun); // the run belongs to no single caller
   }
 
   /**
@@ -111,15 +111,10 @@ export class Dispatcher {
     return isSlow ? this.#slice.pause() : this.#slice.step();
   }
 
-  #scheduleRun(): void {
-    this.#isScheduled = true;
-    outsideCalls(this.#queueRun);
-  }
-
-  #queue(): void {
+  readonly #queueRun = (): void => {
     if (this.#mustYield()) this.#clock.defer(this.#resume);
-    else inMicrotask(this.#run);
-  }
+    else inMicrotask(this.#runAll);
+  };
 
   #mustYield(): boolean {
     if (this.#handled >= this.#looksAt) {
@@ -136,11 +131,11 @@ export class Dispatcher {
     this.#runAll();
   }
 
-  #runAll(): void {
+  readonly #runAll = (): void => {
     this.#runReady();
-    this.#isScheduled = false;
-    if (this.#ready.length > 0) this.#scheduleRun();
-  }
+    this.#isScheduled = this.#ready.length > 0;
+    if (this.#isScheduled) runWithValues(undefined, this.#queueRun);
+  };
 
   #runReady(): void {
     const ready = this.#ready;

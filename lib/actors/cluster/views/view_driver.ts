@@ -58,13 +58,16 @@ export class ViewDriver<V extends ClusterView> {
   #view: V;
   #timer: Timer | undefined = undefined;
   #timerAt = Infinity;
-  #revision = -1;
+  #revision: number;
+  /** The revision at which changes were last reported. */
+  #reported = -1;
   #inMemory: InMemory = {};
   #countAt = -Infinity;
   #isStopped = false;
 
   constructor(view: V, options: ViewDriverOptions) {
     this.#view = view;
+    this.#revision = view.revision;
     this.#options = options;
     const { clock, logger } = options.node;
     this.#log = new MemberLog(logger, options.deaths);
@@ -75,6 +78,11 @@ export class ViewDriver<V extends ClusterView> {
   /** The current view. */
   get view(): V {
     return this.#view;
+  }
+
+  /** The revision of the view, which only events change. Every call by name reads it. */
+  get revision(): number {
+    return this.#revision;
   }
 
   /** Replaces the view, now that the node has an address, and starts its timer. */
@@ -102,6 +110,7 @@ export class ViewDriver<V extends ClusterView> {
   /** Does what the view wants after an event: sends messages, reports changes, sets the timer. */
   #afterEvent(): void {
     const { node, links, onGone, onChange } = this.#options;
+    this.#revision = this.#view.revision;
     for (const outgoing of this.#view.takeOutgoing()) this.#deliver(outgoing);
     for (const member of this.#view.takeGone()) {
       const { nodeId, status } = member;
@@ -110,8 +119,8 @@ export class ViewDriver<V extends ClusterView> {
       onGone(nodeId);
       if (status === "dead") links.cut(nodeId, declaredDead(nodeId));
     }
-    if (this.#view.revision !== this.#revision) {
-      this.#revision = this.#view.revision;
+    if (this.#revision !== this.#reported) {
+      this.#reported = this.#revision;
       this.#log.changed(this.#view);
       this.#options.reach.changed(this.#view);
       onChange();

@@ -110,7 +110,8 @@ export class BulkSender {
   readonly #limits: Limits;
   readonly #counters: ByteCounters;
   readonly #clock: Clock;
-  readonly #window: BulkWindow;
+  /** Limits the bytes of chunks that the peer has not taken. */
+  readonly window: BulkWindow;
   readonly #active: Sending[] = [];
   /** Messages above `limits.maxBulkTransfers`. */
   readonly #waiting: Sending[] = [];
@@ -126,7 +127,7 @@ export class BulkSender {
     this.#limits = limits;
     this.#counters = counters;
     this.#clock = clock;
-    this.#window = new BulkWindow(UNSHARED_CHUNKS * limits.chunkBytes);
+    this.window = new BulkWindow(UNSHARED_CHUNKS * limits.chunkBytes);
   }
 
   /**
@@ -206,18 +207,13 @@ export class BulkSender {
     }
   }
 
-  /** Called when a small message was sent: the next ones should not wait behind many chunks. */
-  smallSent(): void {
-    this.#window.smallSent();
-  }
-
   /**
    * Called when the peer has taken bytes of chunks.
    *
    * @throws {PulsingRuntimeError} kind `"protocol-violation"`: they were never sent.
    */
   taken(bytes: number): void {
-    this.#window.taken(bytes, this.#clock.now());
+    this.window.taken(bytes, this.#clock.now());
     this.pump();
   }
 
@@ -249,7 +245,7 @@ export class BulkSender {
   }
 
   get #hasRoom(): boolean {
-    return this.#window.isOpen && this.#outbox.bufferedBytes < this.#limits.chunkBytes;
+    return this.window.isOpen && this.#outbox.bufferedBytes < this.#limits.chunkBytes;
   }
 
   #messageOf(kind: FrameKind, head: Uint8Array, parts: readonly OutgoingBytes[]): BulkMessage {
@@ -299,10 +295,10 @@ export class BulkSender {
 
   #sendChunk(sending: Sending, pieces: Piece[]): void {
     const piece = pieces[sending.sentPieces] as Piece; // the caller has checked that one is left
-    const bytes = this.#slabs.chunkOf(piece, sending.sentOfNext, this.#window.isShared);
+    const bytes = this.#slabs.chunkOf(piece, sending.sentOfNext, this.window.isShared);
     const { length } = bytes;
     this.#counters.bytesChunked += length;
-    this.#window.sent(length, this.#clock.now());
+    this.window.sent(length, this.#clock.now());
     this.#subtract(sending, length);
     sending.sentOfNext += length;
     if (sending.sentOfNext === piece.bytes.length) {

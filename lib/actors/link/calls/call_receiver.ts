@@ -14,12 +14,12 @@ import { deadLetterOf } from "../../actor/dead_letters.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";
 import type { NodeId } from "../../../base/address.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
-import { type Body, type BodyReader, sizeOf } from "../body_reader.ts";
+import type { Body, BodyReader } from "../body_reader.ts";
 import type { FrameWriter } from "../frame_writer.ts";
 import { actorLane, type DeliveryOrder } from "../frames/delivery_order.ts";
 import type { HeadReader } from "../frames/head_reader.ts";
 import type { ReceivedNames } from "../frames/interned_names.ts";
-import { costOf, type InboundLoad, loadIsFull } from "../inbound_load.ts";
+import { type InboundLoad, loadIsFull } from "../inbound_load.ts";
 import type { LinkHost } from "../link_host.ts";
 import type { LinkIds } from "../link_ids.ts";
 import { readCallHead } from "./call_head.ts";
@@ -102,7 +102,7 @@ export class CallReceiver implements ReplyLink {
       return;
     }
     try {
-      writer.reply(callId, value);
+      writer.reply(callId, value, this.#calls.size === 0);
     } catch (error) {
       writer.failure(callId, error);
     }
@@ -137,8 +137,9 @@ export class CallReceiver implements ReplyLink {
 
   #take(head: HeadReader, callId: number, body: Body | undefined, bulkId: number): void {
     const { host, bodies, names, load, order } = this.#parts;
-    const bytes = sizeOf(head, body);
+    const start = head.position;
     const callHead = readCallHead(head, names);
+    const headBytes = body === undefined ? head.position - start : 0;
     const { target, method, remainingMs } = callHead;
     let payload: unknown;
     try {
@@ -157,7 +158,7 @@ export class CallReceiver implements ReplyLink {
       this.#refuse(target, call, refusal);
       return order.skip(bulkId);
     }
-    call.hold(load, costOf(bytes, bodies.objects));
+    call.hold(load, headBytes + bodies.cost);
     if (callId !== NO_CALL) this.#calls.add(callId, call);
     // Most calls need no lane. Unlike a closure, the `bind` below costs them no allocation.
     if (bulkId === 0 && order.isIdle) return this.#deliver(target, callId, call);
@@ -168,7 +169,8 @@ export class CallReceiver implements ReplyLink {
   get #refusal(): PulsingRuntimeError | undefined {
     const { load, order, host: { limits: { maxPendingCalls } } } = this.#parts;
     if (load.isFull) return loadIsFull("call");
-    const isFull = this.#calls.size >= maxPendingCalls || order.deferred >= maxPendingCalls;
+    const deferred = order.isIdle ? 0 : order.deferred;
+    const isFull = this.#calls.size >= maxPendingCalls || deferred >= maxPendingCalls;
     return isFull ? tooManyCalls() : undefined;
   }
 

@@ -23,6 +23,7 @@ import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import type { PulsingRuntimeError } from "../../../base/errors.ts";
 import { FrameKind } from "../../wire/frame.ts";
 import type { Body, BodyReader } from "../body_reader.ts";
+import type { Sent } from "../body_writer.ts";
 import type { BulkTransfer } from "../bulk/sender.ts";
 import type { FrameWriter } from "../frame_writer.ts";
 import type { HeadReader } from "../frames/head_reader.ts";
@@ -84,11 +85,7 @@ export class CallSender {
   }
 
   /** Sends an ask; resolves with the answer. */
-  ask(
-    message: RemoteMessage,
-    options: CallOptions | undefined,
-    onRefused: OnRefused | undefined,
-  ): Promise<unknown> {
+  ask(message: RemoteMessage, options?: CallOptions, onRefused?: OnRefused): Promise<unknown> {
     // The rare cases are methods of their own: a closure here would make every call allocate.
     const from = currentEnvelope();
     if (options !== undefined || from?.isCancellable === true) {
@@ -110,7 +107,7 @@ export class CallSender {
    * Sends a tell. Resolves when the link has room for more, or, for a large or queued tell, once it
    * is sent.
    */
-  tell(message: RemoteMessage, options: CallOptions | undefined): Promise<void> {
+  tell(message: RemoteMessage, options?: CallOptions): Promise<void> {
     const { host, link, writer } = this.#parts;
     if (!link.isOpen) return failedTell(this.#parts.closedError());
     let transfer: BulkTransfer | undefined;
@@ -125,7 +122,13 @@ export class CallSender {
     return new Promise((resolve) => link.whenRoom(resolve));
   }
 
-  /** Passes a message on, with the sender it came with; see {@link Link.relay}. */
+  /**
+   * Passes a message on to an actor of the peer, which sees the original sender and not this node.
+   *
+   * @param path The actor's path, for its errors.
+   * @returns The answer; for a tell nothing, once the link has taken it.
+   * @throws {Refusal} No actor has handled it, and none will.
+   */
   relay(target: ActorId, call: Envelope, path: ActorPath | undefined): Promise<unknown> {
     const { host, link, writer, ids } = this.#parts;
     return new Promise((resolve, reject) => {
@@ -139,15 +142,14 @@ export class CallSender {
         }
         if (this.#pending.size >= host.limits.maxPendingCalls) return refuse(tooManyCalls());
         const callId = ids.next();
-        const sent = writer.ask(callId, outbound);
-        this.#pending.add(callId, {
+        this.#send(callId, outbound, true, {
           resolve,
           reject,
           path,
           className: undefined,
           method: outbound.method,
           from: RELAYED,
-          sent,
+          sent: UNSENT,
           onRefused: refuseRelayed,
         });
         call.whenCancelled((reason) => {
@@ -221,7 +223,7 @@ export class CallSender {
         const callId = ids.next();
         const remainingMs = deadline === 0 ? 0 : Math.max(1, deadline - clock.now());
         const call = outboundAsk(message, { from, options, remainingMs }, random);
-        const reply = this.#ask(callId, call, onRefused, from, message.className);
+        const reply = this.#ask(callId, call, onRefused, from, message.className, options?.signal);
         return { reply, cancel: (reason) => this.#cancel(callId, reason) };
       },
     );
@@ -233,23 +235,40 @@ export class CallSender {
     onRefused: OnRefused | undefined,
     from: Envelope | undefined,
     className: string | undefined,
+    signal?: AbortSignal,
   ): Promise<unknown> {
-    const { host, link, writer } = this.#parts;
+    const { host, link } = this.#parts;
     const { promise, resolve, reject } = Promise.withResolvers(); // saves each call a closure
     try {
       if (!link.isOpen) resolve(refused(this.#parts.closedError(), onRefused));
       else if (this.#pending.size >= host.limits.maxPendingCalls) {
         resolve(rejectSoon(tooManyCalls()));
       } else {
-        const sent = writer.ask(callId, call);
         const { path, method } = call;
-        const pending = { resolve, reject, path, className, method, from, sent, onRefused };
-        this.#pending.add(callId, pending);
+        const pending = { resolve, reject, path, className, method, from, sent: UNSENT, onRefused };
+        this.#send(callId, call, signal === undefined, pending);
       }
     } catch (error) {
       resolve(rejectSoon(error));
     }
     return promise;
+  }
+
+  /**
+   * Writes an ask. It is pending first, since the write may end the link.
+   *
+   * @param mayHurry Whether it may be written before this turn ends. A call with a signal waits: if
+   *   it is aborted in the same turn, the peer then reads both frames together, and does not run it.
+   */
+  #send(callId: number, call: OutboundCall, mayHurry: boolean, pending: PendingCall): void {
+    const isLone = mayHurry && this.#pending.size === 0;
+    this.#pending.add(callId, pending);
+    try {
+      pending.sent = this.#parts.writer.ask(callId, call, isLone);
+    } catch (error) {
+      this.#pending.take(callId);
+      throw error;
+    }
   }
 
   #cancel(callId: number, reason: unknown): void {
@@ -265,6 +284,8 @@ export class CallSender {
 }
 
 const SETTLED: Promise<void> = Promise.resolve();
+
+const UNSENT: Sent = { bytes: 0, transfer: undefined };
 
 /** The origin of a call that no actor makes, and that has no options. */
 const OUTSIDE: CallOrigin = { from: undefined, remainingMs: 0 };

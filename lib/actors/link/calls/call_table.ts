@@ -25,6 +25,8 @@ export class CallTable<T> {
   /** The id of the call in each slot. Kept apart, so that adding a call allocates nothing. */
   #ids: number[] = filled(FIRST_SLOTS, NO_ID);
   #slots: (T | undefined)[] = filled(FIRST_SLOTS, undefined);
+  /** Turns half of an id into the index of its slot. */
+  #mask = FIRST_SLOTS - 1;
   readonly #others = new Map<number, T>();
   #size = 0;
 
@@ -33,18 +35,24 @@ export class CallTable<T> {
   }
 
   get(id: number): T | undefined {
-    const slot = this.#slotOf(id);
+    const slot = (id >>> 1) & this.#mask;
     if (this.#ids[slot] === id) return this.#slots[slot];
     return this.#others.size === 0 ? undefined : this.#others.get(id);
   }
 
   /** Adds a call whose id is not in the table. */
   add(id: number, call: T): void {
-    this.#size++;
-    if (2 * this.#size > this.#slots.length && this.#slots.length < MOST_SLOTS) {
-      for (const [id, call] of this.#renew(4 * this.#slots.length)) this.#place(id, call);
+    const { length } = this.#slots;
+    if (2 * this.#size >= length && length < MOST_SLOTS) {
+      for (const [id, call] of this.#renew(4 * length)) this.add(id, call);
     }
-    this.#place(id, call);
+    this.#size++;
+    const slot = (id >>> 1) & this.#mask;
+    if (this.#ids[slot] !== NO_ID) this.#others.set(id, call);
+    else {
+      this.#ids[slot] = id;
+      this.#slots[slot] = call;
+    }
   }
 
   /** Removes and returns a call. */
@@ -52,7 +60,7 @@ export class CallTable<T> {
     const call = this.get(id);
     if (call === undefined) return undefined;
     this.#size--;
-    const slot = this.#slotOf(id);
+    const slot = (id >>> 1) & this.#mask;
     if (this.#ids[slot] !== id) this.#others.delete(id);
     else {
       this.#ids[slot] = NO_ID;
@@ -67,22 +75,7 @@ export class CallTable<T> {
 
   /** Removes and returns all calls, in the order of their ids. */
   takeAll(): readonly T[] {
-    this.#size = 0;
     return this.#renew(FIRST_SLOTS).sort(([one], [other]) => one - other).map(([, call]) => call);
-  }
-
-  #slotOf(id: number): number {
-    return (id >>> 1) & (this.#slots.length - 1);
-  }
-
-  #place(id: number, call: T): void {
-    const slot = this.#slotOf(id);
-    if (this.#ids[slot] !== NO_ID) {
-      this.#others.set(id, call);
-      return;
-    }
-    this.#ids[slot] = id;
-    this.#slots[slot] = call;
   }
 
   /** Replaces the slots with empty ones, and returns what the table held. */
@@ -93,7 +86,9 @@ export class CallTable<T> {
     });
     this.#ids = filled(length, NO_ID);
     this.#slots = filled(length, undefined);
+    this.#mask = length - 1;
     this.#others.clear();
+    this.#size = 0;
     return entries;
   }
 }

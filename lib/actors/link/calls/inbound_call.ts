@@ -67,7 +67,7 @@ export class InboundCall extends Envelope {
       const { [TRACESTATE_HEADER]: _, ...others } = { ...headers };
       headers = others;
     }
-    this.headers = withoutUser(headers);
+    if (headers !== undefined) this.headers = withoutUser(headers);
   }
 
   override get callerRef(): ActorRef | undefined {
@@ -109,7 +109,7 @@ export class InboundCall extends Envelope {
   }
 
   override succeed(value: unknown): void {
-    this.answered(value);
+    if (typeof value === "object") this.answered(value);
     if (this.#mayReply()) this.#link.answer(this.#callId, value);
     this.release();
   }
@@ -137,7 +137,7 @@ export class InboundCall extends Envelope {
 
   /** Whether an answer is to be sent: only the first one, and none after the deadline. */
   #mayReply(): boolean {
-    const isFirst = this.wantsReply && !this.#isAnswered;
+    const isFirst = this.#callId !== 0 && !this.#isAnswered;
     this.#isAnswered = true;
     if (isFirst && this.#isLate) this.#link.drop(this.#callId);
     return isFirst && !this.#isLate;
@@ -148,6 +148,6 @@ export class InboundCall extends Envelope {
     this.#timer?.cancel();
     this.#load?.add(-this.#cost);
     this.#load = undefined;
-    cancelUnread(this.#streams);
+    if (this.#streams.length > 0) cancelUnread(this.#streams);
   }
 }

@@ -88,7 +88,7 @@ export function relayedCall(
     caller: callerRef && writeCaller(callerRef),
     trace,
     waiting: call.wantsReply && waiting.length > 0 ? waiting.slice(0, MAX_WAITING_ACTORS) : NOBODY,
-    headers: withStateOf(trace, withUser(headers, call.userJson)),
+    headers: headersToSend(headers, call.userJson, trace),
   };
 }
 
@@ -112,15 +112,17 @@ function outbound(
     caller: from?.cell === undefined ? undefined : writeCaller(from.cell.ref),
     trace,
     waiting,
-    headers: withStateOf(trace, withUser(headers, from?.userJson)),
+    headers: headersToSend(headers, from?.userJson, trace),
   };
 }
 
-/** Adds the `tracestate`, unless the other headers leave no room for it. */
-function withStateOf(
+/** Adds the user to the headers, and the `tracestate` unless they leave no room for it. */
+function headersToSend(
+  given: CallHeaders | undefined,
+  user: string | undefined,
   trace: TracePoint | undefined,
-  headers: CallHeaders | undefined,
 ): CallHeaders | undefined {
+  const headers = given === undefined && user === undefined ? undefined : withUser(given, user);
   if (trace?.state === undefined) return headers;
   const all = { ...headers, [TRACESTATE_HEADER]: trace.state };
   return fitsIntoCall(all) ? all : headers;

@@ -24,7 +24,8 @@ export interface PendingCall {
   readonly method: string | undefined;
   /** The message whose handler asks. */
   readonly from: Envelope | undefined;
-  readonly sent: Sent;
+  /** Set when its frame has been written. */
+  sent: Sent;
   /** Sends the message elsewhere when no actor has handled it. */
   readonly onRefused: OnRefused | undefined;
 }
@@ -32,26 +33,7 @@ export interface PendingCall {
 /**
  * Unanswered asks, by id. An ask is removed when its caller gives up, so a late answer is ignored.
  */
-export class PendingCalls {
-  readonly #calls = new CallTable<PendingCall>();
-
-  get size(): number {
-    return this.#calls.size;
-  }
-
-  values(): readonly PendingCall[] {
-    return this.#calls.values();
-  }
-
-  add(callId: number, call: PendingCall): void {
-    this.#calls.add(callId, call);
-  }
-
-  /** Removes and returns a call; `undefined` when its caller has given up. */
-  take(callId: number): PendingCall | undefined {
-    return this.#calls.take(callId);
-  }
-
+export class PendingCalls extends CallTable<PendingCall> {
   /**
    * Removes a call whose caller gives up, and stops what is still being sent of it.
    *
@@ -71,7 +53,7 @@ export class PendingCalls {
    * @param refusal Makes the error for calls that never left, which may go elsewhere.
    */
   failAll(error: Error, refusal: () => Error): void {
-    for (const call of this.#calls.takeAll()) {
+    for (const call of this.takeAll()) {
       // Later, so that the node knows of the loss when it looks for another actor.
       if (call.sent.transfer?.isWithheld) queueMicrotask(() => refuse(call, refusal()));
       else call.reject(error);

@@ -60,6 +60,8 @@ export interface RemoteTargetNode {
    * Messages that wait for a link are sent in the order in which they began to wait.
    */
   open(actor: RemoteActor): Link | Promise<Link>;
+  /** Set if `open` returns a link for as long as that is open, and `nameOf` the actor's id. */
+  readonly keepsLinks?: boolean;
   /** Returns the name for an actor on that link, mostly its id. */
   nameOf(actor: RemoteActor): string;
   /**
@@ -84,6 +86,8 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
   readonly address: string | undefined;
   readonly className: string | undefined;
   readonly #node: RemoteTargetNode;
+  /** The link of the last ask, if the next one may use it without asking the node. */
+  #link: Link | undefined = undefined;
 
   constructor(node: RemoteTargetNode, actor: RemoteActor) {
     super();
@@ -102,10 +106,13 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
-    const { interceptors, withTimeout } = this.#node.local;
+    const { interceptors, observer, withTimeout } = this.#node.local;
     const options = withTimeout === undefined ? given : withTimeout(this, given);
-    if (interceptors === undefined) return this.#ask(method, payload, options, onRefused);
-    return this.#askIntercepted(interceptors, { method, payload, options }, onRefused);
+    if (interceptors !== undefined) {
+      return this.#askIntercepted(interceptors, { method, payload, options }, onRefused);
+    }
+    if (observer !== undefined) return this.#ask(method, payload, options, onRefused);
+    return this.#sendAsk(method, payload, options, onRefused);
   }
 
   tellNow(
@@ -148,7 +155,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
   }
 
   async #relay(message: Envelope): Promise<unknown> {
-    const send = (link: Link) => link.relay(this.#node.nameOf(this), message, this.path);
+    const send = (link: Link) => link.calls.relay(this.#node.nameOf(this), message, this.path);
     const link = this.#node.open(this);
     if (!(link instanceof Promise)) return await send(link);
     this.#node.waitForLink(this);
@@ -191,11 +198,19 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<unknown> {
-    const { path, className } = this;
-    const message = { target: this.#node.nameOf(this), path, className, method, payload };
-    const link = this.#node.open(this);
-    if (!(link instanceof Promise)) return link.ask(message, options, onRefused);
+    const { actorId, path, className } = this;
+    const kept = this.#link?.isOpen ? this.#link : undefined;
+    const target = kept === undefined ? this.#node.nameOf(this) : actorId;
+    const message = { target, path, className, method, payload };
+    const link = kept ?? this.#open();
+    if (!(link instanceof Promise)) return link.calls.ask(message, options, onRefused);
     return this.#askWhenOpen(link, message, options, onRefused);
+  }
+
+  #open(): Link | Promise<Link> {
+    const link = this.#node.open(this);
+    this.#link = this.#node.keepsLinks && !(link instanceof Promise) ? link : undefined;
+    return link;
   }
 
   /** Asks when the link is up; the time until then counts against the timeout of the call. */
@@ -223,7 +238,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
           signal.throwIfAborted();
           const left = deadline === 0 ? {} : { timeoutMs: Math.max(1, deadline - clock.now()) };
           const rest = options && { ...options, signal, ...left };
-          return open.ask({ ...message, payload: copy }, rest, onRefused);
+          return open.calls.ask({ ...message, payload: copy }, rest, onRefused);
         },
         onRefused && ((error) => {
           signal.throwIfAborted(); // a caller that has given up does not send it elsewhere
@@ -256,7 +271,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     const link = this.#node.open(this);
     const message = { target, method, payload };
     if (link instanceof Promise) return this.#tellWhenOpen(link, message, options, onRefused);
-    return link.tell(message, options);
+    return link.calls.tell(message, options);
   }
 
   #tellWhenOpen(
@@ -265,7 +280,8 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<void> {
-    const send = (open: Link, payload: unknown) => open.tell({ ...message, payload }, options);
+    const send = (open: Link, payload: unknown) =>
+      open.calls.tell({ ...message, payload }, options);
     const onFailure = onRefused && ((error: Error) => refusedTell(error, onRefused));
     return tellPromise(this.#whenOpen(link, message.payload, send, onFailure));
   }

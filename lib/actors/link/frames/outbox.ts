@@ -47,6 +47,9 @@ const BATCH_BYTES = 8_192;
  * owner sends the next call. An async generator needs several rounds for each item, so streams can
  * ask for more with {@link Outbox.expectItem}. The first calls of a large burst do not wait.
  *
+ * A _lone_ frame is the ask or the answer of the link's only open call. If the last write was one
+ * such frame and nothing else, calls come one at a time, and the next one is written at once.
+ *
  * Encoding a message may run code of the user (a getter, an iterable) that sends another message on
  * the same link. Such a nested frame gets a buffer of its own, and follows the outermost frame.
  */
@@ -80,6 +83,12 @@ export class Outbox {
   #splitsBefore = 0;
   /** Whether the next write waits until no microtask is left. */
   #isInBurst = false;
+  /** Whether the current frame is lone. */
+  #isLone = false;
+  /** The length of the first frame of the next write, if that frame is lone. */
+  #loneBytes: number | undefined = undefined;
+  /** Whether the last write was a lone frame and nothing else. */
+  #wasLone = false;
   readonly #onRound = (): void => this.#writeWhenQuiet();
   readonly #endBurst = (): void => {
     if (this.#isInBurst) this.hurry();
@@ -129,30 +138,39 @@ export class Outbox {
   /**
    * Begins a frame.
    *
+   * @param isLone Whether it is the ask or the answer of the link's only open call.
    * @returns A mark for {@link Outbox.end} or {@link Outbox.abandon}, one of which must follow.
    */
-  begin(kind: FrameKind): number {
+  begin(kind: FrameKind, isLone = false): number {
     if (this.#isInBurst && kind !== FrameKind.item) this.hurry(); // only items wait that long
     this.#depth++;
+    this.#isLone = isLone && this.#depth === 1;
     if (this.#depth > 1) {
       this.#outer.push(this.writer);
       this.writer = new ByteWriter();
     }
     const { writer } = this;
-    const mark = writer.mark();
+    const mark = writer.pending;
     writer.reserve(LENGTH_BYTES + 1);
     writer.position += LENGTH_BYTES;
     writer.bytes[writer.position++] = kind;
     return mark;
   }
 
-  /** Ends the frame that began at a mark; it is sent with the others of this turn. */
+  /** Ends the frame that began at a mark; it is sent with the others of this turn, or at once. */
   end(mark: number): void {
     const { writer } = this;
-    writer.view.setUint32(writer.indexOf(mark), writer.mark() - mark - LENGTH_BYTES);
+    writer.view.setUint32(writer.indexOf(mark), writer.pending - mark - LENGTH_BYTES);
+    if (this.#isLone && this.#wasLone && !this.#isScheduled) {
+      this.#depth = 0; // no frame is around it, or has begun within it
+      this.#calls = 0;
+      return this.#write(writer.take());
+    }
     this.#leaveFrame();
-    if (this.writer.pending >= FULL_BYTES) this.flush();
+    const { pending } = this.writer;
+    if (pending >= FULL_BYTES) this.flush();
     if (this.#isScheduled) return;
+    this.#loneBytes = this.#isLone ? pending : undefined;
     this.#isScheduled = true;
     this.#rounds = 0;
     this.#pendingBefore = 0;
@@ -196,7 +214,7 @@ export class Outbox {
   endWith(mark: number, bytes: Uint8Array, onTaken: () => void): void {
     const { writer } = this;
     const { length } = bytes;
-    writer.view.setUint32(writer.indexOf(mark), writer.mark() - mark - LENGTH_BYTES + length);
+    writer.view.setUint32(writer.indexOf(mark), writer.pending - mark - LENGTH_BYTES + length);
     this.#leaveFrame();
     const { pending } = writer;
     if (pending > HEAD_ROOM) {
@@ -272,6 +290,7 @@ export class Outbox {
       this.#rounds++;
       return inMicrotask(this.#onRound);
     }
+    this.#wasLone = pending === this.#loneBytes;
     this.#isScheduled = false;
     this.#isHurried = false;
     this.#itemRounds = 0;

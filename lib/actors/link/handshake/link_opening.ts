@@ -33,7 +33,7 @@ import { dialableAddress, hostOf, isOtherFamily } from "./peer_address.ts";
 import { ReadTurns } from "../read_turns.ts";
 import { judgeTrust } from "./trust.ts";
 import { joined } from "../../../base/platform/byte_allocation.ts";
-import { outsideCalls } from "../../actor/current_call.ts";
+import { runWithValues } from "../../../base/platform/async_scope.ts";
 
 const SHUTTING_DOWN: Rejection = {
   reason: "shutdown",
@@ -146,10 +146,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   onBytes(bytes: Uint8Array): void {
     if (this.#isOver) return;
     this.#link?.heard();
-    this.#turns.arrived(() => {
-      // A transport may deliver the bytes with the async values of any of their senders.
-      if (outsideCalls(() => this.#read(bytes))) this.#options.connection.release?.(bytes);
-    });
+    this.#turns.arrived(bytes, this.#readOutsideCalls);
   }
 
   onFrame(kind: number, bytes: Uint8Array, start: number, end: number): void {
@@ -177,7 +174,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   onHanded(buffers: readonly ArrayBuffer[]): void {
     if (this.#link === undefined) return this.#fail(this.#unexpected("buffers"));
     this.#link.heard();
-    this.#turns.arrived(() => this.#link?.onHanded(buffers));
+    this.#turns.arrived(buffers, () => this.#link?.onHanded(buffers));
   }
 
   onDrain(): void {
@@ -185,7 +182,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   }
 
   onClose(error?: Error): void {
-    this.#turns.arrived(() => this.#ended(error));
+    this.#turns.arrived(error, () => this.#ended(error));
   }
 
   #ended(error: Error | undefined): void {
@@ -195,8 +192,14 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     this.#fail(this.#unreachable("the connection ended before the handshake", error));
   }
 
+  /** A transport may deliver the bytes with the async values of any of their senders. */
+  readonly #readOutsideCalls = (bytes: Uint8Array): void => {
+    const canRelease = runWithValues(undefined, this.#read, bytes, undefined);
+    if (canRelease) this.#options.connection.release?.(bytes);
+  };
+
   /** Reads frames; returns whether the bytes can be reused, because nothing refers to them. */
-  #read(bytes: Uint8Array): boolean {
+  readonly #read = (bytes: Uint8Array): boolean => {
     try {
       const frames = this.#magicSeen < MAGIC.length ? this.#skipMagic(bytes) : bytes;
       const taken = this.#reader.push(frames);
@@ -209,7 +212,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
       else this.#link.abort(asError(error));
     }
     return false;
-  }
+  };
 
   get #address(): string {
     return this.#options.connection.remoteAddress;

@@ -10,7 +10,7 @@ import { type Body, type BodyReader, sizeOf } from "../body_reader.ts";
 import type { FrameWriter } from "../frame_writer.ts";
 import { type DeliveryOrder, streamLane } from "../frames/delivery_order.ts";
 import type { HeadReader } from "../frames/head_reader.ts";
-import { costOf, type InboundLoad, loadIsFull } from "../inbound_load.ts";
+import { type InboundLoad, loadIsFull } from "../inbound_load.ts";
 import { cancelUnread } from "./inbound_stream.ts";
 import type { StreamTable } from "./stream_table.ts";
 
@@ -63,7 +63,7 @@ export class ItemReceiver {
       writer.stopStream(streamId);
       return order.skip(bulkId);
     }
-    const item = { value, bytes, streams: found, cost: costOf(bytes, bodies.objects) };
+    const item = { value, bytes, streams: found, cost: bodies.cost };
     stream.hold(item);
     // Most items need no lane. Unlike a closure, the `bind` below costs them no allocation.
     if (bulkId === 0 && order.isIdle) return stream.item(sequence, item);

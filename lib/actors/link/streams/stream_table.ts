@@ -89,29 +89,23 @@ export class StreamTable {
   }
 
   /**
-   * Sets aside the streams that the current message has opened so far.
+   * How many streams the messages that are being encoded have opened so far.
    *
-   * Encoding a message can run code of the user that sends another one. The streams of both must be
-   * kept apart.
+   * Encoding a message can run code of the user that sends another one. The count at the start of
+   * that one keeps the streams of both apart.
    */
-  takeOpened(): readonly OutboundStream[] {
-    if (this.#opened.length === 0) return NO_OUTBOUND;
-    return this.#opened.splice(0);
-  }
-
-  /** Puts back what {@link StreamTable.takeOpened} returned. */
-  giveBackOpened(outer: readonly OutboundStream[]): void {
-    if (outer.length > 0) this.#opened.push(...outer);
+  get openedCount(): number {
+    return this.#opened.length;
   }
 
   /**
    * Starts the streams of the message that was encoded, as soon as all of its bytes are sent.
    *
+   * @param from The {@link StreamTable.openedCount} before the message was encoded.
    * @param transfer The message, when it is large; its streams are stopped when it is given up.
    */
-  startOpened(transfer: BulkTransfer | undefined): readonly OutboundStream[] {
-    if (this.#opened.length === 0) return NO_OUTBOUND;
-    const opened = this.#opened.splice(0);
+  startOpened(from: number, transfer: BulkTransfer | undefined): readonly OutboundStream[] {
+    const opened = this.#opened.splice(from);
     const settle = (isSent: boolean) => {
       for (const stream of opened) {
         if (isSent) stream.start();
@@ -124,9 +118,8 @@ export class StreamTable {
   }
 
   /** Stops the streams of a message that could not be encoded. */
-  stopOpened(): void {
-    if (this.#opened.length === 0) return;
-    for (const stream of this.#opened.splice(0)) stream.stop();
+  stopOpened(from: number): void {
+    for (const stream of this.#opened.splice(from)) stream.stop();
   }
 
   /** Returns the streams of the message that was decoded, which now belong to its receiver. */
@@ -180,7 +173,6 @@ export class StreamTable {
   }
 }
 
-const NO_OUTBOUND: readonly OutboundStream[] = Object.freeze([]);
 const NO_INBOUND: readonly InboundStream[] = Object.freeze([]);
 
 function tooMany(): PulsingRuntimeError {

@@ -30,6 +30,10 @@ export class RemoteTargetHost implements RemoteTargetNode {
     return this.#links.open(nodeId, address);
   }
 
+  get keepsLinks(): boolean {
+    return this.#links.keepsLinks === true;
+  }
+
   nameOf({ actorId }: RemoteActor): string {
     return actorId;
   }

@@ -12,7 +12,7 @@
 import type { ActorTarget } from "../../actor/actor_ref.ts";
 import { type CallOptions, checkCallOptions } from "../../actor/calls/call_options.ts";
 import { discardPromise } from "../../actor/classes/methods.ts";
-import { captureSender, GatedTarget, type Sender } from "../../actor/current_call.ts";
+import { GatedTarget, Sender } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
 import { tellPromise } from "../../actor/calls/tell_promise.ts";
@@ -132,8 +132,15 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
     given?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<unknown> {
-    const options = this.#resolver.withTimeout(this.#query.path, given);
-    return this.#ask(this.#firstAttempt(method, payload, options, onRefused));
+    const { withTimeout } = this.#resolver;
+    const options = withTimeout === undefined
+      ? given
+      : withTimeout({ path: this.path, className: undefined }, given);
+    const attempt = this.#firstAttempt(method, payload, options, onRefused);
+    // While no name changes, there is nothing to choose.
+    const isSettled = this.#query.choice === "once" && this.#resolver.revision === this.#revision;
+    const target = isSettled ? this.#current : undefined;
+    return target === undefined ? this.#ask(attempt) : this.#send(attempt, target);
   }
 
   tellNow(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
@@ -159,7 +166,7 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
       payload,
       copy: undefined,
       options,
-      sender: captureSender(this.#resolver, options),
+      sender: new Sender(this.#resolver, options),
       onRefused,
       tried: NOBODY,
       refusal: undefined,

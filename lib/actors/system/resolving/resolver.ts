@@ -10,7 +10,6 @@
  */
 
 import { ActorRef, type ActorTarget } from "../../actor/actor_ref.ts";
-import type { CallOptions } from "../../actor/calls/call_options.ts";
 import {
   type ActorId,
   type ActorPath,
@@ -53,6 +52,9 @@ export class Resolver implements Resolving {
   readonly #refs: RefTable;
   readonly #cluster: NodeCluster;
   readonly #isInOtherThread: (actorId: ActorId) => Promise<boolean>;
+  readonly clock: Clock;
+  /** Adds the default timeout of the system to a call, if it has one. */
+  readonly withTimeout: LocalNode["withTimeout"];
   /** The calls that wait until an actor has their name. */
   readonly waitingCalls: WaitingCalls;
   /** The names that this node knows before gossip brings them. */
@@ -72,6 +74,8 @@ export class Resolver implements Resolving {
   ) {
     this.#isInOtherThread = isInOtherThread;
     this.#node = node;
+    this.clock = node.clock;
+    this.withTimeout = node.withTimeout;
     this.#refs = refs;
     this.#cluster = cluster;
     this.spawned = new SpawnedNames(cluster);
@@ -143,18 +147,6 @@ export class Resolver implements Resolving {
   canGetActor(path: ActorPath, { nodeId }: ResolveSteps): boolean {
     if (this.#node.isClosed || path === SYSTEM_ACTOR_PATH) return false;
     return nodeId === undefined || this.#cluster.standing(nodeId) !== "gone";
-  }
-
-  /** Adds the default timeout of the system to a call to an actor of a name. */
-  withTimeout(path: ActorPath, options: CallOptions | undefined): CallOptions | undefined {
-    const { withTimeout } = this.#node;
-    return withTimeout === undefined
-      ? options
-      : withTimeout({ path, className: undefined }, options);
-  }
-
-  get clock(): Clock {
-    return this.#node.clock;
   }
 
   /** The node's observer, which captures the trace of a call for its later attempts. */

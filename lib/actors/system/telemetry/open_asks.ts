@@ -70,7 +70,7 @@ export class OpenAsks {
   }
 
   #readLink(link: Link, addr: string): void {
-    for (const { from, path, className, method = "receive" } of link.pendingAsks()) {
+    for (const { from, path, className, method = "receive" } of link.calls.pendingAsks()) {
       // A call to an entity goes to the host of its class, with a mark before the method.
       const isEntity = path?.startsWith("system/entities/");
       const name = isEntity

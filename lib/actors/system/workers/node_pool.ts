@@ -75,7 +75,7 @@ export class NodePool {
   tellMeasuring({ link }: PoolWorker): void {
     const on = this.#parts.options.telemetry ? "traces" : "metrics";
     const payload = [this.#workers.record === undefined ? "nothing" : on];
-    void link.tell({ target: SERVICE, method: "observe", payload });
+    void link.calls.tell({ target: SERVICE, method: "observe", payload });
   }
 
   /** Chooses a worker, and starts the instance of an actor in it. */

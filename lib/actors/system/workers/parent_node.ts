@@ -158,7 +158,7 @@ export class ParentNode implements OtherThreads {
     const { placement: _placement, signal, timeoutMs, ...rest } = spawn;
     const order = { className: name, module, options: rest, classOptions };
     const wait = { ...(signal && { signal }), ...(timeoutMs !== undefined && { timeoutMs }) };
-    const ref = await this.#link.ask(
+    const ref = await this.#link.calls.ask(
       { target: SERVICE, method: "spawnInWorker", payload: [order] },
       wait,
     );
@@ -206,7 +206,7 @@ export class ParentNode implements OtherThreads {
 
   /** Writes to the log of the node; fields that cannot be sent are replaced by a note. */
   log(entry: LogEntry): void {
-    this.#parent?.tell({ target: SERVICE, method: "log", payload: [entry] })
+    this.#parent?.calls.tell({ target: SERVICE, method: "log", payload: [entry] })
       .catch(() => this.#tell("log", [{ ...entry, fields: { fields: "not encodable" } }]));
   }
 
@@ -408,7 +408,7 @@ export class ParentNode implements OtherThreads {
     method: N,
     payload: Parameters<NodeRequests[N]>,
   ): Promise<Awaited<ReturnType<NodeRequests[N]>>> {
-    const answer = this.#link.ask({ target: SERVICE, method, payload });
+    const answer = this.#link.calls.ask({ target: SERVICE, method, payload });
     return answer as Promise<Awaited<ReturnType<NodeRequests[N]>>>; // both run one version
   }
 
@@ -416,7 +416,7 @@ export class ParentNode implements OtherThreads {
     method: N,
     payload: Parameters<NodeRequests[N]>,
   ): void {
-    void this.#link.tell({ target: SERVICE, method, payload });
+    void this.#link.calls.tell({ target: SERVICE, method, payload });
   }
 }
 

@@ -1,0 +1,28 @@
+/**
+ * A call that comes alone runs mostly in the interpreter, so its time grows with the number of
+ * functions that it enters. Unlike a time, that number is exact.
+ */
+
+import assert from "node:assert/strict";
+import { mixedTest } from "../harness.ts";
+import { startScript } from "../tools/other_runtime.ts";
+
+/** On both sides together. */
+const MOST_FUNCTIONS = { remote: 180, worker: 314, pool: 331, map: 377 };
+
+mixedTest(
+  "a call to a node, a thread or a pool enters no more functions than it needs",
+  async () => {
+    await using script = await startScript("deno", new URL("./counted_calls.ts", import.meta.url));
+    const counts = JSON.parse(script.line);
+    for (const [kind, most] of Object.entries(MOST_FUNCTIONS)) {
+      const advice = 'list them with "deno run -A tests/link/counted_calls.ts --list"';
+      assert.ok(
+        counts[kind] <= most,
+        `${kind}: ${counts[kind]} functions, above ${most}; ${advice}`,
+      );
+      assert.ok(counts[kind] > most / 2, `${kind}: only ${counts[kind]} functions were counted`);
+    }
+  },
+  { tier: "slow" },
+);

@@ -1,0 +1,99 @@
+/** Calls that come one at a time are written at once. A program cannot tell that from its results. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { memory, MemoryNetwork } from "../../transports/memory.ts";
+import { test } from "../harness.ts";
+import { wrapped } from "./byte_transport.ts";
+
+class Recorder {
+  readonly values: number[] = [];
+  add(value: number): number[] {
+    this.values.push(value);
+    return this.values;
+  }
+}
+
+/** Two nodes whose calls have come one at a time. `onWrite` runs in place of the caller's writes. */
+async function openPair() {
+  const stack = new AsyncDisposableStack();
+  const transport = memory(new MemoryNetwork(pul.systemClock));
+  const hooks: { onWrite?(write: () => boolean, end: () => void): boolean } = {};
+  const watched = wrapped(transport, (connection) => {
+    const { start, write } = connection;
+    let handler: pul.ConnectionHandler;
+    connection.start = (given, highWaterBytes) =>
+      start.call(connection, handler = given, highWaterBytes);
+    connection.write = (bytes, onTaken) => {
+      const send = () => write.call(connection, bytes, onTaken);
+      return hooks.onWrite?.(send, () => (connection.abort(), handler.onClose())) ?? send();
+    };
+    return connection;
+  });
+  const options = { logger: pul.silentLogger };
+  const server = stack.use(await pul.actorSystem({ ...options, addr: "one:1", transport }));
+  const seeds = [server.addr!];
+  const client = stack.use(
+    await pul.actorSystem({ ...options, addr: "two:1", transport: watched, seeds }),
+  );
+  await server.spawnClass(Recorder, { name: "recorder" });
+  const recorder = (await client.resolve("recorder", { timeoutMs: 10_000 })).asType(Recorder);
+  /** Calls until a call is written before it returns; gossip may share a write with some. */
+  const settle = async () => {
+    for (let round = 0, isAtOnce = false; !isAtOnce; round++) {
+      assert.ok(round < 100, "no call was written at once");
+      hooks.onWrite = (write) => (isAtOnce = true, write());
+      const call = recorder.add(0);
+      delete hooks.onWrite;
+      await call;
+    }
+  };
+  await settle();
+  return { recorder, hooks, settle, [Symbol.asyncDispose]: () => stack.disposeAsync() };
+}
+
+test("a burst after lone calls keeps its order, and all but its first call share a write", async () => {
+  await using pair = await openPair();
+  let writes = 0;
+  pair.hooks.onWrite = (write) => (writes++, write());
+  const calls = [1, 2, 3, 4, 5].map((value) => pair.recorder.add(value));
+  assert.ok(writes <= 1, `${writes} writes within the burst`);
+  assert.deepEqual((await Promise.all(calls))[4]!.filter(Boolean), [1, 2, 3, 4, 5]);
+  await pair.settle();
+});
+
+test("a lone call whose signal aborts in the same turn does not run", async () => {
+  await using pair = await openPair();
+  const controller = new AbortController();
+  let writes = 0;
+  pair.hooks.onWrite = (write) => (writes++, write());
+  const call = pair.recorder.$with({ signal: controller.signal }).add(1);
+  controller.abort(new Error("not wanted"));
+  assert.equal(writes, 0);
+  await assert.rejects(call, /not wanted/);
+  assert.deepEqual((await pair.recorder.add(2)).filter(Boolean), [2]);
+});
+
+test("a lone call fails if its own write ends the connection", async () => {
+  await using pair = await openPair();
+  pair.hooks.onWrite = (_write, end) => {
+    delete pair.hooks.onWrite;
+    end();
+    return true;
+  };
+  await assert.rejects(pair.recorder.add(1), { kind: "node-lost" });
+  assert.deepEqual((await pair.recorder.add(2)).filter(Boolean), [2]);
+});
+
+test("a lone call whose argument makes another call is sent whole, and so is that one", async () => {
+  await using pair = await openPair();
+  let inner: Promise<unknown> | undefined;
+  const argument = {
+    get value() {
+      inner ??= pair.recorder.add(1);
+      return 2;
+    },
+  };
+  await pair.recorder.add(argument as never);
+  assert.deepEqual((await inner as unknown[]).filter(Boolean), [{ value: 2 }, 1]);
+});
