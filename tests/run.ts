@@ -76,6 +76,7 @@ const ON_NODE: readonly string[] = [
   "tests/pool/",
   "tests/transports/contract/tcp_test.ts",
   "tests/transports/contract/tls_test.ts",
+  "tests/transports/contract/untested_version_test.ts",
   "tests/transports/contract/websocket_test.ts",
   "tests/transports/hand_over_test.ts",
   "tests/transports/http_handler_test.ts",

@@ -126,7 +126,8 @@ export class IncomingSockets {
     if (protocol === "pulsing") {
       onIdentified();
       onAccepted();
-      return this.#options.accept(new SocketConnection(socket, { remoteAddress, trust }));
+      const tunnel = incoming.isTunnel ? incoming.socket : undefined;
+      return this.#options.accept(new SocketConnection(socket, { remoteAddress, trust, tunnel }));
     }
     if (incoming.isTunnel) {
       incoming.socket.destroy();

@@ -16,6 +16,7 @@ import {
   type NativeSocket,
   readPastStream,
 } from "./stream_bypass.ts";
+import { keepTlsEnd } from "./tls_end.ts";
 
 /** How many bytes may be in the send buffer before a writer should wait. */
 const HIGH_WATER_BYTES = 1_048_576;
@@ -29,19 +30,19 @@ export interface SocketEnd {
   readonly remoteAddress: string;
   /** How far its certificate is trusted; absent when the socket is not encrypted. */
   readonly trust?: Trust | undefined;
+  /** The stream within which the socket speaks TLS, if that is not a socket itself. */
+  readonly tunnel?: Duplex | undefined;
 }
-
-/** Whether all bytes go through the socket's stream, or past it while it is empty. */
-export type SocketWay = "stream" | "bypass";
-
-const USUAL_WAY: SocketWay = isTestedRuntime() ? "bypass" : "stream";
 
 /** Sends and receives bytes on a socket without a copy. */
 export class SocketConnection implements Connection {
   readonly remoteAddress: string;
   readonly trust: Trust | undefined;
   readonly #socket: Duplex;
-  readonly #way: SocketWay;
+  /** Set on Bun, whose TLS writes to a tunnel however full that is. */
+  readonly #tunnel: Duplex | undefined;
+  /** Whether bytes may go past the stream; see `stream_bypass.ts`. */
+  readonly #mayBypass = isTestedRuntime();
   #handler: ConnectionHandler | undefined = undefined;
   /** Set while writes bypass the stream, which then holds no bytes to write. */
   #native: NativeSocket | undefined = undefined;
@@ -53,9 +54,9 @@ export class SocketConnection implements Connection {
   #error: Error | undefined = undefined;
 
   /** @param socket A connected socket, with or without TLS, that has no listener for data. */
-  constructor(socket: Duplex, { remoteAddress, trust }: SocketEnd, way: SocketWay = USUAL_WAY) {
+  constructor(socket: Duplex, { remoteAddress, trust, tunnel }: SocketEnd) {
     this.#socket = socket;
-    this.#way = way;
+    this.#tunnel = "Bun" in globalThis ? tunnel?.on("drain", this.#onSent) : undefined;
     this.remoteAddress = remoteAddress;
     this.trust = trust;
     // Without a listener, an error would end the process. The "close" that follows reports it.
@@ -63,7 +64,10 @@ export class SocketConnection implements Connection {
   }
 
   get bufferedBytes(): number {
-    return this.#native === undefined ? this.#socket.writableLength : 0;
+    if (this.#native !== undefined) return 0;
+    const tunnel = this.#tunnel;
+    // Below its own mark, the tunnel would not report that it has drained.
+    return this.#socket.writableLength + (tunnel?.writableNeedDrain ? tunnel.writableLength : 0);
   }
 
   start(handler: ConnectionHandler, highWaterBytes: number = HIGH_WATER_BYTES): void {
@@ -73,8 +77,9 @@ export class SocketConnection implements Connection {
     const onBytes = (bytes: Uint8Array) => {
       if (!this.#isClosed) handler.onBytes(bytes);
     };
-    if (this.#way === "bypass") readPastStream(socket, onBytes);
+    if (this.#mayBypass) readPastStream(socket, onBytes);
     else socket.on("data", onBytes);
+    if (this.trust !== undefined) keepTlsEnd(socket); // last, so that it sees every piece
     socket.on("end", () => this.close());
     socket.on("close", () => {
       this.#isClosed = true;
@@ -85,9 +90,7 @@ export class SocketConnection implements Connection {
 
   write(bytes: Uint8Array, onTaken?: () => void): boolean {
     if (this.#isClosed) return true;
-    if (HAS_NATIVE_SOCKETS && this.#way === "bypass") {
-      this.#native ??= idleNativeSocket(this.#socket);
-    }
+    if (HAS_NATIVE_SOCKETS && this.#mayBypass) this.#native ??= idleNativeSocket(this.#socket);
     const taken = this.#native?.write(bytes) ?? 0;
     if (taken <= 0) return this.#writeToStream(bytes, onTaken);
     if (taken < bytes.length) return this.#writeToStream(bytes.subarray(taken), onTaken);
@@ -133,7 +136,7 @@ export class SocketConnection implements Connection {
     const socket = this.#socket;
     this.#native = undefined;
     if (socket.destroyed) return true;
-    this.#isFull = socket.writableLength + bytes.length >= this.#highWaterBytes;
+    this.#isFull = this.bufferedBytes + bytes.length >= this.#highWaterBytes;
     if (onTaken !== undefined) this.#writeReusable(bytes, onTaken);
     else if (this.#isFull) socket.write(bytes, this.#onSent);
     else socket.write(bytes);
@@ -155,7 +158,7 @@ export class SocketConnection implements Connection {
   }
 
   #checkRoom(): void {
-    if (!this.#isFull || this.#socket.writableLength >= this.#highWaterBytes) return;
+    if (!this.#isFull || this.bufferedBytes >= this.#highWaterBytes) return;
     this.#isFull = false;
     this.#handler?.onDrain();
   }

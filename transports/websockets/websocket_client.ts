@@ -43,7 +43,7 @@ async function dialTunnel(
   const { dialTls } = await loadOutsideCalls(() => import("../sockets/tls.ts"));
   const tunnel = tunnelOf(await upgrade(ws, address, signal));
   const { socket, trust } = await dialTls(tunnel, address, credentials, signal);
-  return new SocketConnection(socket, { remoteAddress: address, trust });
+  return new SocketConnection(socket, { remoteAddress: address, trust, tunnel });
 }
 
 /** Sends the upgrade request, on the given socket or on a new one. */

@@ -17,16 +17,22 @@ import type { Connection } from "../../lib/base/contracts/transport.ts";
 /** Starts a connection and makes a stream of it, which owns it. Both directions have backpressure. */
 export function tunnelOf(connection: Connection): Duplex {
   let onRoom: (() => void) | undefined;
+  let onEnded: (() => void) | undefined;
+  let isEnded = false;
   const tunnel = new Duplex({
-    allowHalfOpen: false,
+    // TLS destroys the tunnel when it has ended. If the tunnel closed first, Node would drop the
+    // decrypted bytes that a paused reader has not taken yet.
+    autoDestroy: false,
     read: () => connection.resume(),
     write: (bytes: Uint8Array, _encoding, done) => {
       if (connection.write(bytes)) done();
       else onRoom = done;
     },
     final: (done) => {
+      // TLS lingers for a short time after this, so the last bytes must have been sent by then.
+      if (isEnded) return done();
+      onEnded = done;
       connection.close();
-      done();
     },
     destroy: (error, done) => {
       connection.abort();
@@ -49,8 +55,10 @@ export function tunnelOf(connection: Connection): Duplex {
         tunnel.destroy(error);
         return;
       }
+      isEnded = true;
       tunnel.push(null);
       onDrain();
+      onEnded?.();
     },
   });
   return tunnel;

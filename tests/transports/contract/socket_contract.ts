@@ -7,9 +7,9 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import type { Transport } from "../../../lib/base/contracts/transport.ts";
-import { eventually, skip, test } from "../../harness.ts";
+import { eventually, test } from "../../harness.ts";
 import { isLong, repetitions } from "../../tools/test_length.ts";
 import { type End, Network, transportContract } from "./transport_contract.ts";
 
@@ -23,14 +23,6 @@ const MOST_BUFFERED_BYTES = 1.5 * MIB;
 const MOST_UNREAD_BYTES = 64 * MIB;
 /** A writer counts as held back after so many turns of the event loop without a drain. */
 const QUIET_TURNS = 20;
-
-const RUNTIME = "Bun" in globalThis ? "bun" : "Deno" in globalThis ? "deno" : "node";
-/** The rules that do not hold yet, by runtime, transport and the first words of the rule. */
-const KNOWN_FAILURES = Object.entries({
-  "deno, tcp over TLS, close right after": "a reader that is paused misses the end",
-  "bun, TLS inside a websocket, a reader that": "TLS writes to the tunnel however full that is",
-  "node, TLS inside a websocket, close right after": "a paused reader loses the last bytes",
-});
 
 /** One direction of a connection. Its bytes are consecutive numbers, so each has only one place. */
 class Flow {
@@ -134,10 +126,6 @@ export function socketContract(name: string, make: () => Transport): void {
   // Both ends of a WebSocket run the same code, so one direction is enough for the short form.
   const sides = isLong || name.startsWith("tcp") ? ["dialler", "listener"] : ["dialler"];
   const flowTest = (rule: string, body: (flow: Flow) => Promise<void>) => {
-    const known = KNOWN_FAILURES.find(([start]) =>
-      `${RUNTIME}, ${name}, ${rule}`.startsWith(start)
-    );
-    if (known !== undefined) return skip(`${name}: ${rule}`, `known failure: ${known[1]}`);
     for (const side of sides) {
       test(`${name}, from the ${side}: ${rule}`, async () => {
         await using network = await new Network(make()).open("127.0.0.1:0");
@@ -184,6 +172,20 @@ export function socketContract(name: string, make: () => Transport): void {
     await flow.readSlowly(() => flow.reader.closes > 0);
     await flow.expectAll();
   });
+
+  if (isLong) {
+    flowTest("close waits for a reader that stalls", async (flow) => {
+      flow.pause();
+      await writeUntilHeldBack(flow);
+      await flow.readSlowly(() => !flow.isFull);
+      flow.pause();
+      flow.writer.connection.close();
+      await sleep(1_500); // longer than a closed connection lingers
+      flow.resume();
+      await eventually(() => flow.reader.closes > 0);
+      await flow.expectAll();
+    });
+  }
 
   flowTest("abort during a partial write delivers no wrong bytes", async (flow) => {
     flow.writeTooMuch();

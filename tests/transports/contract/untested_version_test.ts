@@ -1,0 +1,41 @@
+/** On a newer runtime than ours, all bytes go through the socket's stream. */
+
+import assert from "node:assert/strict";
+import type { Transport } from "../../../lib/base/contracts/transport.ts";
+import { isTestedRuntime } from "../../../lib/base/platform/runtime.ts";
+import { tcp } from "../../../transports/tcp.ts";
+import { makeCredentials, withCredentials } from "./secured_transport.ts";
+import { socketContract } from "./socket_contract.ts";
+
+let listeners = 0;
+
+/** The same transport. While it listens, the runtime reports a later version. */
+function onLaterVersion(transport: Transport): Transport {
+  const value = navigator.userAgent.replace(/\/.*/, "/99.0.0");
+  const own = Object.getOwnPropertyDescriptor(navigator, "userAgent");
+  const restore = () => {
+    if (--listeners > 0) return;
+    if (own === undefined) Reflect.deleteProperty(navigator, "userAgent");
+    else Object.defineProperty(navigator, "userAgent", own);
+  };
+  return {
+    ...transport,
+    async listen(options) {
+      const listener = await transport.listen(options);
+      listeners++;
+      Object.defineProperty(navigator, "userAgent", { value, configurable: true });
+      assert.ok(!isTestedRuntime());
+      let closed: Promise<void> | undefined;
+      const close = listener.close.bind(listener);
+      return Object.assign(listener, { close: () => closed ??= close().finally(restore) });
+    },
+  };
+}
+
+const credentials = await makeCredentials();
+
+socketContract("tcp through the stream", () => onLaterVersion(tcp()));
+socketContract(
+  "tcp over TLS through the stream",
+  () => onLaterVersion(withCredentials(tcp(), credentials)),
+);
