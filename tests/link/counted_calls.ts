@@ -34,7 +34,10 @@ class Counter {
   }
 }
 
-export const ThreadCounter = pul.remote(Counter, { name: "Counter", module: import.meta.url });
+export const ThreadCounter: pul.RemoteClass<typeof Counter> = pul.remote(Counter, {
+  name: "Counter",
+  module: import.meta.url,
+});
 
 /** Numbers that take the usual three bytes. */
 const VALUES = Array.from({ length: CALLS }, (_, index) => 1_000 + index);

@@ -8,7 +8,7 @@ import { mixedTest } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";
 
 /** On both sides together. */
-const MOST_FUNCTIONS = { remote: 180, worker: 314, pool: 331, map: 377 };
+const MOST_FUNCTIONS = { remote: 180, worker: 316, pool: 333, map: 389 };
 
 mixedTest(
   "a call to a node, a thread or a pool enters no more functions than it needs",

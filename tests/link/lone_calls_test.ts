@@ -1,6 +1,7 @@
-/** Calls that come one at a time are written at once. A program cannot tell that from its results. */
+/** Calls that come one at a time are written at once. */
 
 import assert from "node:assert/strict";
+import process from "node:process";
 import * as pul from "../../mod.ts";
 import { memory, MemoryNetwork } from "../../transports/memory.ts";
 import { test } from "../harness.ts";
@@ -49,7 +50,7 @@ async function openPair() {
     }
   };
   await settle();
-  return { recorder, hooks, settle, [Symbol.asyncDispose]: () => stack.disposeAsync() };
+  return { client, recorder, hooks, settle, [Symbol.asyncDispose]: () => stack.disposeAsync() };
 }
 
 test("a burst after lone calls keeps its order, and all but its first call share a write", async () => {
@@ -57,7 +58,9 @@ test("a burst after lone calls keeps its order, and all but its first call share
   let writes = 0;
   pair.hooks.onWrite = (write) => (writes++, write());
   const calls = [1, 2, 3, 4, 5].map((value) => pair.recorder.add(value));
-  assert.ok(writes <= 1, `${writes} writes within the burst`);
+  assert.equal(writes, 1);
+  await new Promise<void>((resolve) => process.nextTick(resolve));
+  assert.equal(writes, 2);
   assert.deepEqual((await Promise.all(calls))[4]!.filter(Boolean), [1, 2, 3, 4, 5]);
   await pair.settle();
 });
@@ -71,6 +74,24 @@ test("a lone call whose signal aborts in the same turn does not run", async () =
   controller.abort(new Error("not wanted"));
   assert.equal(writes, 0);
   await assert.rejects(call, /not wanted/);
+  assert.deepEqual((await pair.recorder.add(2)).filter(Boolean), [2]);
+});
+
+test("a lone call whose handler's caller gives up in the same turn does not run", async () => {
+  await using pair = await openPair();
+  const controller = new AbortController();
+  const relay = await pair.client.spawn({
+    receive: () => {
+      const call = pair.recorder.add(1);
+      controller.abort(new Error("not wanted"));
+      return call;
+    },
+  });
+  await pair.settle();
+  let writes = 0;
+  pair.hooks.onWrite = (write) => (controller.signal.aborted || writes++, write());
+  await assert.rejects(relay.ask(0, { signal: controller.signal }), /not wanted/);
+  assert.equal(writes, 0);
   assert.deepEqual((await pair.recorder.add(2)).filter(Boolean), [2]);
 });
 

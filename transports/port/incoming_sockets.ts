@@ -70,8 +70,12 @@ export class IncomingSockets {
       () => socket.destroy(),
       this.#options.handshakeTimeoutMs,
     );
+    // A tunnel does not close by itself after its end.
+    const onEnd = () => socket.destroy();
+    if (unknown.isTunnel) socket.once("end", onEnd);
     const onIdentified = () => {
       timer.cancel();
+      socket.off("end", onEnd);
       this.#unidentified.delete(socket);
     };
     socket.once("close", onIdentified);

@@ -29,7 +29,8 @@ export function tunnelOf(connection: Connection): Duplex {
       else onRoom = done;
     },
     final: (done) => {
-      // TLS lingers for a short time after this, so the last bytes must have been sent by then.
+      // TLS lingers for a short time after this, so the last bytes must have been sent by then. As
+      // with TCP, only an abort ends the wait for a peer that does not read.
       if (isEnded) return done();
       onEnded = done;
       connection.close();

@@ -222,7 +222,6 @@ const SENT_SHORT: readonly Sent[] = Array.from(
 const NO_BUFFERS: readonly Uint8Array[] = Object.freeze([]);
 
 /** The error for an answer that cannot be sent. It is not retryable, since the call was handled. */
-/** The error for an answer that {@link BodyWriter.canAnswer} rules out. */
 export function noRoomForAnswer(): PulsingRuntimeError {
   return new PulsingRuntimeError(
     "Cannot send answer: too many bytes wait to be sent to the node that called, " +

@@ -44,6 +44,11 @@ import { prepareChecksums } from "../../base/platform/lazy_checksum.ts";
 import type { StreamLink } from "./streams/stream_link.ts";
 import { StreamTable } from "./streams/stream_table.ts";
 
+/** Leads to a link until that has ended. */
+export interface LinkHandle {
+  link: Link | undefined;
+}
+
 /**
  * An established link to one incarnation of another node.
  *
@@ -61,6 +66,8 @@ export class Link implements StreamLink, KeptLink {
   readonly calls: CallSender;
   /** Counts the messages of the peer that this node holds. */
   readonly load: InboundLoad;
+  /** What references keep of the link, so that they do not hold its memory after its end. */
+  readonly handle: LinkHandle = { link: this };
   readonly #host: LinkHost;
   readonly #connection: Connection;
   readonly #outbox: Outbox;
@@ -317,6 +324,7 @@ export class Link implements StreamLink, KeptLink {
   #down(why: string, cause?: Error): void {
     if (!this.#isUp) return;
     this.#isUp = false;
+    this.handle.link = undefined;
     this.#goodbye.cancel();
     const error = this.#lost(why, cause === undefined ? {} : { cause });
     this.#outbox.close();

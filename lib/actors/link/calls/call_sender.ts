@@ -39,6 +39,7 @@ import {
 } from "./outbound_call_data.ts";
 import { type PendingCall, PendingCalls, refuse, tooManyCalls } from "./pending_calls.ts";
 import { askWaiting, isWaiting } from "./ask_cycle_retries.ts";
+import { InboundCall } from "./inbound_call.ts";
 
 /** The link on which calls are sent. */
 export interface CallLink {
@@ -142,7 +143,7 @@ export class CallSender {
         }
         if (this.#pending.size >= host.limits.maxPendingCalls) return refuse(tooManyCalls());
         const callId = ids.next();
-        this.#send(callId, outbound, true, {
+        this.#send(callId, outbound, !canEndInThisTurn(call), {
           resolve,
           reject,
           path,
@@ -217,13 +218,14 @@ export class CallSender {
     const { host: { clock, random }, link, ids } = this.#parts;
     const operation = message.method ?? "ask";
     const target = { path: message.path, actorId: message.target, nodeId: link.nodeId };
+    const mayHurry = options?.signal === undefined && !canEndInThisTurn(from);
     return withCallOptions(
       { clock, options: options ?? NO_CALL_OPTIONS, operation, target, from },
       (deadline) => {
         const callId = ids.next();
         const remainingMs = deadline === 0 ? 0 : Math.max(1, deadline - clock.now());
         const call = outboundAsk(message, { from, options, remainingMs }, random);
-        const reply = this.#ask(callId, call, onRefused, from, message.className, options?.signal);
+        const reply = this.#ask(callId, call, onRefused, from, message.className, mayHurry);
         return { reply, cancel: (reason) => this.#cancel(callId, reason) };
       },
     );
@@ -235,7 +237,7 @@ export class CallSender {
     onRefused: OnRefused | undefined,
     from: Envelope | undefined,
     className: string | undefined,
-    signal?: AbortSignal,
+    mayHurry = true,
   ): Promise<unknown> {
     const { host, link } = this.#parts;
     const { promise, resolve, reject } = Promise.withResolvers(); // saves each call a closure
@@ -246,7 +248,7 @@ export class CallSender {
       } else {
         const { path, method } = call;
         const pending = { resolve, reject, path, className, method, from, sent: UNSENT, onRefused };
-        this.#send(callId, call, signal === undefined, pending);
+        this.#send(callId, call, mayHurry, pending);
       }
     } catch (error) {
       resolve(rejectSoon(error));
@@ -257,8 +259,8 @@ export class CallSender {
   /**
    * Writes an ask. It is pending first, since the write may end the link.
    *
-   * @param mayHurry Whether it may be written before this turn ends. A call with a signal waits: if
-   *   it is aborted in the same turn, the peer then reads both frames together, and does not run it.
+   * @param mayHurry Whether it may be written before this turn ends. Not if it can be cancelled in
+   *   this turn: the peer then reads both frames together, and does not run the call.
    */
   #send(callId: number, call: OutboundCall, mayHurry: boolean, pending: PendingCall): void {
     const isLone = mayHurry && this.#pending.size === 0;
@@ -292,6 +294,11 @@ const OUTSIDE: CallOrigin = { from: undefined, remainingMs: 0 };
 
 /** The origin of a relayed message. It marks the answer as awaited. */
 const RELAYED = new Envelope(undefined, undefined);
+
+/** Whether the sender of a message can give up at any moment. A peer's cancel has its own turn. */
+function canEndInThisTurn(message: Envelope | undefined): boolean {
+  return message !== undefined && !(message instanceof InboundCall) && message.isCancellable;
+}
 
 function refuseRelayed(error: Error): Promise<never> {
   return rejectSoon(new Refusal(error));

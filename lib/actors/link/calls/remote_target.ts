@@ -31,7 +31,7 @@ import { refusedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import { machineOf } from "../../../base/platform/clock.ts";
 import { asError } from "../../../base/errors.ts";
-import type { Link } from "../link.ts";
+import type { Link, LinkHandle } from "../link.ts";
 import type { Addressee } from "../link_host.ts";
 import type { RemoteMessage } from "./outbound_call_data.ts";
 
@@ -87,7 +87,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
   readonly className: string | undefined;
   readonly #node: RemoteTargetNode;
   /** The link of the last ask, if the next one may use it without asking the node. */
-  #link: Link | undefined = undefined;
+  #last: Readonly<LinkHandle> | undefined = undefined;
 
   constructor(node: RemoteTargetNode, actor: RemoteActor) {
     super();
@@ -199,7 +199,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     onRefused: OnRefused | undefined,
   ): Promise<unknown> {
     const { actorId, path, className } = this;
-    const kept = this.#link?.isOpen ? this.#link : undefined;
+    const kept = this.#last?.link?.isOpen ? this.#last.link : undefined;
     const target = kept === undefined ? this.#node.nameOf(this) : actorId;
     const message = { target, path, className, method, payload };
     const link = kept ?? this.#open();
@@ -209,7 +209,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
 
   #open(): Link | Promise<Link> {
     const link = this.#node.open(this);
-    this.#link = this.#node.keepsLinks && !(link instanceof Promise) ? link : undefined;
+    this.#last = this.#node.keepsLinks && !(link instanceof Promise) ? link.handle : undefined;
     return link;
   }
 

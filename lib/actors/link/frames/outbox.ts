@@ -1,6 +1,6 @@
 /**
  * The write buffer of a link to another node or thread. It collects the frames of one turn of the
- * event loop, and writes them to the connection together.
+ * event loop, and writes them to the connection together. Calls that come one at a time do not wait.
  *
  * @module
  */
@@ -94,7 +94,7 @@ export class Outbox {
     if (this.#isInBurst) this.hurry();
   };
 
-  /** @param onRoom Called after each write and each drain, when there may be room for more. */
+  /** @param onRoom Called after each write that has waited, and each drain: there may be room for more. */
   constructor(connection: Connection, onRoom: () => void) {
     this.#connection = connection;
     this.#onRoom = onRoom;
