@@ -11,9 +11,8 @@ import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";
 import type { Interceptor } from "../actor/calls/interceptors.ts";
-import { type ActorClass, type ActorProxy, owning, typedProxy } from "../actor/classes/proxy.ts";
+import { type ActorClass, type ActorProxy, owning } from "../actor/classes/proxy.ts";
 import { definitionOf } from "../actor/classes/remote_class.ts";
-import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "../actor/spawn_options.ts";
 import { endModeOf, type StopOptions } from "../actor/stop_options.ts";
 import { type ActorId, isId, lookupPath, type NodeId } from "../../base/address.ts";
@@ -40,6 +39,7 @@ import type { Resolver } from "./resolving/resolver.ts";
 import { backup, restore } from "./services/lazy_backups.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 import { addNode } from "./services/service_host.ts";
+import { ownerOf } from "./spawning.ts";
 import { uniqueSpawnsOf } from "./unique/unique_spawns.ts";
 import { Workers } from "./workers/workers.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
@@ -329,10 +329,10 @@ export class ActorSystem implements AsyncDisposable {
     cls: C,
     ...[options = NO_OPTIONS]: SpawnArguments<C, ClassSpawnOptions<ConstructorParameters<C>>>
   ): Promise<ActorProxy<InstanceType<C>>> {
-    return observeWait(() => this.#spawnClass(cls, options));
+    return observeWait((this.#spawnClass<C>).bind(this, cls, options));
   }
 
-  /** Not async, which would take a tenth of the time of a local spawn. */
+  /** Without `async` and closures, a local spawn and stop is a fifth faster (`bench peers spawn`). */
   #spawnClass<C extends ActorClass>(
     cls: C,
     options: ClassSpawnOptions<ConstructorParameters<C>>,
@@ -345,8 +345,9 @@ export class ActorSystem implements AsyncDisposable {
       if (unique === true || placement !== "local") return this.#place(cls, options);
       const definition = definitionOf(cls);
       const started = this.#parts.spawning.ofClass(definition, options);
-      const proxyOf = ({ ref }: ActorCell) => owning(typedProxy(ref, cls, definition.methods));
-      return started instanceof Promise ? started.then(proxyOf) : Promise.resolve(proxyOf(started));
+      return started instanceof Promise
+        ? started.then((ownerOf<C>).bind(undefined, cls, definition))
+        : Promise.resolve(ownerOf(cls, definition, started));
     } catch (error) {
       return Promise.reject(error);
     }
@@ -445,7 +446,8 @@ export class ActorSystem implements AsyncDisposable {
    */
   stop(name: string, options?: StopOptions): Promise<void> {
     try {
-      return observeWait(() => this.#parts.ending.endNamed(name, endModeOf(options)));
+      const { ending } = this.#parts;
+      return observeWait(ending.endNamed.bind(ending, name, endModeOf(options)));
     } catch (error) {
       return Promise.reject(error);
     }

@@ -90,7 +90,7 @@ export class Ending {
    * @throws {TypeError} At once: the name is no text.
    */
   endNamed(name: string, mode: EndMode): Promise<void> {
-    return afterHeldMessages(mode, () => this.#endNamed(name, mode));
+    return afterHeldMessages(mode, this.#endNamed.bind(this, name, mode));
   }
 
   #endNamed(name: string, mode: EndMode): Promise<void> {

@@ -166,9 +166,17 @@ export class Spawning {
       );
     }
     const definition = definitionOf(actor);
-    const { ref } = await this.ofClass(definition, options, parent);
-    return owning(typedProxy(ref, actor, definition.methods));
+    return ownerOf(actor, definition, await this.ofClass(definition, options, parent));
   }
+}
+
+/** Makes the proxy that a spawn returns, which owns its actor. */
+export function ownerOf<C extends ActorClass>(
+  cls: C,
+  { methods }: RemoteClassDefinition,
+  { ref }: ActorCell,
+): ActorProxy<InstanceType<C>> {
+  return owning(typedProxy(ref, cls, methods));
 }
 
 /** The class of an object; `undefined` for an object literal, whose functions are its methods. */

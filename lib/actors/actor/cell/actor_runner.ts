@@ -320,7 +320,7 @@ export class ActorRunner {
 
   /** Ends the object. The signal of its hooks aborts, and its timers are cancelled. */
   end(): void {
-    this.#hookEnvelope?.abandon(() => this.cell.stoppedError());
+    this.#hookEnvelope?.abandon(this.cell.stoppedError.bind(this.cell));
     this.#timers?.clear(); // after the abort, whose listeners may set timers
     this.#timers = undefined;
     this.#signals = undefined;
