@@ -3,9 +3,11 @@
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
 import * as pul from "../../mod.ts";
+import { tcp } from "../../transports/tcp.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { freeAddress } from "../transports/loopback.ts";
+import { Mortal } from "../link/mortal_transport.ts";
 import { Clerks, Tally } from "./visited_app.ts";
 
 const addr = "127.0.0.1:0";
@@ -86,6 +88,24 @@ test("PULSING_SEEDS without PULSING_ADDR makes a visitor, which logs that once",
   assert.deepEqual(system.members().map(({ nodeId }) => nodeId), [member.nodeId]);
   assert.equal(lines.filter((line) => line.startsWith("node is a visitor")).length, 1);
 });
+
+test("a visitor's log names the actors that were lost with a dead member", async () => {
+  const transport = new Mortal(tcp());
+  await using member = await pul.actorSystem({ addr, transport, logger });
+  await member.spawn({ receive: () => {} }, { name: "service" });
+  const lost: unknown[] = [];
+  const warn: pul.Logger["warn"] = (text, fields) => {
+    if (text === "member is dead") lost.push(fields?.lost);
+  };
+  await using system = await pul.actorSystem({
+    seeds: [member.addr!],
+    logger: { ...logger, warn },
+  });
+  await system.resolve("service", PATIENT);
+  await transport.kill();
+  await eventually(() => lost.length > 0, PATIENT);
+  assert.deepEqual(lost, ["actors/service"]);
+}, { tier: "slow" });
 
 test("a visitor waits for a member that starts later, and fails if none does", async () => {
   const seed = await freeAddress();

@@ -145,8 +145,8 @@ export class VisitorView extends ViewTables implements ClusterView {
 
   #adopt(members: readonly MemberRecord[], now: number): void {
     for (const gone of this.membership.adopt(members, now)) {
+      this.memberGone(gone); // first, since it notes the names that are lost
       this.registry.purge(gone.nodeId);
-      this.memberGone(gone);
     }
   }
 
