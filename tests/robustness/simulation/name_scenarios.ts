@@ -76,10 +76,12 @@ export const NAME_SCENARIOS: readonly Scenario[] = [
         await cluster.restart(index);
         await trial.spawn(index, `home-${index}`);
         await trial.converge();
+        // The nodes may agree while the old one is still suspect, and its names are listed. Its
+        // death follows within the time that "restart with the same address" allows.
         const { nodeId } = trial.system(index);
-        for (const other of trial.running) {
-          assert.deepEqual(ownersOf(trial, other, `actors/home-${index}`), [nodeId]);
-        }
+        const seesOnlyNew = (other: number) =>
+          ownersOf(trial, other, `actors/home-${index}`).join() === nodeId;
+        await cluster.until(() => trial.running.every(seesOnlyNew), { withinMs: 3_000 });
       }
     },
   },
