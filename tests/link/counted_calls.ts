@@ -3,6 +3,8 @@
  * names them: `deno run -A tests/link/counted_calls.ts --list`. Only V8 counts them.
  */
 
+// deno-lint-ignore-file no-console -- a command-line tool
+
 import { Session } from "node:inspector/promises";
 import process from "node:process";
 import * as pul from "../../mod.ts";
