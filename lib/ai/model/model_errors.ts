@@ -12,6 +12,7 @@ import { type InternalStepOptions, KEEPS_SLOT } from "../../services/workflow/ru
 import { stepBackoffOf } from "../../services/workflow/step_options.ts";
 import type { StepOptions } from "../../services/workflow/workflow_types.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
+import { refusalOf } from "./refusals.ts";
 
 type Pause = number | "never" | undefined;
 
@@ -89,6 +90,7 @@ export function isRefusal(error: unknown): boolean {
 
 /** Whether the same call of a model would fail again. */
 export function isFinal(error: unknown): boolean {
+  if (refusalOf(error) !== undefined) return true; // its status may be 500, or 200 in a stream
   const { name = "", isRetryable, statusCode } = asCallError(error);
   const wasAccepted = statusCode !== undefined
     ? statusCode < 300
