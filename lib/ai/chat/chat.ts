@@ -28,6 +28,7 @@ import { ARGUMENT_RULES } from "../../services/workflow/run_control.ts";
 import { workflow, WORKFLOW_OPTIONS } from "../../services/workflow/workflow.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import type { HistoryBounds } from "../history/history.ts";
+import { isPlainWebUrl } from "../history/web_url.ts";
 import { answerIn } from "./answer_workflow.ts";
 import { Handle } from "./chat_handle.ts";
 import { ChatList } from "./chat_list.ts";
@@ -144,7 +145,7 @@ export function chat(
     cutCharacters: summarize ? Math.max(maxHistoryCharacters, HISTORY_CHARACTERS) : 0,
   };
   const isAllowedUrl = async (url: URL, user: string) =>
-    isWebUrl(url) && Boolean(await allowFileUrl?.(new URL(url), { user }));
+    isPlainWebUrl(url) && Boolean(await allowFileUrl?.(new URL(url), { user }));
   const disposal = new AbortController();
   const disposed = disposal.signal;
   const parts: ChatParts = { runs, lists, conversations, bounds, keepMs, disposed, isAllowedUrl };
@@ -175,14 +176,6 @@ export function chat(
       for (const part of [runs, conversations, lists]) await part[Symbol.asyncDispose]();
     },
   };
-}
-
-/**
- * Whether a URL is HTTP or HTTPS, without a login. Others never reach `allowFileUrl`, since a
- * `blob:` URL, for example, could pass a check of its `origin`.
- */
-function isWebUrl({ protocol, username, password }: URL): boolean {
-  return (protocol === "https:" || protocol === "http:") && username === "" && password === "";
 }
 
 /** Gives a class the default backend of workflows. */
