@@ -52,8 +52,9 @@ export async function hostPython(invocation: Invocation, spawn: PythonSpawn): Pr
     if (facts.needsArguments && args.length === 0) throw lacksArguments;
     return { isSequential: isNamed && facts.hasPlainGenerator };
   };
+  const group = { processes: spawn.replicas.length, review };
   const starts = spawn.replicas.map(({ system, env }) =>
-    spawnPython(system, declaration, { name, args, env, signal }, review)
+    spawnPython(system, declaration, { name, args, env, signal }, group)
   );
   const loading = Promise.all(starts);
   const ended = Promise.allSettled([loading]);

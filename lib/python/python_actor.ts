@@ -46,28 +46,33 @@ export interface ClassFacts {
 /** Says whether a class needs sequential calls, or throws to refuse it. */
 export type ClassReview = (facts: ClassFacts) => { readonly isSequential: boolean };
 
+/** What a pool or the command line adds to a spawn. */
+export interface SpawnGroup {
+  /** How many processes of the class it runs on this machine. They share the cores. */
+  readonly processes: number | undefined;
+  /** For the command line. With it, no restart follows a first start that has failed. */
+  readonly review?: ClassReview;
+}
+
 /** What the objects of one actor have in common. */
 interface Actor {
   readonly system: ActorSystem;
   readonly declaration: PythonDeclaration;
   readonly options: PythonSpawnOptions<readonly unknown[]>;
   readonly review: ClassReview | undefined;
+  readonly processes: number;
   /** The latest process. */
   process: PythonProcess | undefined;
   /** Why the first start has failed, if no restart can help. */
   spawnFailure: unknown;
 }
 
-/**
- * Implements `PythonClass.spawn`.
- *
- * @param review For the command line. With it, no restart follows a first start that has failed.
- */
+/** Implements `PythonClass.spawn`. */
 export async function spawnPython(
   system: ActorSystem,
   declaration: PythonDeclaration,
   options: PythonSpawnOptions<readonly unknown[]>,
-  review?: ClassReview,
+  { processes = 1, review }: SpawnGroup,
 ): Promise<ActorRef> {
   const { env, system: _, ...common } = options;
   checkOption("spawn", "env", env, VARIABLES);
@@ -78,6 +83,7 @@ export async function spawnPython(
     declaration,
     options,
     review,
+    processes,
     process: undefined,
     spawnFailure: undefined,
   };
@@ -122,8 +128,8 @@ class Instance {
     try {
       await actor.process?.exited; // the former process may hold the memory of a GPU
       signal.throwIfAborted();
-      const { declaration, options: { env } } = actor;
-      const child = new PythonProcess({ declaration, env, clock, limits });
+      const { declaration, options: { env }, processes } = actor;
+      const child = new PythonProcess({ declaration, env, processes, clock, limits });
       actor.process = child;
       signal.addEventListener("abort", () => this.#kill(child), { once: true });
       this.#python.attach(await this.#makeObject(cell, child));

@@ -48,6 +48,8 @@ const OTHER_INTERPRETER = 'choose another with the option "python" or PULSING_PY
 export interface ProcessPlan {
   readonly declaration: PythonDeclaration;
   readonly env: Readonly<Record<string, string>> | undefined;
+  /** How many processes share the machine's cores, including this one. */
+  readonly processes: number;
   readonly clock: Clock;
   readonly limits: Limits;
 }
@@ -75,12 +77,13 @@ export class PythonProcess {
     const search = { option: options.python, file, environment: systemEnvironment, exists };
     this.#interpreter = chooseInterpreter(search);
     const [program = "", ...args] = this.#interpreter.command;
+    const threads = threadLimit(plan.processes, navigator.hardwareConcurrency);
     openOutput();
     try {
       this.#child = spawn(program, [...args, "-u", "-c", RUN_BOOT, file, className], {
         stdio: ["pipe", "inherit", "inherit", "pipe"],
         detached: true, // a group of its own, which also has the children of the process
-        env: { ...process.env, ...env, PULSING_BOOT: BOOT },
+        env: { ...threads, ...process.env, ...env, PULSING_BOOT: BOOT },
       });
     } catch (error) {
       throw this.#cannotRun(asError(error));
@@ -218,6 +221,15 @@ export class PythonProcess {
     }
     return this.failure(`${found} cannot be run: ${error.message}`, error);
   }
+}
+
+/**
+ * The variable that gives a process its share of the cores. Without it, numpy and torch start a
+ * thread for every core in each process. A single process keeps their own choice.
+ */
+export function threadLimit(processes: number, cores: number): Record<string, string> {
+  if (processes <= 1) return {};
+  return { OMP_NUM_THREADS: `${Math.max(1, Math.floor(cores / processes))}` };
 }
 
 /**

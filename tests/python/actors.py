@@ -66,6 +66,9 @@ class Worker:
         is_main = threading.current_thread() is threading.main_thread()
         return [is_main, os.environ.get("GREETING"), "PATH" in os.environ, sys.stdin.read()]
 
+    def threads(self):
+        return os.environ.get("OMP_NUM_THREADS")
+
     def own_loop(self):
         return [self._started, asyncio.run(asyncio.sleep(0, "ran")), str(decimal.Decimal(1) / 3)]
 

@@ -78,6 +78,8 @@ plainPythonTest(
     assert.equal(await first.pid(), pid);
     assert.equal(await first.version(crypto.randomUUID()), 4);
     assert.equal(await first.precision(), 5);
+    const share = `${Math.floor(navigator.hardwareConcurrency / 2) || 1}`;
+    assert.equal(await first.$any().threads(), process.env.OMP_NUM_THREADS ?? share);
 
     writeFileSync(hold, "");
     process.kill(pid, "SIGKILL");

@@ -21,6 +21,9 @@ class GPUModel:
     def pid(self):
         return os.getpid()
 
+    def threads(self):
+        return os.environ.get("OMP_NUM_THREADS")
+
     def version(self, value: uuid.UUID):
         return value.version
 

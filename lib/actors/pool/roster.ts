@@ -49,6 +49,8 @@ interface IndexState {
   readonly member?: PoolMember | undefined;
   /** The node on which its next member is starting. */
   readonly startingOn?: NodeId | undefined;
+  /** The `indexOnNode` of its latest start. */
+  readonly indexOnNode?: number;
   /** Whether its first member is gone. */
   readonly isReplaced?: true;
   /** How many of its members in a row have ended early. */
@@ -90,6 +92,11 @@ export class Roster {
   get members(): readonly PoolMember[] {
     const members = [...this.#indexes.values()].flatMap(({ member }) => member ?? []);
     return members.sort((one, other) => one.index - other.index);
+  }
+
+  /** All members that run, including retired ones that are finishing their calls. */
+  get running(): readonly PoolMember[] {
+    return [...this.#tenures.keys()];
   }
 
   /**
@@ -169,7 +176,9 @@ export class Roster {
     }
     const sizing = this.#settings.size === undefined ? "growing" : "fixed";
     const starts = planStarts(this.#planned(), this.#nodes.shares(), sizing);
-    for (const { index, nodeId } of starts) this.#change(index, { startingOn: nodeId });
+    for (const { index, nodeId } of starts) {
+      this.#change(index, { startingOn: nodeId, indexOnNode: this.#freeIndexOn(nodeId) });
+    }
     for (const start of starts) void this.#start(start);
     this.#settleOpening();
   }
@@ -181,8 +190,26 @@ export class Roster {
     else this.#indexes.delete(index);
   }
 
+  /** The lowest `indexOnNode` that no member of a node has, or is starting with. */
+  #freeIndexOn(nodeId: NodeId): number {
+    const taken = new Set<number | undefined>();
+    for (const { member, startingOn, indexOnNode } of this.#indexes.values()) {
+      if (member?.ref.nodeId === nodeId) taken.add(member.indexOnNode);
+      if (startingOn === nodeId) taken.add(indexOnNode);
+    }
+    let free = 0;
+    while (taken.has(free)) free++;
+    return free;
+  }
+
+  /**
+   * The members in the order of `indexOnNode`. So those that were lost together get their numbers
+   * back, and the highest numbers are the first to leave a node that is too full.
+   */
   #planned(): PlannedMember[] {
-    return [...this.#indexes].map(([index, { member, startingOn, isReplaced = false }]) => ({
+    const rank = ({ member, indexOnNode = 0 }: IndexState) => member?.indexOnNode ?? indexOnNode;
+    const states = [...this.#indexes].sort(([, one], [, other]) => rank(one) - rank(other));
+    return states.map(([index, { member, startingOn, isReplaced = false }]) => ({
       index,
       nodeId: startingOn ?? member?.ref.nodeId,
       canMove: isReplaced && startingOn === undefined,
@@ -202,7 +229,7 @@ export class Roster {
     const { node, spawning } = this.#placement.parts;
     const { id, cls, placement, spawnOptions, argsOf } = this.#settings;
     const { signal } = this.#closed;
-    const earlyEnds = this.#indexes.get(index)?.earlyEnds ?? 0;
+    const { earlyEnds = 0, indexOnNode = 0 } = this.#indexes.get(index) ?? {};
     const pauseMs = earlyEnds === 0 ? 0 : backoffMs(PAUSE.firstMs, PAUSE.longestMs, earlyEnds - 1);
     let anchor: ActorRef | undefined;
     let isRefused = false;
@@ -216,11 +243,14 @@ export class Roster {
       // A simulation has no threads, and needs none, since computing takes none of its time.
       const worker = isInWorker(placement) && machineOf(node.clock) === undefined;
       const there = { nodeId, worker };
-      const options = { ...spawnOptions, args: argsOf(index), placement: there, signal };
-      const pool = { id, index, anchor };
+      const args = argsOf(index, { indexOnNode });
+      const options = { ...spawnOptions, args, placement: there, signal };
+      const membersOnNode = this.#planned().filter((one) => one.nodeId === nodeId).length;
+      const pool = { id, index, anchor, membersOnNode };
       const ref = await this.#placement.spawnOn(nodeId, cls, options, { pool, onRefused });
       signal.throwIfAborted();
-      this.#enlist({ index, ref, calls: 0, onIdle: undefined }, anchor);
+      const idle = { calls: 0, callers: 0, probes: 0, onIdle: undefined };
+      this.#enlist({ index, indexOnNode, ref, ...idle }, anchor);
     } catch (error) {
       if (anchor !== undefined) this.#drop(anchor);
       this.#nodes.setAside(nodeId, asError(error));

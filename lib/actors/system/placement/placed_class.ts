@@ -20,6 +20,7 @@ import type { PythonDeclaration } from "../python_declaration.ts";
 import type { AnyClassSpawnOptions, Spawning } from "../spawning.ts";
 import type { OtherThreads } from "../workers/other_threads.ts";
 import { isInWorker } from "./node_choice.ts";
+import type { PoolMembership } from "./pool_membership.ts";
 
 /** An actor class that `remote` or `python` has declared. */
 export type PlacedClass = RemoteClassDefinition | PythonDeclaration;
@@ -41,6 +42,7 @@ type SpawnPython = (
   system: never,
   declaration: PythonDeclaration,
   options: PlacedOptions,
+  group: { readonly processes: number | undefined },
 ) => Promise<ActorRef>;
 
 /**
@@ -103,19 +105,22 @@ export function checkForOtherNode(cls: PlacedClass, options: PlacedOptions): voi
  * Starts an actor on this node: in this thread, in a worker or in a Python process.
  *
  * @param asker Who has asked. The arguments of another node belong to the actor alone.
+ * @param pool Set if the actor is to be a member of a pool.
  */
 export async function startHere(
   { node, spawning, threads }: StartingParts,
   cls: PlacedClass,
   options: PlacedOptions,
   asker: "this node" | "another node",
+  pool?: PoolMembership,
 ): Promise<ActorRef> {
   const { placement = "local", ...rest } = options;
   if (isPython(cls)) {
     if (asker === "another node") checkPython(cls, options);
     if (isInWorker(placement)) throw pythonInWorker();
     const { spawnPython } = await pythonCode.load();
-    return await spawnPython(node.system as never, cls, rest); // see `SpawnPython`
+    const group = { processes: pool?.membersOnNode };
+    return await spawnPython(node.system as never, cls, rest, group); // see `SpawnPython`
   }
   if (isInWorker(placement)) {
     const { module } = cls.options; // a missing one is reported by the call below

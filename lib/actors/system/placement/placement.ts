@@ -166,7 +166,7 @@ export class Placement {
     const { node, resolver } = this.parts;
     this.#countSpawn(nodeId);
     if (nodeId === node.nodeId) {
-      const own = await startHere(this.parts, cls, options, "this node");
+      const own = await startHere(this.parts, cls, options, "this node", pool);
       if (pool !== undefined) tieToPool(node, own, pool);
       return own;
     }

@@ -34,6 +34,8 @@ export interface PoolPlace {
 export interface PoolMembership extends PoolPlace {
   /** An actor in the pool's process, which lives as long as the pool wants the member. */
   readonly anchor: ActorRef;
+  /** How many members the pool has on this node, including the new one. Release 0.5.0 omits it. */
+  readonly membersOnNode?: number | undefined;
 }
 
 const MAX_ID_LENGTH = 32;
@@ -43,8 +45,9 @@ const places = new WeakMap<ActorCell, PoolPlace>();
 /** Whether a value from another node is a valid {@link PoolMembership}. */
 export function isPoolMembership(value: unknown): value is PoolMembership {
   if (!isObject(value)) return false;
-  const { id, index, anchor } = value;
-  return isText(id) && id.length <= MAX_ID_LENGTH && isCount(index) && anchor instanceof ActorRef;
+  const { id, index, anchor, membersOnNode = 1 } = value;
+  return isText(id) && id.length <= MAX_ID_LENGTH && isCount(index) && anchor instanceof ActorRef &&
+    isCount(membersOnNode);
 }
 
 /** The place of an actor in its pool; `undefined` if it is in none. */

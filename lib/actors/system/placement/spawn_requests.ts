@@ -60,7 +60,7 @@ export async function spawnRequested(
   const cls = classNamed(className) ?? await lateClass(className, node.nodeId);
   const isOfRuntime = !isPython(cls) && isDeclaredRuntimeActor(cls.cls);
   if (node.isDraining && !isOfRuntime) throw new Refusal(shutsDown(className, node.nodeId));
-  const ref = await startHere(parts, cls, options, "another node");
+  const ref = await startHere(parts, cls, options, "another node", pool);
   if (pool !== undefined) tieToPool(node, ref, pool);
   return ref;
 }
