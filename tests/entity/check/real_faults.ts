@@ -100,7 +100,9 @@ export async function checkUnderFaults(
   const { backendOptions } = nats ?? postgres ?? {};
   const place = backendOptions ? { backendOptions } : { storagePath: folder.path };
   const tracePath = load === "workflows" ? `${folder.path}/trace` : undefined;
-  const limits = short ? { shutdownTimeoutMs: PATIENT_MS / 2 } : {};
+  // No call may fail in a rolling restart, so no deadline may depend on the speed of the machine.
+  const isPatient = short || rolling;
+  const limits = isPatient ? { shutdownTimeoutMs: PATIENT_MS / 2 } : {};
   const links = values["storage-links"] && { storage: postgres!.backendOptions.url };
   const runtimes: Runtime[] = short && !replicas ? ["deno", "bun"] : ["deno", "bun", "bun"];
   // A replica is the only host in its cluster. The other node there makes its calls.
@@ -139,7 +141,7 @@ export async function checkUnderFaults(
       }
       return {
         name,
-        callers: new Callers(new Draws(seed, name), keys, short ? PATIENT_MS : undefined),
+        callers: new Callers(new Draws(seed, name), keys, isPatient ? PATIENT_MS : undefined),
       };
     }),
   );
