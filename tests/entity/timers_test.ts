@@ -356,3 +356,16 @@ test("entity timer: plannedAt is its planned time, also in a retry, and the firs
   await rig.cluster.skip(HOUR);
   assert.deepEqual(seen, { once: [1, 1, 1], every: [1, 1, 1, 2, 5], cron: [1, 1, 1, 2, 5] });
 });
+
+test("entity timer: a cron in the form of AWS is kept, and each host warns once when it is set or runs", async () => {
+  await using rig = await Rig.start(1, { idleMs: 100 });
+  const set = code(() => schedule("t", { cron: "0 1 * * ? *" }).add("ran"));
+  for (const key of ["a", "b"]) await rig.run(rig.at(key).run(set));
+  assert.match(rig.warnings.join("\n"), /^[^\n]*first field is read as seconds[^\n]*$/);
+  await rig.cluster.stop(0);
+  await rig.cluster.restart(0);
+  rig.host(0);
+  await rig.cluster.advance(70_000);
+  assert.deepEqual(await rig.run(rig.at("a").items()), ["ran"]);
+  assert.deepEqual(rig.warnings, [rig.warnings[0], rig.warnings[0]]);
+});

@@ -7,6 +7,12 @@
 
 import { asError } from "../../base/errors.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
+import type { LogFields } from "../../base/platform/logger.ts";
+
+const AWS_FORM = "a cron expression has the six fields of AWS, but its first field is read as " +
+  'seconds, not minutes: use the five fields of "suggestion"';
+/** The number of a weekday, but not a step, nor the 3 of `6#3`. */
+const WEEKDAY_NUMBER = /(?<![#/])[1-7]/g;
 
 const library = new LateModule(() => import("croner"), "in simulations too");
 
@@ -38,4 +44,21 @@ export function nextCronTime(cron: string, timeZone: string, after: number): num
     const why = asError(cause).message.replace(/^Cron\w+: /, "").replace(/\.(?: .*)?$/, "");
     throw new RangeError(`Cannot use cron "${cron}" in time zone "${timeZone}": ${why}`, { cause });
   }
+}
+
+/**
+ * Warns if an expression has the form of AWS: minute, hour, day, month, weekday and year, with a
+ * `?` as the day or the weekday. Here those places are the hour and the month, where no dialect has
+ * a `?`.
+ */
+export function warnOfAwsCron(
+  cron: string,
+  host: { warnOnce(message: string, fields: LogFields): void },
+): void {
+  const [minute, hour, day, month, weekday = "", year] = cron.trim().split(/\s+/);
+  if (year === undefined || (day !== "?" && weekday !== "?")) return;
+  // AWS counts the weekdays from 1 for Sunday.
+  const fromZero = weekday.replace(WEEKDAY_NUMBER, (number) => `${Number(number) - 1}`);
+  const suggestion = [minute, hour, day, month, fromZero].join(" ").replaceAll("?", "*");
+  host.warnOnce(AWS_FORM, { cron, suggestion });
 }

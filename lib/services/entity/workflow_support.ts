@@ -30,7 +30,7 @@ import type { StoredList } from "./stored_collections.ts";
 export type { RunSearch, SideEnvelope, SideWork };
 export type { IndexedRun, RunQuery } from "./storage/run_index.ts";
 export type { ScheduleHost, WorkflowHosts } from "./entity_types.ts";
-export { loadCron, nextCronTime } from "./cron.ts";
+export { loadCron, nextCronTime, warnOfAwsCron } from "./cron.ts";
 export { searchPauses } from "./ownership/known_hosts.ts";
 
 /** The latest time that a `Date` can have. */
@@ -110,6 +110,8 @@ export interface EntityInstance {
   /** Ends the instance without another write. */
   fail(): void;
   warn(message: string, fields?: LogFields): void;
+  /** Logs a warning, unless this node has logged that message for the class before. */
+  warnOnce(message: string, fields: LogFields): void;
 }
 
 /** In `onStart`: gives the starting instance its side work, and returns that instance. */
@@ -281,6 +283,10 @@ class CellInstance implements EntityInstance {
 
   warn(message: string, fields?: LogFields): void {
     this.#cell.entity.warn(message, fields);
+  }
+
+  warnOnce(message: string, fields: LogFields): void {
+    this.#cell.home.warnOnce(message, fields);
   }
 
   #own<E extends Envelope>(envelope: E, user: string | undefined): E {

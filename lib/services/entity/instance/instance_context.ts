@@ -18,7 +18,7 @@ import type {
 } from "../../../actors/actor/entity_context.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { LogFields } from "../../../base/platform/logger.ts";
-import { loadCron } from "../cron.ts";
+import { loadCron, warnOfAwsCron } from "../cron.ts";
 import {
   checkSchedule,
   describeTimer,
@@ -130,6 +130,7 @@ export class InstanceContext implements EntityScope {
     const timer = { ...call, ...planOf(schedule, now), failures: 0 };
     state.timers = withTimer(state.timers, timer, setting);
     this.#loading?.delete(call.name);
+    if (timer.cron !== undefined) warnOfAwsCron(timer.cron, this.#cell.home);
   }
 
   /** Sets a cron timer once its library has loaded. The turn waits for that, even without an await. */

@@ -7,7 +7,7 @@
 
 import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
 import { TraceChain } from "../../../actors/actor/calls/trace_chain.ts";
-import { loadCron } from "../cron.ts";
+import { loadCron, warnOfAwsCron } from "../cron.ts";
 import { isOwnConflict } from "../errors.ts";
 import {
   afterRun,
@@ -75,7 +75,8 @@ export class TimerRun implements TurnEnd {
    */
   begin(ownedSince: number): Promise<unknown> | undefined {
     const { name, dueAt, failures, cron } = this.#due;
-    const { writer, node: { random } } = this.#cell;
+    const { home, writer, node: { random } } = this.#cell;
+    if (cron !== undefined) warnOfAwsCron(cron, home); // an earlier release may have set the timer
     const loading = cron === undefined ? undefined : loadCron();
     if (failures === 0 && dueAt > ownedSince) return loading;
     // The jitter separates the timer that killed the process from others that ran at that time.
