@@ -79,7 +79,7 @@ export class ReadTurns {
     this.#later.unshift(read);
   }
 
-  /** Adds the cost of a frame that is handled now. */
+  /** Adds the cost of a frame that is handled now. It shares no helper, which each call would enter. */
   frame(kind: number, bytes: number): void {
     const isCall = kind === FrameKind.ask || kind === FrameKind.tell;
     const isError = kind === FrameKind.failure || kind === FrameKind.refusal;

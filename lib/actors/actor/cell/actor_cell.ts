@@ -272,6 +272,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
       return refuse(this, envelope, this.stoppedError());
     }
     this.node.observer?.arrived(this, envelope);
+    // Like the getter `isSequential`, which every message would have to enter.
     const isSequential = this.#state !== "running" || this.#runner.isSequential;
     if (isSequential && envelope.wantsReply) breakCycle(envelope, this);
     if (!this.#mailbox.push(envelope)) {

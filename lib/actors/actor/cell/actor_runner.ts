@@ -94,7 +94,7 @@ export class ActorRunner {
   /** Whether the next message has to wait. */
   get isBusy(): boolean {
     if (this.#isHeld || this.#body?.isBusy === true) return true;
-    const running = this.#running?.size ?? 0;
+    const running = this.#running?.size ?? 0; // `runningCalls`, without entering its getter
     if (running === 0) return false;
     if (this.isSequential || this.#answerHold?.isHolding === true) return true;
     return running >= this.cell.node.limits.runningCalls;

@@ -137,7 +137,7 @@ export class InboundCall extends Envelope {
 
   /** Whether an answer is to be sent: only the first one, and none after the deadline. */
   #mayReply(): boolean {
-    const isFirst = this.#callId !== 0 && !this.#isAnswered;
+    const isFirst = this.#callId !== 0 && !this.#isAnswered; // a tell has the id 0
     this.#isAnswered = true;
     if (isFirst && this.#isLate) this.#link.drop(this.#callId);
     return isFirst && !this.#isLate;
