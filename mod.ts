@@ -406,7 +406,7 @@ export {
 export {
   become,
   Behavior,
-  type BehaviorAction,
+  BehaviorAction,
   type BehaviorContext,
   next,
   same,
@@ -414,8 +414,8 @@ export {
   type StatefulHandler,
   stateless,
   type StatelessHandler,
-  stop,
 } from "./lib/actors/actor/behavior.ts";
+export { stop } from "./lib/actors/system/global_actors.ts";
 
 // Ids, and the sources of time, randomness and environment variables that a test can replace.
 export type { ActorId, ActorPath, NodeId } from "./lib/base/address.ts";

@@ -12,7 +12,7 @@ type Order = "push" | "coin" | "break";
 
 /** A turnstile. It is locked until somebody pays, and then lets one person through. */
 const locked: pul.Behavior<Order> = pul.stateless((order, context) => {
-  if (order === "break") return pul.stop("somebody broke it");
+  if (order === "break") return pul.BehaviorAction.stop("somebody broke it");
   context.reply(order === "coin" ? "welcome" : "pay first");
   return order === "coin" ? pul.become(open) : pul.same;
 });

@@ -255,7 +255,7 @@ function span(least: number, most: number): string {
 /**
  * Formats a value for a message. The contents of objects are left out: they may be long or secret.
  */
-function shown(value: unknown): string {
+export function shown(value: unknown): string {
   if (isText(value)) return `"${value.length > 200 ? `${value.slice(0, 200)}…` : value}"`;
   if (typeof value === "function") return "a function";
   if (Object(value) === value) return Array.isArray(value) ? "a list" : "an object";

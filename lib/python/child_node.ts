@@ -33,9 +33,6 @@ interface Request {
   readonly bootstrap?: pul.BootstrapOptions;
 }
 
-const NOT_FOUND_BY_OTHERS =
-  'no other node finds this object, since its node is a visitor: pass "addr" to init';
-
 openOutput();
 const socket = connect(process.argv[2] ?? "");
 const connection = new SocketConnection(socket, { remoteAddress: "Python" });
@@ -60,7 +57,7 @@ async function join({ init, bootstrap }: Request): Promise<pul.ActorSystem> {
 }
 
 function serve(system: pul.ActorSystem, { pid, version }: Request): void {
-  const { node, cluster, logger } = hostOf(system);
+  const { node } = hostOf(system);
   socket.write(`${JSON.stringify({ limits: limitsForPython(node.limits), addr: system.addr })}\n`);
   const methods = {
     async mount(path: string, className: string, forms: PythonObject["forms"], isPublic: boolean) {
@@ -74,7 +71,6 @@ function serve(system: pul.ActorSystem, { pid, version }: Request): void {
       });
       const options = cellOptionsOf({ name: path, public: isPublic }, undefined);
       await node.spawn(() => body, { ...options, className });
-      if (isPublic && cluster.isVisitor) logger.warn(NOT_FOUND_BY_OTHERS, { actor: path });
     },
     // Not a stop, which would wait for calls that the thread that asks may have to finish.
     unmount: (path: string) => system.kill(path),

@@ -142,13 +142,37 @@ export class BehaviorAction<S = never, M = unknown> {
   /** Why the actor stops, for `"stop"`. */
   readonly reason?: string;
 
-  /** Use {@link same}, {@link next}, {@link become} or {@link stop} instead. */
+  /** Use {@link same}, {@link next}, {@link become} or {@link BehaviorAction.stop} instead. */
   constructor(
     kind: BehaviorAction["kind"],
     parts: { readonly state?: S; readonly behavior?: Behavior<M>; readonly reason?: string } = {},
   ) {
     this.kind = kind;
     Object.assign(this, parts);
+  }
+
+  /**
+   * Stops the actor. The current message is answered as usual, and waiting messages are refused.
+   *
+   * @param reason An explanation for readers of the code. Watchers get the reason `"stopped"`.
+   *
+   * @example Good for one message
+   * ```ts
+   * import * as pul from "@pulsing/core";
+   * import assert from "node:assert/strict";
+   *
+   * const once = pul.stateless((_message, ctx) => {
+   *   ctx.reply("done");
+   *   return pul.BehaviorAction.stop("one message is enough");
+   * });
+   * await using system = await pul.actorSystem();
+   * const ref = await system.spawn(once);
+   * assert.equal(await ref.ask("go"), "done");
+   * await assert.rejects(ref.ask("again"), { kind: "actor-stopped" });
+   * ```
+   */
+  static stop(reason?: string): BehaviorAction {
+    return new BehaviorAction("stop", reason === undefined ? {} : { reason });
   }
 }
 
@@ -230,31 +254,6 @@ export function become<M>(behavior: Behavior<M>): BehaviorAction<never, M> {
     );
   }
   return new BehaviorAction<never, M>("become", { behavior });
-}
-
-/**
- * Stops the actor. The current message is answered as usual, and waiting messages are refused.
- *
- * @param reason An explanation for readers of the code. Watchers get the reason `"stopped"`.
- * @category Behaviours
- *
- * @example Good for one message
- * ```ts
- * import * as pul from "@pulsing/core";
- * import assert from "node:assert/strict";
- *
- * const once = pul.stateless((_message, ctx) => {
- *   ctx.reply("done");
- *   return pul.stop("one message is enough");
- * });
- * await using system = await pul.actorSystem();
- * const ref = await system.spawn(once);
- * assert.equal(await ref.ask("go"), "done");
- * await assert.rejects(ref.ask("again"), { kind: "actor-stopped" });
- * ```
- */
-export function stop(reason?: string): BehaviorAction {
-  return new BehaviorAction("stop", reason === undefined ? {} : { reason });
 }
 
 /**
@@ -430,7 +429,7 @@ function isPromise(value: unknown): value is Promise<unknown> {
 function noAction(value: unknown): TypeError {
   return new TypeError(
     `Cannot use the handler's result: ${describe(value)} is not an action, return "same", ` +
-      '"next(state)", "become(behavior)" or "stop()"',
+      '"next(state)", "become(behavior)" or "BehaviorAction.stop()"',
   );
 }
 

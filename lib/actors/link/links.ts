@@ -220,6 +220,16 @@ export class Links {
   }
 
   /**
+   * Returns whether a dial to a member has failed, or its link was cut, since it was last reached.
+   *
+   * If so, it dials the member again, as often as the circuit allows. Nothing else may do that: a
+   * visitor and the followers of a head send no probes.
+   */
+  retryIfFailing(nodeId: NodeId): boolean {
+    return this.#nodeDialler.retryIfFailing(nodeId);
+  }
+
+  /**
    * Cuts the link to a node that was declared dead, if there is one.
    *
    * What was pending on it fails with `"node-lost"`, retryable, as when a connection is lost.

@@ -13,12 +13,17 @@ import {
   type AnyProxy,
   proxyOfClass,
 } from "../actor/classes/proxy.ts";
+import { currentEnvelope } from "../actor/current_call.ts";
 import type { ActorId } from "../../base/address.ts";
+import { unlessIndex } from "../../base/options_argument.ts";
+import { isText } from "../../base/options.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
+import { BehaviorAction } from "../actor/behavior.ts";
 import type { PythonClass } from "./python_class.ts";
 import type { ResolveOptions, TypedResolveOptions } from "./resolving/resolve_arguments.ts";
 import type { MountOptions } from "./mounted_actors.ts";
 import { currentSystem, getSystem } from "./global.ts";
+import { hostOf } from "./services/service_host.ts";
 
 /**
  * Starts an actor that handles all messages in one `receive` method, in the global system.
@@ -41,11 +46,16 @@ import { currentSystem, getSystem } from "./global.ts";
  * assert.equal(await doubler.ask(21), 42);
  * ```
  */
+export function spawn(
+  actor: Receiver | (() => Receiver),
+  options?: SpawnOptions,
+): Promise<ActorRef>;
 export async function spawn(
   actor: Receiver | (() => Receiver),
   options?: SpawnOptions,
+  list?: unknown,
 ): Promise<ActorRef> {
-  return await getSystem().spawn(actor, options);
+  return await getSystem().spawn(actor, unlessIndex(options, list));
 }
 
 /**
@@ -127,6 +137,20 @@ export function resolve<T extends object, A extends readonly unknown[]>(
   options: ResolveOptions & { readonly cls: PythonClass<T, A> },
 ): Promise<ActorProxy<T>>;
 /**
+ * Finds an actor whose class is imported only as a type: `pul.resolve<typeof Writer>("writer")`.
+ *
+ * @typeParam C The class, of `remote` or `python`. The actor is not checked against it.
+ */
+export function resolve<C extends ActorClass | { resolve(name: string): Promise<object> } = never>(
+  // Without a type argument this is `never`, so that the next overload applies.
+  name: [C] extends [never] ? never : string,
+  options?: ResolveOptions,
+): Promise<
+  C extends ActorClass ? ActorProxy<InstanceType<C>>
+    : C extends { resolve(name: string): Promise<infer Proxy> } ? Proxy
+    : never
+>;
+/**
  * Finds an actor without naming its class: the proxy accepts any method name.
  *
  * @param name A name or path; without `/` it means `actors/<name>`. Also the `actor://` address that
@@ -136,10 +160,12 @@ export function resolve<T extends object, A extends readonly unknown[]>(
 export function resolve(name: string, options?: ResolveOptions): Promise<AnyProxy>;
 export async function resolve(
   name: string,
-  options: ResolveOptions & { readonly cls?: object } = {},
+  given?: ResolveOptions & { readonly cls?: object },
+  list?: unknown,
 ): Promise<unknown> {
+  const options = unlessIndex(given, list);
   const ref = await getSystem().resolve(name, options);
-  return options.cls === undefined ? ref.asAny() : proxyOfClass(ref, options.cls);
+  return options?.cls === undefined ? ref.asAny() : proxyOfClass(ref, options.cls);
 }
 
 /**
@@ -160,4 +186,34 @@ export async function resolve(
  */
 export async function refer(actorId: ActorId): Promise<ActorRef> {
   return await getSystem().refer(actorId);
+}
+
+/**
+ * Makes the action with which a behaviour stops its own actor. It stops no actor by name, and logs a
+ * warning if the reason is the name of an actor of this node.
+ *
+ * @param reason An explanation for readers of the code.
+ * @deprecated In a behaviour, return `BehaviorAction.stop()`. To stop an actor, call its proxy's
+ * `$stop()`, or `getSystem().stop(name)`.
+ * @category Behaviours
+ *
+ * @example The same action
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * assert.deepEqual(pul.stop("enough"), pul.BehaviorAction.stop("enough"));
+ * ```
+ */
+export function stop(reason?: string): BehaviorAction {
+  const system = currentSystem();
+  if (system !== undefined && isText(reason)) {
+    const { node, logger } = hostOf(system);
+    const cell = node.cellAt(reason) ?? node.cellAt(`actors/${reason}`);
+    if (cell !== undefined && cell !== currentEnvelope()?.cell) {
+      const advice = "pul.stop() only makes the action of a behaviour: call getSystem().stop(name)";
+      logger.warn(advice, { actor: cell.path });
+    }
+  }
+  return BehaviorAction.stop(reason);
 }

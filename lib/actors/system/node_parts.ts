@@ -17,6 +17,7 @@ import { methodsOf } from "../actor/classes/methods.ts";
 import { currentEnvelope } from "../actor/current_call.ts";
 import { SYSTEM_ACTOR_PATH } from "../../base/address.ts";
 import { randomId } from "../../base/platform/random.ts";
+import { RateLimitedWarnings } from "../../base/platform/rate_limited_warnings.ts";
 import { RemoteWatches } from "../link/remote_watches.ts";
 import { Ending } from "./ending.ts";
 import type { MakeNetwork, Network } from "./network.ts";
@@ -48,6 +49,9 @@ export const holdCode: LateModule<typeof import("./holds/holding.ts")> = new Lat
   () => import("./holds/holding.ts"),
   "in simulations too",
 );
+
+const NOT_FOUND_BY_OTHERS = "no other node finds this object, since its node is a visitor: " +
+  'pass "addr" to init, or "public: false" if only this node needs the name';
 
 /** What a node is made from. */
 export interface NodePlan<N extends Network> {
@@ -130,11 +134,11 @@ export class NodeParts<N extends Network = Network> {
     const parts = { system, node, refs, cluster, random, logger, storage, nodeOptions, nodeEvents };
     const host = new ServiceHost({ ...parts, isHeld: options.isHeld });
     this.services = host;
-    const resolver = new Resolver(node, refs, cluster, (id) => threads.has(id));
+    const resolver = new Resolver(node, refs, cluster, threads);
     this.resolver = resolver;
     const ending = new Ending({ node, cluster, threads, resolver });
     this.ending = ending;
-    threads.open({ node, refs, spawning, cluster, options, ending, host });
+    threads.open({ node, refs, spawning, cluster, links, options, ending, host });
     this.placement = new Placement({ node, spawning, threads, resolver, cluster }, system);
   }
 
@@ -162,6 +166,10 @@ export class NodeParts<N extends Network = Network> {
 
   #localNode({ options, threads, system, log }: NodePlan<N>): LocalNode {
     const { clock, logger, limits, random, zeroCopy, isolate, callTimeoutMs } = options;
+    // A worker leaves the warning to the main thread, which has a cell for each of its names.
+    const unheard = options.isVisitor && threads.nodeId === undefined
+      ? new RateLimitedWarnings(clock, logger)
+      : undefined;
     return new LocalNode({
       nodeId: threads.nodeId ?? randomId(random),
       clock,
@@ -174,7 +182,12 @@ export class NodeParts<N extends Network = Network> {
       ...(threads.newId !== undefined && { newId: threads.newId }),
       ...(threads.reserve !== undefined && { reserve: threads.reserve }),
       onUnused: (actorId) => threads.onUnused(actorId),
-      onNamed: (cell, metadata) => threads.onNamed(cell, metadata),
+      onNamed: (cell, metadata) => {
+        if (unheard !== undefined && !isRuntimeActor(cell)) {
+          unheard.warn("name", NOT_FOUND_BY_OTHERS, { actor: cell.path });
+        }
+        return threads.onNamed(cell, metadata);
+      },
       onReleased: (cell) => threads.onReleased(cell),
       onLocalChange: (path) => this.cluster.changedLocally(path),
       terminate: (target, mode, wait) => this.ending.endTarget(target, mode, wait),

@@ -11,7 +11,7 @@ import type { Metadata } from "../actor/metadata.ts";
 import type { ClassOptions } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions } from "../actor/spawn_options.ts";
 import type { EndMode } from "../actor/stop_options.ts";
-import type { ActorId, ActorPath } from "../../base/address.ts";
+import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 import type { LogEntry } from "../../base/platform/logger.ts";
 
 /** The target of the requests on a link; no actor id looks like it. */
@@ -83,6 +83,8 @@ export interface NodeRequests {
   connect(workerId: string): Promise<boolean>;
   /** Whether there is an actor with this id in any thread of the node. */
   has(actorId: ActorId): boolean;
+  /** Whether the node has failed to reach another one; see `Links.retryIfFailing`. */
+  retryIfFailing(nodeId: NodeId): Promise<boolean>;
   /** Ends the actor with a name or id, as `system.stop` and `system.kill` do on the node. */
   endActor(name: string, mode: EndMode): Promise<void>;
   /** Says that an actor restarts within its worker. */

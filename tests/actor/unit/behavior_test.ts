@@ -4,12 +4,12 @@ import assert from "node:assert/strict";
 import {
   become,
   Behavior,
+  BehaviorAction,
   type BehaviorContext,
   next,
   same,
   stateful,
   stateless,
-  stop,
 } from "../../../lib/actors/actor/behavior.ts";
 import * as pul from "../../../mod.ts";
 import { eventually, test } from "../../harness.ts";
@@ -110,7 +110,7 @@ test("a restarted actor begins with the initial state of its behaviour", async (
   const behavior = stateful(1, (count, message: string, ctx) => {
     if (message === "fail") throw new Error("failed");
     ctx.reply(count);
-    return message === "become" ? become(stateless(() => stop())) : next(count + 1);
+    return message === "become" ? become(stateless(() => BehaviorAction.stop())) : next(count + 1);
   });
   const ref = await spawn(system, behavior, {
     name: "counter",
@@ -244,7 +244,7 @@ for (const form of ["sync", "async"] as const) {
     await using system = await pul.actorSystem();
     const behavior = stateless((message: string, ctx) => {
       ctx.reply(`heard ${message}`);
-      return run(message === "stop" ? stop("enough") : same);
+      return run(message === "stop" ? BehaviorAction.stop("enough") : same);
     });
     const ref = await spawn(system, behavior, { name: "once" });
     assert.equal(await ref.ask("go"), "heard go");

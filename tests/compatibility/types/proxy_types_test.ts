@@ -290,3 +290,23 @@ export async function interchange(given: Proxy, idle: pul.ActorProxy<Idle>): Pro
   await using _resolved = await Remote.resolve("subject");
   return withoutMethods;
 }
+
+test("resolve gives the typed proxy of a class that is imported only as a type", () => {
+  const Remote = pul.remote(Subject);
+  type Embedder = pul.PythonClass<{ embed(text: string): number[] }, [model: string]>;
+  const uses = async () => {
+    const typed = await pul.resolve<typeof Remote>("subject", { timeoutMs: 1 });
+    same<typeof typed, pul.ActorProxy<Subject>>(true);
+    const plain = await pul.resolve<typeof Subject>("subject");
+    same<typeof plain, pul.ActorProxy<Subject>>(true);
+    const python = await pul.resolve<Embedder>("embedder");
+    same<typeof python, pul.ActorProxy<{ embed(text: string): number[] }>>(true);
+    const withClass = await pul.resolve<typeof Subject>("subject", { cls: Subject });
+    same<typeof withClass, pul.ActorProxy<Subject>>(true);
+    const untyped = await pul.resolve("subject", { timeoutMs: 1 });
+    same<typeof untyped, pul.AnyProxy>(true);
+    same<ReturnType<typeof pul.resolve>, Promise<pul.AnyProxy>>(true);
+  };
+  assert.equal(typeof uses, "function");
+  assert.equal(Remote, Subject);
+});

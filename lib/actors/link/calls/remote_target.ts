@@ -30,7 +30,8 @@ import type { Interceptors } from "../../actor/calls/interceptors.ts";
 import { refusedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import { machineOf } from "../../../base/platform/clock.ts";
-import { asError } from "../../../base/errors.ts";
+import { asError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { causeOfFailedCall } from "../../../base/failed_calls.ts";
 import type { Link, LinkHandle } from "../link.ts";
 import type { Addressee } from "../link_host.ts";
 import type { RemoteMessage } from "./outbound_call_data.ts";
@@ -111,6 +112,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     if (interceptors !== undefined) {
       return this.#askIntercepted(interceptors, { method, payload, options }, onRefused);
     }
+    // `#ask` tests this too. Going past it saves a function; see `tests/link/counted_calls.ts`.
     if (observer !== undefined) return this.#ask(method, payload, options, onRefused);
     return this.#sendAsk(method, payload, options, onRefused);
   }
@@ -159,7 +161,9 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     const link = this.#node.open(this);
     if (!(link instanceof Promise)) return await send(link);
     this.#node.waitForLink(this);
-    return await link.then(send, refuse);
+    return await link.then(send, (error) => {
+      throw new Refusal(unreached(this, error));
+    });
   }
 
   /** Asks through interceptors. Separate, so that other calls allocate no closure. */
@@ -298,11 +302,24 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     const sender = captureSender(this.#node.local);
     return await link.then(
       (open) => sender.run(() => send(open, copy)),
-      onRefused && ((error) => sender.run(() => onRefused(asError(error)))),
+      (thrown) => {
+        const error = unreached(this, thrown);
+        if (onRefused === undefined) throw error;
+        return sender.run(() => onRefused(error));
+      },
     );
   }
 }
 
-function refuse(error: unknown): never {
-  throw new Refusal(asError(error));
+/**
+ * Adds the actor to the error of a link that did not open, which all waiting messages share. The
+ * runtime's own actors are left out, since their names tell a user nothing.
+ */
+function unreached({ actorId, path }: RemoteActor, thrown: unknown): Error {
+  const error = asError(thrown);
+  if (causeOfFailedCall(error) !== "unreached" || path?.startsWith("system/")) return error;
+  const actor = path ?? actorId;
+  const cause = "cause" in error ? { cause: error.cause } : {};
+  const named = new PulsingRuntimeError(`Cannot send to "${actor}": ${error.message}`, cause);
+  return Object.assign(named, error, { actor });
 }

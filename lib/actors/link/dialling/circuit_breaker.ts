@@ -118,6 +118,11 @@ export class CircuitBreakers {
     return this.#failing.size;
   }
 
+  /** Whether a dial to a node has failed, or its link was cut, since it was last reached. */
+  isFailing(nodeId: NodeId): boolean {
+    return this.#failing.has(nodeId);
+  }
+
   /**
    * Asks whether a node may be dialled now.
    *
@@ -170,13 +175,14 @@ function openFor(delayMs: number, now: number, { reconnectMaxMs }: CircuitLimits
 /** The error for a call that may not dial; its cause is the last failure. */
 function circuitOpen(nodeId: NodeId, { circuit, error }: FailingNode, now: number): Error {
   const leftMs = circuit.kind === "open" ? Math.ceil(circuit.until - now) : 0;
-  const why = `its circuit is open for ${leftMs} ms after a failure: ${error.message}`;
+  const next = `the next attempt is in ${leftMs} ms`;
   const address = error instanceof PulsingError ? error.address : undefined;
   // Keep the reason, since it tells callers that another node runs at the address.
   if (address !== undefined && isRejected(error, "other-node")) {
-    return new HandshakeRejected({ reason: "other-node", message: why }, address);
+    const message = `node ${nodeId} is no longer there (${next})`;
+    return new HandshakeRejected({ reason: "other-node", message }, address);
   }
-  return new PulsingRuntimeError(`Cannot link to node ${nodeId}: ${why}`, {
+  return new PulsingRuntimeError(`${error.message} (${next})`, {
     kind: "node-unreachable",
     retryable: true,
     nodeId,

@@ -74,6 +74,13 @@ export class NodeDialler {
     });
   }
 
+  /** See {@link Links.retryIfFailing}. */
+  retryIfFailing(nodeId: NodeId): boolean {
+    if (!this.#breakers.isFailing(nodeId)) return false;
+    void this.#openLater(nodeId, this.#parts.host.addressOf(nodeId));
+    return true;
+  }
+
   /** See {@link Links.waitForDial}. */
   waitForDial(nodeId: NodeId): void {
     if (this.#parts.host.standing(nodeId) !== "gone") this.#dials.wait(nodeId);

@@ -39,6 +39,7 @@ import { SpawnedNames } from "./spawned_names.ts";
 import { WaitingCalls } from "./waiting_calls.ts";
 import type { NodeCluster } from "../network.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
+import type { OtherThreads } from "../workers/other_threads.ts";
 
 /** These avoid an actor that restarts. Other policies may tie keys, and so state, to an actor. */
 const BALANCING = [RoundRobinPolicy, RandomPolicy, PowerOfTwoPolicy, CacheAwarePolicy];
@@ -46,12 +47,15 @@ const BALANCING = [RoundRobinPolicy, RandomPolicy, PowerOfTwoPolicy, CacheAwareP
 /** An actor of a name, with the fields that policies use. */
 export type Choice = RemoteActor & Candidate;
 
+/** What only the node's main thread or its workers know. */
+type Threads = Pick<OtherThreads, "has" | "retryIfFailing">;
+
 /** Makes references to the actors of a name. */
 export class Resolver implements Resolving {
   readonly #node: LocalNode;
   readonly #refs: RefTable;
   readonly #cluster: NodeCluster;
-  readonly #isInOtherThread: (actorId: ActorId) => Promise<boolean>;
+  readonly #threads: Threads | undefined;
   readonly clock: Clock;
   /** Adds the default timeout of the system to a call, if it has one. */
   readonly withTimeout: LocalNode["withTimeout"];
@@ -65,14 +69,8 @@ export class Resolver implements Resolving {
    */
   #earlyResolves = 0;
 
-  /** @param isInOtherThread Whether another thread of this process has an actor with an id. */
-  constructor(
-    node: LocalNode,
-    refs: RefTable,
-    cluster: NodeCluster,
-    isInOtherThread: (actorId: ActorId) => Promise<boolean> = () => Promise.resolve(false),
-  ) {
-    this.#isInOtherThread = isInOtherThread;
+  constructor(node: LocalNode, refs: RefTable, cluster: NodeCluster, threads?: Threads) {
+    this.#threads = threads;
     this.#node = node;
     this.clock = node.clock;
     this.withTimeout = node.withTimeout;
@@ -223,13 +221,18 @@ export class Resolver implements Resolving {
     const place = placeOf(name, given);
     if (place.kind === "actor") return await this.refer(place.actorId);
     const { path, steps } = place;
+    const deadline = this.clock.now() + (steps.timeoutMs ?? 0);
     const found = await this.#find(path, steps);
-    if (steps.policy === undefined && steps.filterAlive !== true) {
+    const isPlain = steps.policy === undefined && steps.filterAlive !== true;
+    if (isPlain && (!steps.timeoutMs || await this.#mayReach(found))) {
       return this.refByName(path, steps, found);
     }
-    const policy = steps.policy ?? new RoundRobinPolicy();
-    const choices = this.preferred(this.choices(path, steps), steps);
-    const chosen = chooseBy(policy, choices, undefined);
+    const reachable = steps.timeoutMs ? await this.#untilReachable(path, steps, deadline) : [];
+    if (isPlain && reachable.length === 0) return this.refByName(path, steps, found);
+    const policy = steps.policy ??
+      (isPlain ? new RandomPolicy(this.#node.random) : new RoundRobinPolicy());
+    const choices = reachable.length > 0 ? reachable : this.choices(path, steps);
+    const chosen = chooseBy(policy, this.preferred(choices, steps), undefined);
     if (chosen === undefined) throw noInstance(path, steps);
     return this.refByName(path, steps, chosen);
   }
@@ -255,7 +258,7 @@ export class Resolver implements Resolving {
     if (cell !== undefined) return cell.ref;
     const instance = this.namedWithId(actorId);
     if (instance !== undefined) return this.#refs.refTo(instance);
-    if (await this.#isInOtherThread(actorId)) {
+    if (await this.#threads?.has(actorId)) {
       const { nodeId, address } = this.#node;
       return this.#refs.refTo({ actorId, nodeId, address, path: undefined, className: undefined });
     }
@@ -298,6 +301,36 @@ export class Resolver implements Resolving {
     const own = nodeId === this.#node.nodeId ? this.#node.privateCellAt(path) : undefined;
     if (own !== undefined) return own;
     return this.#findEarly(path, request) ?? await this.#cluster.names.resolve(path, request);
+  }
+
+  /**
+   * Waits for the actors of a name that may be reached. Returns none at the deadline.
+   *
+   * The name of a crashed node lasts until the node is declared dead, which takes seconds. Its
+   * successor often starts sooner.
+   */
+  async #untilReachable(
+    path: ActorPath,
+    steps: ResolveSteps,
+    deadline: number,
+  ): Promise<readonly Choice[]> {
+    while (true) {
+      const choices = this.choices(path, steps);
+      const answers = await Promise.all(choices.map((actor) => this.#mayReach(actor)));
+      const reachable = choices.filter((_, index) => answers[index]);
+      const leftMs = deadline - this.clock.now();
+      if (reachable.length > 0 || leftMs <= 0 || !this.canGetActor(path, steps)) return reachable;
+      // A new link is no change of the name, and the next dial needs another look.
+      const stepMs = Math.min(leftMs, this.#node.limits.reconnectMinMs);
+      await this.#cluster.until(() => true, stepMs, steps.signal, path);
+    }
+  }
+
+  /** Whether nothing is known to keep calls from an actor. */
+  async #mayReach({ nodeId }: RemoteActor): Promise<boolean> {
+    if (nodeId === this.#node.nodeId) return true;
+    const isSuspect = this.#cluster.standing(nodeId) === "member" && !this.#cluster.isAlive(nodeId);
+    return !await this.#threads?.retryIfFailing(nodeId) && !isSuspect;
   }
 
   /**

@@ -26,7 +26,7 @@ import type { ShutdownDeadline } from "../node/shutdown_deadline.ts";
 import type { RefTable } from "../node/ref_table.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import type { AnyClassSpawnOptions, Spawning } from "../spawning.ts";
-import type { NodeCluster } from "../network.ts";
+import type { NodeCluster, NodeLinks } from "../network.ts";
 import type { Measurement } from "../telemetry/measurement.ts";
 import type { ServiceHost } from "../services/service_host.ts";
 
@@ -36,6 +36,7 @@ export interface ThreadParts {
   readonly refs: RefTable;
   readonly spawning: Spawning;
   readonly cluster: NodeCluster;
+  readonly links: NodeLinks;
   readonly options: SystemOptions;
   /** Stops and kills actors in any thread of the node. */
   readonly ending: { endNamed(name: string, mode: EndMode): Promise<void> };
@@ -89,6 +90,8 @@ export interface OtherThreads {
   spawnInWorker(cls: SpawnedClass, options: AnyClassSpawnOptions): Promise<ActorRef>;
   /** Whether another thread has an actor with this id. */
   has(actorId: ActorId): Promise<boolean>;
+  /** Calls `Links.retryIfFailing` in the node's main thread, which has the links to other nodes. */
+  retryIfFailing(nodeId: NodeId): Promise<boolean>;
   /** Called when an actor of this thread was stopped; settles when its name is free on the node. */
   onStopped(cell: ActorCell): void | Promise<void>;
   /** Ends an actor of another thread, by name or id. */

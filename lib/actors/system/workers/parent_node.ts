@@ -175,6 +175,10 @@ export class ParentNode implements OtherThreads {
     return this.#ask("has", [actorId]);
   }
 
+  retryIfFailing(nodeId: NodeId): Promise<boolean> {
+    return this.#ask("retryIfFailing", [nodeId]);
+  }
+
   onStopped({ actorId, path }: ActorCell): void | Promise<void> {
     if (path !== undefined) return this.end(actorId, "stop");
   }

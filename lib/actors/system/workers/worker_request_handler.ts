@@ -52,6 +52,7 @@ export class WorkerRequestHandler {
       connect: (workerId) => this.#pool.connect(this.#worker, workerId),
       has: (actorId) =>
         (node.cellWithId(actorId) ?? this.#workers.addressee(actorId)) !== undefined,
+      retryIfFailing: (nodeId) => workers.retryIfFailing(nodeId),
       endActor: (name, mode) => ending.endNamed(name, mode),
       restarted: (actorId) => this.#restarted(actorId),
       recovered: (actorId) => workers.unmarkRestart(actorId),

@@ -162,6 +162,10 @@ export class Workers implements OtherThreads {
     return Promise.resolve(this.#openPool?.workerOf(actorId) !== undefined);
   }
 
+  retryIfFailing(nodeId: NodeId): Promise<boolean> {
+    return Promise.resolve(this.#parts.links.retryIfFailing?.(nodeId) === true);
+  }
+
   onStopped(): void {}
 
   async end(name: string, mode: EndMode): Promise<void> {
