@@ -8,6 +8,7 @@
 
 import { CODEC_LIMITS } from "./codec_limits.ts";
 import { integer, readOptions } from "./options.ts";
+import { nearestName } from "./nearest_name.ts";
 
 /**
  * The bounds of one system, for the option `limits`.
@@ -476,6 +477,12 @@ export function overridden<T extends object>(what: string, overrides: unknown, d
   if (typeof overrides !== "object" || overrides === null || Array.isArray(overrides)) {
     throw new TypeError(`Cannot set ${what}s to "${String(overrides)}": expected an object`);
   }
-  const table = Object.fromEntries(Object.keys(defaults).map((name) => [name, integer(1)]));
+  const names = Object.keys(defaults);
+  const unknown = Object.keys(overrides).find((name) => !names.includes(name));
+  const meant = unknown && nearestName(unknown, names);
+  if (meant) {
+    throw new TypeError(`Cannot set option "${unknown}" of the ${what}s: did you mean "${meant}"?`);
+  }
+  const table = Object.fromEntries(names.map((name) => [name, integer(1)]));
   return { ...defaults, ...readOptions(`the ${what}s`, overrides, table) };
 }

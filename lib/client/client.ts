@@ -9,6 +9,7 @@ import type { ReplyStream } from "../actors/actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../base/errors.ts";
 import type { RecordPlace } from "../base/contracts/queues.ts";
 import { checkOptions } from "../base/options.ts";
+import { checkIsOptions, unlessIndex } from "../base/options_argument.ts";
 import { backgroundClock, systemClock } from "../base/platform/clock.ts";
 import { systemRandom } from "../base/platform/random.ts";
 import { Call, type CallTarget } from "./call.ts";
@@ -162,7 +163,9 @@ function clientOf(clientCalls: ClientCalls): Client {
     get state() {
       return clientCalls.state;
     },
-    async resolve(name: string, options?: ClientCallOptions) {
+    async resolve(name: string, given?: ClientCallOptions, list?: unknown) {
+      const options = unlessIndex(given, list);
+      checkIsOptions("resolve", options);
       await call(["resolve", name, "resolve"], [], options);
       return clientProxy(clientCalls, name, {});
     },

@@ -39,7 +39,7 @@ import type { Resolver } from "./resolving/resolver.ts";
 import { backup, restore } from "./services/lazy_backups.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 import { addNode } from "./services/service_host.ts";
-import { ownerOf } from "./spawning.ts";
+import { checkIsSpawnOptions, ownerOf } from "./spawning.ts";
 import { uniqueSpawnsOf } from "./unique/unique_spawns.ts";
 import { Workers } from "./workers/workers.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
@@ -246,10 +246,23 @@ export class ActorSystem implements AsyncDisposable {
     actor: Receiver | (() => Receiver),
     options: SpawnOptions = NO_OPTIONS,
   ): Promise<ActorRef> {
+    return this.#spawn(actor, options);
+  }
+
+  /** @param named Overrides the name in the options. */
+  #spawn(
+    actor: Receiver | (() => Receiver),
+    given: SpawnOptions,
+    named?: Pick<SpawnOptions, "name">,
+  ): Promise<ActorRef> {
     const spawn = async (own: SpawnOptions) =>
       (await this.#parts.spawning.receiver(actor, own)).ref;
-    if (options?.unique !== true) return observeWait(() => spawn(options));
-    return observeWait(() => uniqueSpawnsOf(this.#placement).get(options, spawn));
+    return observeWait(async () => {
+      checkIsSpawnOptions("spawn of a receiver", given);
+      const options = named === undefined ? given : { ...given, ...named };
+      if (options?.unique !== true) return await spawn(options);
+      return await uniqueSpawnsOf(this.#placement).get(options, spawn);
+    });
   }
 
   /**
@@ -264,7 +277,7 @@ export class ActorSystem implements AsyncDisposable {
     actor: Receiver | (() => Receiver),
     options: SpawnOptions = NO_OPTIONS,
   ): Promise<ActorRef> {
-    return this.spawn(actor, { ...options, name });
+    return this.#spawn(actor, options, { name });
   }
 
   /**
@@ -279,7 +292,7 @@ export class ActorSystem implements AsyncDisposable {
     factory: () => Receiver,
     options: SpawnOptions = NO_OPTIONS,
   ): Promise<ActorRef> {
-    return this.spawn(factory, { ...options, name });
+    return this.#spawn(factory, options, { name });
   }
 
   /** Returns a builder that takes the options of a new actor as chained methods. */
@@ -306,7 +319,7 @@ export class ActorSystem implements AsyncDisposable {
   /**
    * Stops a mounted actor without waiting for its end.
    *
-   * Does nothing if no actor was mounted under the name.
+   * Does nothing if no actor was mounted under the name, but logs a warning if one was spawned.
    *
    * @param name The name that `mount` got.
    */
@@ -332,7 +345,7 @@ export class ActorSystem implements AsyncDisposable {
     return observeWait((this.#spawnClass<C>).bind(this, cls, options));
   }
 
-  /** Without `async` and closures, a local spawn and stop is a fifth faster (`bench peers spawn`). */
+  /** Without `async` and closures, this is a fifth faster on Deno (`bench peers spawn`). */
   #spawnClass<C extends ActorClass>(
     cls: C,
     options: ClassSpawnOptions<ConstructorParameters<C>>,
@@ -341,6 +354,7 @@ export class ActorSystem implements AsyncDisposable {
       if (typeof cls !== "function") {
         throw new TypeError(`Cannot spawn actor of "${String(cls)}": expected a class`);
       }
+      checkIsSpawnOptions("spawn", options);
       const { placement = "local", unique } = options;
       if (unique === true || placement !== "local") return this.#place(cls, options);
       const definition = definitionOf(cls);
@@ -368,6 +382,8 @@ export class ActorSystem implements AsyncDisposable {
    * Finds an actor by name, on this node or another one.
    *
    * If several nodes have an actor of the name, successive calls of `resolve` return them in turn.
+   * With a `timeoutMs` it passes over actors whose node is suspect or was not reached. If there are
+   * only such, it waits for another actor or for the node, and returns one of them at the timeout.
    *
    * The reference stays with its actor. When that actor is gone, the reference switches to another
    * one of the name: messages that no actor has handled are sent there, and a call that may have

@@ -7,6 +7,7 @@
 
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import { anything, checkOptions } from "../../base/options.ts";
+import { checkIsOptions } from "../../base/options_argument.ts";
 import type { Logger } from "../../base/platform/logger.ts";
 import type { Spawning } from "./spawning.ts";
 
@@ -56,12 +57,17 @@ export class MountedActors {
   /** Stops an actor, if it was mounted under the name; does not wait for its end. */
   unmount(name: string): void {
     const cell = this.#find(name);
-    if (cell === undefined || !this.#cells.has(cell)) return;
+    if (cell === undefined) return;
+    if (!this.#cells.has(cell)) {
+      const advice = "unmount leaves a spawned actor running: call system.stop(name)";
+      return this.#logger.warn(advice, { actor: cell.path });
+    }
     cell.stop().catch((error) => this.#logger.error("unmount failed", { error }));
   }
 }
 
 /** @throws {TypeError} An option is unknown. */
 export function checkMountOptions(options: MountOptions): void {
+  checkIsOptions("mount", options);
   checkOptions("mount", options, { name: anything, public: anything });
 }

@@ -25,6 +25,7 @@ import {
   isText,
   nonEmptyText,
 } from "../../base/options.ts";
+import { checkIsOptions, unlessIndex } from "../../base/options_argument.ts";
 import { HigherModule } from "../../base/platform/late_module.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
@@ -35,6 +36,7 @@ import type { PythonClass, PythonSpawnOptions } from "./python_class.ts";
 import type { PythonOptions } from "./python_declaration.ts";
 import type { ResolveOptions } from "./resolving/resolve_arguments.ts";
 import { uniqueSpawnsOf } from "./unique/unique_spawns.ts";
+import { checkIsSpawnOptions } from "./spawning.ts";
 
 /**
  * Options of `Class.spawn`.
@@ -222,27 +224,28 @@ function declare<C extends ActorClass>(cls: C, options: ClassOptions): RemoteCla
 
 const STATICS = {
   /** Not `async`: one promise fewer saves a tenth of a spawn (`bench/local_bench.ts`). */
-  spawn(
-    this: ActorClass,
-    { system, ...options }: RemoteSpawnOptions<unknown[]> = {},
-  ): Promise<unknown> {
+  spawn(this: ActorClass, given: RemoteSpawnOptions<unknown[]> = {}): Promise<unknown> {
     try {
+      checkIsSpawnOptions("spawn", given);
+      const { system, ...options } = given;
       return (system ?? getSystem()).spawnClass(this, options);
     } catch (error) {
-      return Promise.reject(error); // there is no global system
+      return Promise.reject(error);
     }
   },
-  async resolve(
-    this: ActorClass,
-    name: string,
-    { system, ...options }: RemoteResolveOptions = {},
-  ): Promise<unknown> {
-    return (await (system ?? getSystem()).resolve(name, options)).asType(this);
+  async resolve(this: ActorClass, name: string, options?: RemoteResolveOptions): Promise<unknown> {
+    return (await resolveIn(name, options)).asType(this);
   },
   pool(this: ActorClass, options: GivenPoolOptions = {}): Promise<unknown> {
     return startPool(definitionOf(this), options);
   },
 };
+
+function resolveIn(name: string, given: RemoteResolveOptions = {}): Promise<ActorRef> {
+  checkIsOptions("resolve", given);
+  const { system, ...options } = given;
+  return (system ?? getSystem()).resolve(name, options);
+}
 
 /** The options of a pool of any class. */
 export type AnyPoolOptions = PoolOptions<readonly unknown[]> & Pick<PlacedOptions, "env">;
@@ -256,10 +259,9 @@ interface PoolCode {
 /** The module `lib/actors/pool/pool.ts`. */
 export const poolCode: HigherModule<PoolCode> = new HigherModule("start a pool");
 
-async function startPool(
-  cls: PlacedClass,
-  { system, ...options }: GivenPoolOptions,
-): Promise<unknown> {
+async function startPool(cls: PlacedClass, given: GivenPoolOptions): Promise<unknown> {
+  checkIsSpawnOptions("pool", given);
+  const { system, ...options } = given;
   const chosen = system ?? getSystem();
   return await (await poolCode.load()).openPool(chosen, cls, options);
 }
@@ -325,8 +327,10 @@ export function python<
   // A stand-in has every method.
   const proxyOf = (ref: ActorRef) => standInProxy(ref) as ActorProxy<T>;
   const cls: PythonClass<T, A> = {
-    spawn: ({ system, ...spawnOptions }: PythonSpawnOptions<A> = {}) =>
+    spawn: (given: PythonSpawnOptions<A> = {}) =>
       observeWait(async () => {
+        checkIsSpawnOptions("spawn", given);
+        const { system, ...spawnOptions } = given;
         const placement = placementOf(system ?? getSystem());
         if (spawnOptions.unique === true) {
           return proxyOf(await uniqueSpawnsOf(placement).ofClass(declaration, spawnOptions));
@@ -335,8 +339,8 @@ export function python<
       }),
     // The cast holds because the pool's proxy accepts every method name.
     pool: (poolOptions = {}) => startPool(declaration, poolOptions) as Promise<Pool<T>>,
-    resolve: async (name, { system, ...wait } = {}) =>
-      proxyOf(await (system ?? getSystem()).resolve(name, wait)),
+    resolve: async (name, wait, list?: unknown) =>
+      proxyOf(await resolveIn(name, unlessIndex(wait, list))),
   };
   return Object.defineProperty(cls, DECLARATION, { value: declaration });
 }

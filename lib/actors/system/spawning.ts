@@ -12,9 +12,15 @@ import { isReceiver, type Receiver } from "../actor/actor_interfaces.ts";
 import { ClassBody, ReceiverBody } from "../actor/cell/actor_body.ts";
 import { Behavior } from "../actor/behavior.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import type { ActorRef } from "../actor/actor_ref.ts";
+import { ActorRef } from "../actor/actor_ref.ts";
 import { discardPromise, type MethodTable } from "../actor/classes/methods.ts";
-import { type ActorClass, type ActorProxy, owning, typedProxy } from "../actor/classes/proxy.ts";
+import {
+  type ActorClass,
+  type ActorProxy,
+  owning,
+  refOfProxy,
+  typedProxy,
+} from "../actor/classes/proxy.ts";
 import type { ActorId } from "../../base/address.ts";
 import { definitionOf, type RemoteClassDefinition } from "../actor/classes/remote_class.ts";
 import {
@@ -24,6 +30,9 @@ import {
   type SpawnOptions,
 } from "../actor/spawn_options.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
+import { propertiesOf } from "../../base/properties.ts";
+import { checkIsOptions, notOptions, type OptionsOwner } from "../../base/options_argument.ts";
+import { isObject } from "../../base/options.ts";
 import { keepArguments } from "./node/kept_arguments.ts";
 import type { LocalNode } from "./node/local_node.ts";
 import { isDeclaredRuntimeActor } from "./services/runtime_actor_marks.ts";
@@ -155,6 +164,7 @@ export class Spawning {
     actor: unknown,
     options: AnyClassSpawnOptions = {},
   ): Promise<ActorRef | ActorProxy<object>> {
+    checkIsSpawnOptions(isClass(actor) ? "spawn" : "spawn of a receiver", options);
     if (!isClass(actor)) return (await this.receiver(actor, options, parent)).ref;
     const { placement = "local" } = options;
     if (placement !== "local" && placement !== parent.nodeId) {
@@ -167,6 +177,14 @@ export class Spawning {
     }
     const definition = definitionOf(actor);
     return ownerOf(actor, definition, await this.ofClass(definition, options, parent));
+  }
+}
+
+/** Like {@link checkIsOptions}, and also refuses an actor, which is a common constructor argument. */
+export function checkIsSpawnOptions(owner: OptionsOwner, given: unknown): void {
+  checkIsOptions(owner, given);
+  if (given instanceof ActorRef || (isObject(given) && refOfProxy(given) !== undefined)) {
+    throw notOptions(owner, "an actor");
   }
 }
 
@@ -195,7 +213,7 @@ function makerOf(actor: unknown): () => Receiver {
   if (actor instanceof Behavior) return () => actor.receiver();
   if (isReceiver(actor)) return () => actor;
   if (typeof actor !== "function" || isClass(actor)) {
-    throw new TypeError("Cannot spawn actor: the object has no receive method");
+    throw new TypeError(`Cannot spawn actor: the object has no receive method${adviceFor(actor)}`);
   }
   return () => {
     const made: unknown = Reflect.apply(actor, undefined, []);
@@ -206,6 +224,13 @@ function makerOf(actor: unknown): () => Receiver {
       "Cannot spawn actor: the object that the function returned has no receive method",
     );
   };
+}
+
+/** Says how to start a class, of `remote`, of `python` or a plain one, that `spawn` has got. */
+function adviceFor(actor: unknown): string {
+  const name = isClass(actor) && actor.name || "Class";
+  if (typeof propertiesOf(actor)["spawn"] === "function") return `, call ${name}.spawn() instead`;
+  return isClass(actor) ? `, call pul.remote(${name}).spawn() instead` : "";
 }
 
 function checkRestartable(

@@ -8,6 +8,7 @@
  */
 
 import { isNodeBuffer, toNodeBuffer } from "../../base/platform/node_buffer.ts";
+import { shown } from "../../base/options.ts";
 import { BARE_BUFFER, VIEWS } from "./codec_hooks.ts";
 import { ZeroCopyDescriptor } from "./zero_copy.ts";
 
@@ -85,7 +86,10 @@ const transferred = new WeakSet<ArrayBufferLike>();
  */
 export function transfer<T>(value: T, buffers: readonly ArrayBufferLike[]): T {
   if (!Array.isArray(buffers)) {
-    throw new TypeError(`Cannot transfer "${String(buffers)}": expected a list of buffers`);
+    const expected = "a list of buffers, as in transfer(bytes, [bytes.buffer])";
+    throw new TypeError(
+      `Cannot transfer with ${shown(buffers)} as "buffers": expected ${expected}`,
+    );
   }
   const listed = new Set<ArrayBufferLike>();
   for (const [index, buffer] of buffers.entries()) {

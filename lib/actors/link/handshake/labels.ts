@@ -57,6 +57,16 @@ export function labelsIn(text: string, source: string): Labels {
   );
 }
 
+/**
+ * Returns, as `name=value`, the labels that are valid but hardly meant so: a value in quotes, or one
+ * that has swallowed the next label because a space or `;` stood in place of the comma.
+ */
+export function miswrittenLabels(labels: Labels = {}): readonly string[] {
+  return Object.entries(labels)
+    .filter(([, value]) => /^(["']).*\1$|[ ;][\w./-]+ ?=/.test(value))
+    .map(([name, value]) => `${name}=${value}`);
+}
+
 /** Writes labels in the form that {@link labelsIn} reads. */
 export function labelsText(labels: Labels = {}): string {
   return Object.entries(labels).map(([name, value]) => `${name}=${value}`).join(",");

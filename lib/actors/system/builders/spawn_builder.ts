@@ -4,6 +4,7 @@ import type { Receiver } from "../../actor/actor_interfaces.ts";
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { MailboxOverflow } from "../../actor/mailbox.ts";
 import type { SpawnOptions } from "../../actor/spawn_options.ts";
+import { checkIsOptions } from "../../../base/options_argument.ts";
 import type { SupervisionSpec } from "./supervision_spec.ts";
 
 /**
@@ -68,6 +69,7 @@ export class SpawnBuilder {
 
   /** Sets any options of `spawn`. */
   with(options: SpawnOptions): SpawnBuilder {
+    checkIsOptions("spawn of a receiver", options);
     return new SpawnBuilder(this.#spawn, { ...this.#options, ...options });
   }
 

@@ -3,6 +3,7 @@
 import { withListenHost } from "../../../base/address.ts";
 import { propertiesOf } from "../../../base/properties.ts";
 import { type Clock, machineOf, systemClock } from "../../../base/platform/clock.ts";
+import { warnOnConsole } from "../../../base/platform/console_warning.ts";
 import { resolveClusterSettings } from "../../cluster/settings.ts";
 import {
   type Environment,
@@ -32,7 +33,7 @@ import {
 import { systemRandom } from "../../../base/platform/random.ts";
 import { checkRuntime } from "../../../base/platform/runtime.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
-import { LABELS, type Labels } from "../../link/handshake/labels.ts";
+import { LABELS, type Labels, miswrittenLabels } from "../../link/handshake/labels.ts";
 import { MAX_CORES, type NodeTraits } from "../../link/handshake/node_record.ts";
 import {
   checkAddresses,
@@ -81,8 +82,8 @@ const INIT_OPTIONS = {
   callTimeoutMs: orNull(typed(positive)),
   shutdownOnSignal: orNull(withDefault(boolean, false)),
   transport: check(
-    '"tcp", "websocket" or a transport',
-    (one) => !isText(one) || isTransportName(one),
+    '"tcp", "websocket" or a transport, such as tcp()',
+    (one) => isText(one) ? isTransportName(one) : !isUncalled(one, "dial"),
   ),
   mailboxCapacity: anything,
   workers: integer(1),
@@ -134,6 +135,14 @@ export function resolveOptions(options: InitOptions): SystemOptions {
   }
   const short = mailboxCapacity === undefined ? {} : { mailboxCapacity };
   const logger = completeLogger(read.logger ?? variableLogger(environment));
+  if (isUncalled(read.logger, "warn")) {
+    warnOnConsole(
+      'the option "logger" is a function, so nothing is logged: call it, as in consoleLogger()',
+    );
+  }
+  for (const label of miswrittenLabels(labels)) {
+    logger.warn("a label's value has quotes or other labels: write gpu=a100,zone=eu", { label });
+  }
   const hasDenoTelemetry = /^(true|1)$/i.test(environment.get("OTEL_DENO") ?? "");
   const variables = zeroCopyVariables(environment, logger);
   const { gossip = hasStorageLinks(options) ? STORAGE_GOSSIP : undefined } = read;
@@ -157,6 +166,11 @@ export function resolveOptions(options: InitOptions): SystemOptions {
     telemetry: read.telemetry ?? (hasDenoTelemetry && !options.clock),
     metricsToken,
   };
+}
+
+/** Whether an option has got a factory, such as `tcp`, in place of its result. */
+function isUncalled(value: unknown, method: string): boolean {
+  return typeof value === "function" && !(method in value);
 }
 
 /** An unclear value is refused, since whoever sets it relies on nothing being executed. */

@@ -10,6 +10,7 @@ import {
   parseAddress,
 } from "../../../base/address.ts";
 import { anything, checkOptions, duration } from "../../../base/options.ts";
+import { checkIsOptions } from "../../../base/options_argument.ts";
 import type { ResolveSteps } from "../builders/resolve_builder.ts";
 
 /**
@@ -21,7 +22,7 @@ export interface ResolveOptions {
   /** The only node to look on. Absent: all nodes. */
   readonly nodeId?: NodeId;
   /**
-   * How long to wait until an actor has the name, in milliseconds. 0 does not wait.
+   * How long to wait until an actor has the name and can be reached, in milliseconds.
    *
    * @default 0
    */
@@ -49,6 +50,7 @@ const OPTIONS = { nodeId: anything, timeoutMs: duration, signal: anything, cls: 
  * @throws {RangeError} The timeout is out of range.
  */
 export function checkResolveOptions(options: ResolveOptions): void {
+  checkIsOptions("resolve", options);
   checkOptions("resolve", options, OPTIONS);
 }
 

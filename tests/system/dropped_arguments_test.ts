@@ -1,0 +1,191 @@
+/** An argument is used or refused, and what cannot be refused is warned of. */
+
+import assert from "node:assert/strict";
+import { connect } from "../../lib/client/mod.ts";
+import { gateway } from "../../lib/gateway/mod.ts";
+import * as pul from "../../mod.ts";
+import { Writer } from "../cluster/seeker.ts";
+import { test } from "../harness.ts";
+
+const Counter = pul.remote(
+  class Counter {
+    value = 0;
+    incr() {
+      return ++this.value;
+    }
+    child(actor: never, options: never) {
+      return pul.context().spawn(actor, options);
+    }
+  },
+);
+const Embedder = pul.python("never_read.py", "Embedder");
+const receiver = { receive: () => "heard" };
+
+/** A logger that keeps its warnings. */
+function noting() {
+  const warnings: [message: string, fields: pul.LogFields | undefined][] = [];
+  const warn = (message: string, fields?: pul.LogFields) => void warnings.push([message, fields]);
+  return { warnings, logger: { ...pul.silentLogger, warn } };
+}
+
+test("each form of spawn, pool and resolve refuses what stands in place of its options", async () => {
+  const http = gateway({ actors: { counter: ["incr"] } }).fetch;
+  await using system = await pul.init({ addr: "127.0.0.1:0", http, logger: pul.silentLogger });
+  await using client = await connect(`http://${system.addr}`);
+  const parent = await Counter.spawn({ name: "counter" });
+  const spawns: Record<string, (options: never) => unknown> = {
+    "Class.spawn": (options) => Counter.spawn(options),
+    "Class.pool": (options) => Counter.pool(options),
+    "spawn of a Python class": (options) => Embedder.spawn(options),
+    "pool of a Python class": (options) => Embedder.pool(options),
+    "pul.spawn": (options) => pul.spawn(receiver, options),
+    "system.spawn": (options) => system.spawn(receiver, options),
+    "system.spawnNamed": (options) => system.spawnNamed("one", receiver, options),
+    "system.spawnNamedFactory": (options) =>
+      system.spawnNamedFactory("one", () => receiver, options),
+    "system.spawnClass": (options) => system.spawnClass(Counter, options),
+    "context().spawn of a class": (options) => parent.child(Counter as never, options),
+    "context().spawn of a receiver": (options) => parent.child(receiver as never, options),
+  };
+  const others: typeof spawns = {
+    "spawning().with": (options) => system.spawning().with(options).spawn(receiver),
+    "pul.mount": (options) => pul.mount({}, options),
+    "Class.resolve": (options) => Counter.resolve("counter", options),
+    "resolve of a Python class": (options) => Embedder.resolve("counter", options),
+    "pul.resolve": (options) => pul.resolve("counter", options),
+    "system.resolve": (options) => system.resolve("counter", options),
+    "resolve of a client": (options) => client.resolve("counter", options),
+  };
+  const values = [10, 0, "counter", "", [10], [], true, new Date(), AbortSignal.abort(), () => {}];
+  const actors = [parent, parent.$any(), parent.$ref];
+  const advice = /Cannot use .* as the options of .*: expected an object of options, as in /;
+  for (const [form, call] of Object.entries({ ...spawns, ...others })) {
+    for (const [index, value] of [...values, ...form in spawns ? actors : []].entries()) {
+      await assert.rejects(
+        async () => await call(value as never),
+        advice,
+        `${form}, value ${index}`,
+      );
+    }
+  }
+  assert.deepEqual(system.allNamedActors().map(({ path }) => path), ["actors/counter"]);
+});
+
+test("what released programs pass for no options still works", async () => {
+  await using _system = await pul.init();
+  await Counter.spawn({ name: "counter" });
+  assert.equal(await (await Counter.spawn(false as never)).incr(), 1);
+  const [found] = await Promise.all<pul.AnyProxy>(["counter"].map(pul.resolve as never));
+  assert.equal(await found!.incr!(), 1);
+  const [spawned] = await Promise.all<pul.ActorRef>([receiver].map(pul.spawn as never));
+  assert.equal(await spawned!.ask("hi"), "heard");
+});
+
+test("pul.spawn of a class says how to spawn it", async () => {
+  await using _system = await pul.init();
+  await assert.rejects(pul.spawn(Counter as never), /, call Counter\.spawn\(\) instead$/);
+  await assert.rejects(pul.spawn(Embedder as never), /, call Class\.spawn\(\) instead$/);
+  await assert.rejects(pul.spawn(class Plain {} as never), /call pul\.remote\(Plain\)\.spawn\(\)/);
+});
+
+test("pul.stop warns if its reason is the name of another actor, which lives on", async () => {
+  const { warnings, logger } = noting();
+  await using _system = await pul.init({ logger });
+  const counter = await Counter.spawn({ name: "counter" });
+  await Counter.spawn({ name: "hidden", public: false });
+  const once = await pul.spawn(pul.stateless(() => pul.stop("once")), { name: "once" });
+  await once.ask("go");
+  assert.deepEqual(pul.stop("no name"), pul.BehaviorAction.stop("no name"));
+  assert.deepEqual(warnings, []);
+  for (const name of ["counter", "actors/counter", "hidden"]) {
+    assert.ok(!("then" in pul.stop(name)));
+  }
+  assert.match(warnings[0]![0], /call getSystem\(\)\.stop\(name\)/);
+  const named = warnings.map(([, fields]) => fields?.actor);
+  assert.deepEqual(named, ["actors/counter", "actors/counter", "actors/hidden"]);
+  assert.equal(await counter.incr(), 1);
+});
+
+test("unmount warns that it leaves a spawned actor running", async () => {
+  const { warnings, logger } = noting();
+  await using system = await pul.actorSystem({ logger });
+  const counter = await Counter.spawn({ system, name: "counter" });
+  system.unmount("nobody");
+  system.unmount("counter");
+  assert.deepEqual(warnings.map(([, fields]) => fields?.actor), ["actors/counter"]);
+  assert.equal(await counter.incr(), 1);
+});
+
+const NAMINGS: Record<string, (system: pul.ActorSystem, name: string) => unknown> = {
+  "a named actor": (system, name) => Counter.spawn({ system, name }),
+  "a mount": (system, name) => system.mount({}, { name }),
+  "a named actor in a worker": (system, name) =>
+    Writer.spawn({ system, name, placement: "worker" }),
+};
+
+for (const [what, give] of Object.entries(NAMINGS)) {
+  test(`a visitor warns once that no other node finds ${what}`, async () => {
+    const { warnings, logger } = noting();
+    await using member = await pul.actorSystem({ addr: "127.0.0.1:0", logger });
+    await using system = await pul.actorSystem({ seeds: [member.addr!], logger });
+    await give(member, "found");
+    await Counter.spawn({ system, name: "own", public: false });
+    await Writer.spawn({ system, name: "placed", placement: "remote" });
+    await (await system.topic.write("news")).publish("the runtime's actors are no reason");
+    assert.deepEqual(warnings, []);
+    await give(system, "one");
+    await give(system, "two");
+    assert.deepEqual(warnings.map(([, fields]) => fields?.actor), ["actors/one"]);
+    assert.match(warnings[0]![0], /its node is a visitor: pass "addr"/);
+  });
+}
+
+test("a factory in place of a transport is refused, and in place of a logger is warned of", async () => {
+  await assert.rejects(pul.actorSystem({ transport: pul.tcp as never }), /such as tcp\(\)/);
+  const printed: string[] = [];
+  const original = Reflect.get(console, "warn");
+  Reflect.set(console, "warn", (line: string) => printed.push(line));
+  try {
+    const callable = Object.assign(() => {}, pul.silentLogger);
+    for (const logger of [callable, pul.consoleLogger as never]) {
+      await (await pul.actorSystem({ logger })).shutdown();
+    }
+  } finally {
+    Reflect.set(console, "warn", original);
+  }
+  assert.equal(printed.length, 1);
+  assert.match(printed[0]!, /"logger" is a function.*consoleLogger\(\)/);
+});
+
+test("labels with a wrong separator or with quotes are kept, with a warning", async () => {
+  const wrong = [
+    "gpu=a100 zone=eu",
+    "gpu=a100;zone=eu",
+    "gpu=a100; zone=eu",
+    'gpu="a100"',
+    "gpu='a'",
+  ];
+  for (const text of [...wrong, "gpu=RTX 4090", "key=YQ==", 'screen=27"']) {
+    const { warnings, logger } = noting();
+    const environment = new Map([["PULSING_LABELS", text]]);
+    await using system = await pul.init({ environment, logger });
+    assert.equal(Object.keys(system.members()[0]!.labels!).length, 1);
+    assert.deepEqual(
+      warnings.map(([, fields]) => fields?.label),
+      wrong.includes(text) ? [text] : [],
+    );
+  }
+});
+
+test("a mistyped limit gets the nearest name, and any other word all names", async () => {
+  const start = (name: string) => pul.actorSystem({ limits: { [name]: 1 } });
+  await assert.rejects(start("maxPendingCall"), /: did you mean "maxPendingCalls"\?$/);
+  await assert.rejects(start("MAILBOX_CAPACITY"), /: did you mean "mailboxCapacity"\?$/);
+  await assert.rejects(start("shutdownTimeout"), /: did you mean "shutdownTimeoutMs"\?$/);
+  await assert.rejects(start("colour"), /expected one of .*maxPendingCalls/);
+});
+
+test("transfer without its list shows the right call", () => {
+  const wrong = () => pul.transfer(new ArrayBuffer(1), undefined as never);
+  assert.throws(wrong, /as in transfer\(bytes, \[bytes\.buffer\]\)/);
+});
