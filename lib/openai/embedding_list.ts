@@ -4,11 +4,11 @@
  * @module
  */
 
-import { asRows } from "../base/platform/matrix_rows.ts";
 import { invalidAnswer, invalidField } from "./api_error.ts";
 import { isUsage } from "./delta_checks.ts";
 import type { EmbeddingRequest } from "./requests.ts";
 import { type Fields, isFields } from "./type_guards.ts";
+import { floatsOf, rowsOf } from "./vectors.ts";
 
 /** The answer of `/v1/embeddings`. */
 export interface EmbeddingList extends Fields {
@@ -23,10 +23,10 @@ export interface EmbeddingList extends Fields {
  */
 export function embeddingList(answer: unknown, request: EmbeddingRequest): EmbeddingList {
   const count = request.texts.length;
-  const given = asRows(answer, count);
+  const given = rowsOf(answer, count);
   const { vectors, usage = {} } = isFields(given) ? given : { vectors: given };
   if (!isUsage(usage)) throw invalidAnswer('"usage" is malformed');
-  const data = checkedVectors(asRows(vectors, count), request).map((vector, index) => {
+  const data = checkedVectors(rowsOf(vectors, count), request).map((vector, index) => {
     const embedding = request.encoding === "base64" ? base64Of(vector) : [...vector];
     return { object: "embedding", index, embedding };
   });
@@ -46,14 +46,6 @@ function checkedVectors(given: unknown, { texts, options }: EmbeddingRequest): F
   }
   if ((options.dimensions ?? length) === length) return vectors;
   throw invalidField("dimensions", `${length}, the length of this model's vectors`);
-}
-
-function floatsOf(vector: unknown): Float32Array {
-  const isVector = vector instanceof Float32Array || vector instanceof Float64Array ||
-    Array.isArray(vector) && vector.every(Number.isFinite);
-  const floats = new Float32Array(isVector ? vector : []);
-  if (floats.length > 0 && floats.every(Number.isFinite)) return floats;
-  throw invalidAnswer("a vector is not a list of finite numbers");
 }
 
 /** The floats in little-endian order. Node 24 has no `Uint8Array.toBase64`. */

@@ -61,7 +61,10 @@ export interface ChatRequest {
   readonly messages: readonly ChatMessage[];
   /** The tools that the model may call. */
   readonly tools?: readonly ChatTool[];
-  /** The most tokens to generate. Also set if the client used the older name `max_tokens`. */
+  /**
+   * The most tokens to generate. Also set if the client used the older name `max_tokens`. Absent if
+   * it sent -1, which means no limit.
+   */
   readonly max_completion_tokens?: number;
   /** The sampling temperature, 0 to 2. */
   readonly temperature?: number;
@@ -191,10 +194,27 @@ export interface EmbedOptions {
   readonly [field: string]: unknown;
 }
 
-/** An embedding. Clients get its numbers as 32-bit floats. */
-export type Vector = readonly number[] | Float32Array | Float64Array;
+/** An embedding. Clients get its numbers as 32-bit floats, and integers are not scaled. */
+export type Vector =
+  | readonly number[]
+  | Float32Array
+  | Float64Array
+  // `Float16Array`, if the program's TypeScript libraries declare it.
+  | (typeof globalThis extends { Float16Array: { prototype: infer Halves } } ? Halves : never)
+  | Int8Array
+  | Uint8Array
+  | Int16Array
+  | Uint16Array
+  | Int32Array
+  | Uint32Array;
 
-/** Vectors of equal length, alone or with token counts. */
+/**
+ * Vectors of equal length, alone or with token counts.
+ *
+ * The router also reads a vector or a whole matrix from a `ZeroCopyDescriptor` of any real `dtype`,
+ * such as `"bfloat16"`. With the option `batch`, give such a descriptor a `Uint8Array`: the rows of
+ * a `Uint16Array` would be taken for integers.
+ */
 export type Embeddings =
   | readonly Vector[]
   | { readonly vectors: readonly Vector[]; readonly usage?: Usage };

@@ -32,7 +32,7 @@ export type DType =
   | "complex128";
 
 /** The size of one element in bytes. */
-const ITEM_BYTES: Readonly<Record<DType, number>> = {
+export const ITEM_BYTES: Readonly<Record<DType, number>> = {
   bool: 1,
   int8: 1,
   uint8: 1,
