@@ -10,7 +10,7 @@ import { ReplyStream } from "../actors/actor/reply_stream.ts";
 import type { ClientCall } from "../http/client_call.ts";
 import type { Clock, Timer } from "../base/platform/clock.ts";
 import { tooSlow } from "./api_error.ts";
-import { isFaultOfInstance } from "./failover_decision.ts";
+import { blameFor } from "./failover_decision.ts";
 import type { Usage } from "./model.ts";
 import type { OpenaiLimits } from "./options.ts";
 import type { ServerSlot } from "./routing/slot_request.ts";
@@ -151,12 +151,13 @@ export class Attempt {
     if (!this.#hasEnded && timeoutMs !== Infinity) check();
   }
 
-  /** Returns what the call fails with, and counts it against the server if that is to blame. */
+  /** Returns what the call fails with, and counts it against the server if that may be to blame. */
   #failed(thrown: unknown): unknown {
     this.#isReading = false;
     if (this.#hasEnded) return this.#call.reason;
     const error = fromUpstream(thrown);
-    if (isFaultOfInstance(error)) this.#slot.instance.server.noteFailure(this.#clock.now());
+    const blame = blameFor(error);
+    if (blame !== undefined) this.#slot.noteFailure(blame);
     return error;
   }
 }

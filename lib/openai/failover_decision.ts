@@ -6,8 +6,9 @@
  */
 
 import { isPulsingError, PulsingBusinessError } from "../base/errors.ts";
-import { HttpError } from "../http/http_error.ts";
+import { HttpError, toHttpError } from "../http/http_error.ts";
 import { invalidField, LimitError, routeMissing } from "./api_error.ts";
+import type { Blame } from "./routing/server.ts";
 import { isCount } from "./type_guards.ts";
 import { UpstreamError } from "./upstream/server_failure.ts";
 
@@ -50,11 +51,16 @@ export function failureOf(thrown: unknown, method: string): Failure {
   return { error, canRetry, hasRun: true, isGone };
 }
 
-/** Whether an error shows that an instance is out of order, and not just full or asked wrongly. */
-export function isFaultOfInstance(thrown: unknown): boolean {
+/**
+ * Says whether a failure counts against its instance. It returns `undefined` if the instance is
+ * only full, or has refused a wrong request.
+ */
+export function blameFor(thrown: unknown): Blame | undefined {
   const { error, canRetry } = failureOf(thrown, "");
-  if (error instanceof UpstreamError && error.isWithdrawn) return false;
-  return canRetry && !(error instanceof HttpError && error.status === 429);
+  if (error instanceof UpstreamError && error.isWithdrawn) return undefined;
+  const { status } = toHttpError(error);
+  if (canRetry) return status === 429 ? undefined : "instance";
+  return status >= 500 ? "instance or request" : undefined;
 }
 
 function translated(thrown: unknown, method: string): unknown {

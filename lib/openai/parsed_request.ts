@@ -10,7 +10,7 @@ import type { Attempt } from "./attempt.ts";
 import { streamedChat, wholeChat } from "./chat.ts";
 import { Chunks } from "./chunks.ts";
 import type { CompletionHead } from "./completion_pieces.ts";
-import { embeddingList } from "./embedding_list.ts";
+import { type EmbeddingList, embeddingList } from "./embedding_list.ts";
 import type { OpenaiLimits } from "./options.ts";
 import { chatRequestOf, embeddingRequestOf } from "./requests.ts";
 import type { ItemCache } from "./responses/item_cache.ts";
@@ -81,14 +81,16 @@ export function parseEmbeddingRequest(body: unknown): ParsedRequest {
   const request = embeddingRequestOf(body);
   const answer = async (served: ServedRequest) => {
     const args = [request.texts, request.options];
-    let vectors: unknown;
-    const begin = (attempt: Attempt) =>
-      attempt.read((item) => {
-        vectors = item;
+    const begin = async (attempt: Attempt) => {
+      let list: EmbeddingList | undefined;
+      // Checked while it is read, so that a malformed answer counts against its instance.
+      await attempt.read((item) => {
+        list = embeddingList(item, request);
         return false;
       });
-    await served.routed.start({ method: "embed", args, begin });
-    const list = embeddingList(vectors, request);
+      return list ?? embeddingList(undefined, request); // throws for an empty stream
+    };
+    const list = await served.routed.start({ method: "embed", args, begin });
     served.counts = { usage: { ...list.usage, completion_tokens: 0 } };
     served.end("complete");
     return Response.json(list);

@@ -20,6 +20,8 @@ export interface Candidate {
   readonly fill: number;
   /** Whether its server keeps failing, its actor is restarting, or its node is suspect. */
   readonly isLastResort: boolean;
+  /** Whether its model threw an error a moment ago. */
+  readonly hasJustThrown: boolean;
   /** `undefined` if it has not been measured lately. It then counts as fast. */
   readonly msPerToken: number | undefined;
   /** Higher for a server that got a request more recently. */
@@ -36,8 +38,9 @@ export function availableOf<C extends Candidate>(
   { canWait }: { readonly canWait: boolean },
 ): C[] {
   const healthy = candidates.filter(({ isLastResort }) => !isLastResort);
-  const staysWithHealthy = healthy.some(({ hasRoom }) => hasRoom || canWait);
-  return (staysWithHealthy ? healthy : candidates).filter(({ hasRoom }) => hasRoom);
+  const trusted = healthy.filter(({ hasJustThrown }) => !hasJustThrown);
+  const best = [trusted, healthy].find((group) => group.some(({ hasRoom }) => hasRoom || canWait));
+  return (best ?? candidates).filter(({ hasRoom }) => hasRoom);
 }
 
 /** The least filled candidate, and of those a clearly faster one. Equal ones take turns. */

@@ -25,6 +25,7 @@ import type { Instance } from "./instance.ts";
 import { InstanceTable } from "./instance_table.ts";
 import { PrefixAffinity } from "./prefix_affinity.ts";
 import { RequestQueue, type Waiter } from "./request_queue.ts";
+import type { Blame } from "./server.ts";
 
 /** How often waiting requests look for servers that are new, gone, or back from a pause. */
 const RECHECK_MS = 250;
@@ -106,6 +107,7 @@ export class Scheduler {
       fill: instance.fill,
       isLastResort: instance.server.isSetAside(now) || !cluster.isAlive(instance.ref.nodeId) ||
         cluster.names.isRestarting(instance.ref.actorId),
+      hasJustThrown: instance.server.hasJustThrown(now),
       msPerToken: instance.msPerToken(now),
       lastTurn: instance.server.lastTurn,
     }));
@@ -127,7 +129,11 @@ export class Scheduler {
       server.open--;
       this.#dispatch();
     };
-    return { instance, release };
+    const noteFailure = (blame: Blame) => {
+      const servers = this.instancesOf(request.model).map((one) => one.server);
+      server.noteFailureAmong(servers, blame, this.#host.clock.now());
+    };
+    return { instance, release, noteFailure };
   }
 
   /** The option whose server has the last turn of the request's conversation. */

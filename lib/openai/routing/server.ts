@@ -2,6 +2,10 @@
  * The load and the health of one model server, as one OpenAI router has seen them. A server that
  * keeps failing is set aside for a while.
  *
+ * An error that a model throws may be the fault of its request, and no second attempt settles that.
+ * So the next requests go to the other servers. Bad requests then fail there too, which clears all
+ * of them, while a broken server remains the only one that fails.
+ *
  * @module
  */
 
@@ -12,11 +16,20 @@ import type { Logger } from "../../base/platform/logger.ts";
 /** Failures in a row that set a server aside. A single one may be the fault of its request. */
 const FAILURES_IN_A_ROW = 2;
 
+/** Failures in a row that set a server aside if the last one is an error of its model. */
+const ERRORS_IN_A_ROW = 3;
+
+/** How long other servers are preferred after an error. Errors within this time count as one. */
+const AFTER_ERROR_MS = 1_000;
+
 /** How long a server is set aside at first. The time doubles each time that it fails again. */
 const FIRST_PAUSE_MS = 5_000;
 
 /** The longest that a server is set aside. */
 const LONGEST_PAUSE_MS = 300_000;
+
+/** What may have caused a failure. For an ordinary error of a model, the router cannot tell. */
+export type Blame = "instance" | "instance or request";
 
 /** A model server with all its models, or an actor that is a model. */
 export class Server {
@@ -32,6 +45,7 @@ export class Server {
   #failures = 0;
   #pauses = 0;
   #pausedUntil = -Infinity;
+  #threwAt = -Infinity;
 
   constructor({ key, name, nodeId }: Pick<Server, "key" | "name" | "nodeId">, logger: Logger) {
     this.key = key;
@@ -46,6 +60,25 @@ export class Server {
    */
   isSetAside(now: number): boolean {
     return this.#pauses > 0 && (now < this.#pausedUntil || this.open > 0);
+  }
+
+  /** Whether its model threw an error a moment ago, and has completed no answer since. */
+  hasJustThrown(now: number): boolean {
+    return now < this.#threwAt + AFTER_ERROR_MS;
+  }
+
+  /**
+   * Counts a failure. If all servers that are in use have now failed, none is worse than the
+   * others, and their failures are forgotten.
+   *
+   * @param servers All servers of the request's model.
+   */
+  noteFailureAmong(servers: readonly Server[], blame: Blame, now: number): void {
+    if (blame === "instance") this.noteFailure(now);
+    else if (servers.length > 1) this.#noteError(now);
+    const inUse = servers.filter((server) => server.#pauses === 0);
+    if (inUse.length < 2 || inUse.some((server) => server.#failures === 0)) return;
+    for (const server of inUse) server.#forgetFailures();
   }
 
   /** Counts a request that it has failed. */
@@ -65,9 +98,21 @@ export class Server {
     if (this.#pauses > 0) {
       this.#logger.info("a server answers again", { server: this.name, nodeId: this.nodeId });
     }
-    this.#failures = 0;
+    this.#forgetFailures();
     this.#pauses = 0;
     this.#pausedUntil = -Infinity;
+  }
+
+  #noteError(now: number): void {
+    if (this.hasJustThrown(now)) return;
+    this.#threwAt = now;
+    this.#failures++;
+    if (this.#failures >= ERRORS_IN_A_ROW) this.#pause(now, 0);
+  }
+
+  #forgetFailures(): void {
+    this.#failures = 0;
+    this.#threwAt = -Infinity;
   }
 
   #pause(now: number, leastMs: number): void {

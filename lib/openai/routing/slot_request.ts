@@ -10,6 +10,7 @@ import type { ChatMessage } from "../model.ts";
 import type { RoutedModel } from "../routed_model.ts";
 import type { Turn } from "./conversations.ts";
 import type { Instance } from "./instance.ts";
+import type { Blame } from "./server.ts";
 
 /** A request that needs an instance. */
 export interface SlotRequest {
@@ -33,4 +34,6 @@ export interface ServerSlot {
   readonly instance: Instance;
   /** Frees the slot for the next request. Call it once. */
   release(): void;
+  /** Counts a failure of the request against the server. */
+  noteFailure(blame: Blame): void;
 }
