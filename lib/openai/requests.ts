@@ -39,9 +39,18 @@ export const MODEL: Rule = { expected: "the name of a model", isRequired: true, 
 /** The rule for a switch. */
 export const BOOLEAN: Rule = { expected: "true or false", fits: (is) => typeof is === "boolean" };
 /** The rule for a count. */
-export const POSITIVE: Rule = {
+const POSITIVE: Rule = {
   expected: "an integer of 1 or more",
   fits: (n) => isCount(n) && n > 0,
+};
+
+/** Clients of llama.cpp send this number of tokens to mean no limit. */
+const NO_LIMIT = -1;
+
+/** The rule for the most tokens of an answer. */
+export const TOKEN_LIMIT: Rule = {
+  expected: `${POSITIVE.expected}, or ${NO_LIMIT} for no limit`,
+  fits: (n) => n === NO_LIMIT || POSITIVE.fits(n),
 };
 
 const CHAT: Rules = {
@@ -55,8 +64,8 @@ const CHAT: Rules = {
     expected: "a list of tools, each with a type, and functions with a name",
     fits: (list) => isListOf(list, isTool),
   },
-  max_tokens: POSITIVE,
-  max_completion_tokens: POSITIVE,
+  max_tokens: TOKEN_LIMIT,
+  max_completion_tokens: TOKEN_LIMIT,
   temperature: numberUpTo(2),
   top_p: numberUpTo(1),
   stop: {
@@ -94,7 +103,10 @@ const EMBEDDING: Rules = {
  * @throws {HttpError} 400, with the wrong field as `param`.
  */
 export function chatRequestOf(body: unknown): ChatRequest {
-  const fields = checked(body, CHAT);
+  const fields = { ...checked(body, CHAT) };
+  for (const name of ["max_tokens", "max_completion_tokens"]) {
+    if (fields[name] === NO_LIMIT) delete fields[name]; // models expect a count or none
+  }
   const limit = "max_tokens" in fields && { max_completion_tokens: fields["max_tokens"] };
   const request = { ...limit, ...fields } as ChatRequest; // the rules cover all fields of the type
   return { ...request, messages: request.messages.map(withoutNullTexts) };

@@ -8,7 +8,7 @@
 import { HttpError, overLimit } from "../../http/http_error.ts";
 import { invalidField } from "../api_error.ts";
 import type { ChatRequest } from "../model.ts";
-import { BOOLEAN, chatRequestOf, checked, MODEL, POSITIVE, type Rules } from "../requests.ts";
+import { BOOLEAN, chatRequestOf, checked, MODEL, type Rules, TOKEN_LIMIT } from "../requests.ts";
 import {
   type Fields,
   isAbsent,
@@ -66,7 +66,7 @@ const RULES: Rules = {
   },
   instructions: { expected: "a string", fits: isText },
   tools: { expected: "a list of tools", fits: (tools) => isListOf(tools, isFields) },
-  max_output_tokens: POSITIVE,
+  max_output_tokens: TOKEN_LIMIT,
   text: { expected: "an object", fits: isFields },
   reasoning: { expected: "an object", fits: isFields },
   include: { expected: "a list of strings", fits: (names) => isListOf(names, isText) },

@@ -65,7 +65,8 @@ export class ModelServer {
   readonly #apiKey: string | undefined;
   /** What kind of server it said it is, at the last check. */
   #owner: unknown;
-  #properties: ServerProperties = {};
+  /** The last answers of `/props`, by their query. */
+  readonly #properties = new Map<string, ServerProperties>();
 
   constructor(url: string, apiKey: string | undefined) {
     this.url = url;
@@ -80,16 +81,22 @@ export class ModelServer {
     return { models: modelsIn(list), routerId: response.headers[ROUTER_HEADER] };
   }
 
-  /** What llama.cpp tells about its slots. If it does not answer, what it told last. Never rejects. */
-  async properties(signal: AbortSignal): Promise<ServerProperties> {
+  /**
+   * What llama.cpp tells about its slots. If it does not answer, what it told last. Never rejects.
+   *
+   * @param model In its router mode, the model whose process is asked. That never loads the model.
+   */
+  async properties(signal: AbortSignal, model?: string): Promise<ServerProperties> {
     if (this.#owner !== "llamacpp") return {};
+    const query = model === undefined ? "" : `?${new URLSearchParams({ model })}&autoload=false`;
     try {
-      const response = await this.#send(`${this.url.replace(/\/v1$/, "")}/props`, { signal });
-      this.#properties = propertiesIn(await this.#json(response, signal));
+      const url = `${this.url.replace(/\/v1$/, "")}/props${query}`;
+      const response = await this.#send(url, { signal });
+      this.#properties.set(query, propertiesIn(await this.#json(response, signal)));
     } catch {
       // A proxy in front of the server may pass only the API.
     }
-    return this.#properties;
+    return this.#properties.get(query) ?? {};
   }
 
   /**

@@ -30,6 +30,15 @@ const NO_OUTPUT = new Set(["role", "usage", EXTRAS]);
 export interface ListedModel {
   readonly id: string;
   readonly contextLength: number | undefined;
+  /** Set in llama.cpp's router mode, where each model has a process with slots of its own. */
+  readonly process?: ModelProcess;
+}
+
+/** The process of one model in llama.cpp's router mode (`--models-dir`). */
+export interface ModelProcess {
+  readonly isLoaded: boolean;
+  /** The slots that its command line sets. */
+  readonly slots: number | undefined;
 }
 
 /** What a server tells about itself. */
@@ -50,13 +59,21 @@ export function modelsIn(body: unknown): readonly ListedModel[] {
   const list = isFields(body) && body["data"] !== undefined ? body["data"] ?? [] : undefined;
   if (!Array.isArray(list)) throw broken("its answer is no list of models; check the URL");
   const models = new Map<string, ListedModel>();
-  for (const { id, max_model_len, context_length, meta } of list.filter(isFields)) {
+  for (const { id, max_model_len, context_length, meta, status } of list.filter(isFields)) {
     if (!isText(id) || id === "" || id.length > MAX_ID_LENGTH) continue;
     const length = max_model_len ?? context_length ?? (isFields(meta) && meta["n_ctx"]);
-    models.set(id, { id, contextLength: positiveCount(length) });
+    const process = processIn(status);
+    models.set(id, { id, contextLength: positiveCount(length), ...process && { process } });
   }
   if (models.size > MAX_MODELS) throw broken(`it lists more than ${MAX_MODELS} models`);
   return [...models.values()];
+}
+
+function processIn(status: unknown): ModelProcess | undefined {
+  const { value, args }: Fields = isFields(status) ? status : {};
+  if (!Array.isArray(args)) return undefined;
+  const slots = args.find((_, at) => args[at - 1] === "--parallel");
+  return { isLoaded: value === "loaded", slots: positiveCount(Number(slots)) };
 }
 
 /** The slots, and the context of each, in llama.cpp's answer of `/props`. */

@@ -9,9 +9,11 @@ import { asError } from "../../base/errors.ts";
 import { hostOf, type ServiceHost } from "../../actors/system/services/service_host.ts";
 import { abortAfter, sleep } from "../../base/platform/clock.ts";
 import { RateLimitedWarnings } from "../../base/platform/rate_limited_warnings.ts";
+import type { ServerFacts } from "../routed_model.ts";
 import { ModelServer } from "./model_server.ts";
 import { Offer, type OfferHost, type OfferTerms } from "./offer.ts";
 import { OutageNotice } from "./outage.ts";
+import type { ListedModel, ServerProperties } from "./server_dialect.ts";
 import { isRelayed, KEY_ADVICE, unavailable } from "./server_failure.ts";
 import type { Upstream, UpstreamSettings, UpstreamStatus } from "./upstream_options.ts";
 
@@ -166,7 +168,7 @@ export class ServerWatch implements Upstream {
 
   async #list(signal: AbortSignal): Promise<Findings> {
     const { system, server } = this.#offerHost;
-    const { as: alias, slots } = this.#settings;
+    const { as: alias } = this.#settings;
     const { models, routerId } = await server.models(signal);
     if (system.members().some(({ nodeId }) => nodeId === routerId)) {
       return { offers: [], problem: OWN_ROUTER };
@@ -181,12 +183,28 @@ export class ServerWatch implements Upstream {
       this.#warnings.warn("key", text, { url: server.url });
     }
     const told = await server.properties(signal);
-    const offers = models.map(({ id, contextLength = told.contextLength }) => ({
-      id: alias ?? id,
-      listedId: id,
-      server: { name: this.#name, slots: slots ?? told.slots, contextLength },
+    const offers = models.map(async (model) => ({
+      id: alias ?? model.id,
+      listedId: model.id,
+      server: await this.#factsOf(model, told, signal),
     }));
-    return { offers };
+    return { offers: await Promise.all(offers) };
+  }
+
+  /** A model with its own process counts as a server, unless the option `slots` limits them all. */
+  async #factsOf(
+    model: ListedModel,
+    told: ServerProperties,
+    signal: AbortSignal,
+  ): Promise<ServerFacts> {
+    const { id, process, contextLength = told.contextLength } = model;
+    const { slots = told.slots } = this.#settings;
+    if (process === undefined || slots !== undefined) {
+      return { name: this.#name, slots, contextLength };
+    }
+    const mustAsk = process.slots === undefined && process.isLoaded;
+    const own = mustAsk ? await this.#offerHost.server.properties(signal, id) : process;
+    return { name: `${this.#name}/${id}`, slots: own.slots, contextLength };
   }
 
   #withdraw(id: string): void {

@@ -54,3 +54,10 @@ test("embeddingRequestOf names the field that is wrong", () => {
     dimensions: [0],
   });
 });
+
+test("chatRequestOf takes a limit of -1 tokens for no limit, as llama.cpp does", () => {
+  assert.deepEqual(chatRequestOf({ ...chat, max_tokens: -1, max_completion_tokens: -1 }), chat);
+  const limited = chatRequestOf({ ...chat, max_tokens: 5, max_completion_tokens: -1 });
+  assert.equal(limited.max_completion_tokens, 5);
+  assertRefused(chatRequestOf, chat, { max_tokens: [-2], max_completion_tokens: [-2] });
+});

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { eventually, test } from "../../harness.ts";
-import { Fronting, OFTEN } from "./fronting.ts";
-import { chunk, DONE, type Exchange, type Json } from "./mock_server.ts";
+import { Fronting, OFTEN, RARELY } from "./fronting.ts";
+import { chunk, DONE, type Exchange, type Json, saying } from "./mock_server.ts";
 
 const USAGE = { prompt_tokens: 7, completion_tokens: 5, total_tokens: 12 };
 const role = "assistant";
@@ -293,4 +293,44 @@ test("upstream: a key that llama.cpp refuses is reported before the first reques
     assert.deepEqual(upstream.models, ["llm"]);
     assert.equal(fronting.log.includes("PULSING_UPSTREAM_KEY"), isReported, `${status}`);
   }
+});
+
+test("upstream: each model of llama.cpp's router mode has the slots of its own process", async () => {
+  const listed = (id: string, value: string, ...args: string[]) => ({
+    id,
+    owned_by: "llamacpp",
+    status: { value, args: ["llama-server", "--port", "0", ...args] },
+  });
+  const data = [
+    listed("a", "unloaded", "--parallel", "2"),
+    listed("b/&", "loaded"),
+    listed("c", "unloaded"),
+  ];
+  const onList = ({ path, answer }: Exchange) => {
+    if (path === "/v1/models") answer(200, { data });
+    else if (path === "/props?model=b%2F%26&autoload=false") answer(200, { total_slots: 4 });
+    else answer(200, { role: "router", default_generation_settings: { n_ctx: 0 } });
+  };
+  const cases = [[{}, ["2", "4", undefined], 3], [{ slots: 1 }, ["1", "1", "1"], 1]] as const;
+  for (const [options, slots, servers] of cases) {
+    await using fronting = await Fronting.start();
+    await fronting.add({ onList }, { ...RARELY, ...options });
+    const offers = fronting.router.allNamedActors()
+      .filter(({ path }) => path.startsWith("upstreams/"))
+      .map(({ instances }) => instances[0]!.metadata)
+      .sort((one, other) => one.model!.localeCompare(other.model!));
+    assert.deepEqual(offers.map((offer) => offer.slots), slots);
+    assert.equal(new Set(offers.map(({ server }) => server)).size, servers);
+  }
+});
+
+test("upstream: a request that every server answers with 500 sets none aside", async () => {
+  await using fronting = await Fronting.start();
+  const onPost = (exchange: Exchange) =>
+    exchange.body.isBad ? exchange.answer(500, "no such token") : saying("hello")(exchange);
+  const servers = [await fronting.add({ onPost }), await fronting.add({ onPost })];
+  for (const _ of [1, 2, 3]) assert.match(await fronting.ask({ isBad: true }), /^502/);
+  for (const _ of [1, 2, 3, 4]) await fronting.ask();
+  assert.deepEqual(servers.map(({ server }) => server.posts.length), [5, 5]);
+  assert.doesNotMatch(fronting.log, /set aside/);
 });
