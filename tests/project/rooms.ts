@@ -173,6 +173,8 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/system",
     "lib/http",
     "lib/actors/cluster/policies/cache_aware.ts",
+    "lib/actors/wire/tensor_layout.ts",
+    "lib/actors/wire/zero_copy.ts",
   ],
   "lib/operations/storage_readers": [
     "lib/actors/system",

@@ -31,7 +31,7 @@ export interface ListedModel {
   readonly id: string;
   readonly contextLength: number | undefined;
   /** Set in llama.cpp's router mode, where each model has a process with slots of its own. */
-  readonly process?: ModelProcess;
+  readonly ownProcess?: ModelProcess;
 }
 
 /** The process of one model in llama.cpp's router mode (`--models-dir`). */
@@ -62,8 +62,8 @@ export function modelsIn(body: unknown): readonly ListedModel[] {
   for (const { id, max_model_len, context_length, meta, status } of list.filter(isFields)) {
     if (!isText(id) || id === "" || id.length > MAX_ID_LENGTH) continue;
     const length = max_model_len ?? context_length ?? (isFields(meta) && meta["n_ctx"]);
-    const process = processIn(status);
-    models.set(id, { id, contextLength: positiveCount(length), ...process && { process } });
+    const ownProcess = processIn(status);
+    models.set(id, { id, contextLength: positiveCount(length), ...ownProcess && { ownProcess } });
   }
   if (models.size > MAX_MODELS) throw broken(`it lists more than ${MAX_MODELS} models`);
   return [...models.values()];

@@ -197,13 +197,13 @@ export class ServerWatch implements Upstream {
     told: ServerProperties,
     signal: AbortSignal,
   ): Promise<ServerFacts> {
-    const { id, process, contextLength = told.contextLength } = model;
+    const { id, ownProcess, contextLength = told.contextLength } = model;
     const { slots = told.slots } = this.#settings;
-    if (process === undefined || slots !== undefined) {
+    if (ownProcess === undefined || slots !== undefined) {
       return { name: this.#name, slots, contextLength };
     }
-    const mustAsk = process.slots === undefined && process.isLoaded;
-    const own = mustAsk ? await this.#offerHost.server.properties(signal, id) : process;
+    const mustAsk = ownProcess.slots === undefined && ownProcess.isLoaded;
+    const own = mustAsk ? await this.#offerHost.server.properties(signal, id) : ownProcess;
     return { name: `${this.#name}/${id}`, slots: own.slots, contextLength };
   }
 
