@@ -3,112 +3,13 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { chat } from "../../lib/ai/mod.ts";
-import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { workflowRows } from "../../lib/operations/queries/workflow_queries.ts";
-import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { NO_RUNS } from "../../lib/services/workflow/workflow.ts";
+import { viewerOf } from "../dashboard/viewer.ts";
 import { test } from "../harness.ts";
-import { type Body, DAY } from "./rig.ts";
-
-const MINUTE = 60_000;
-const HOUR = 60 * MINUTE;
-const AT_3 = { cron: "0 3 * * *" };
-const AT_4 = { cron: "0 4 * * *" };
-
-/** Such as `"2000-01-02T03:00:00.000Z"` for `iso(2, "03:00")`. */
-const iso = (day: number, time: string) => `2000-01-0${day}T${time}:00.000Z`;
-
-/** Hosts of one workflow on one storage. Each declares the schedule that is set when it starts. */
-class Hosts implements AsyncDisposable {
-  cluster!: TestCluster;
-  schedule: pul.WorkflowSchedule | undefined;
-  /** The id of each run that has executed its first step. */
-  readonly started: unknown[] = [];
-  readonly warnings: string[] = [];
-  readonly runs: pul.Workflows = pul.workflow("w");
-  writes = 0;
-  /** Called after each write, before its answer. */
-  onWrite: (key: string) => void = () => {};
-  readonly #records = new MemoryStorage();
-
-  static async start(
-    schedule: pul.WorkflowSchedule | undefined,
-    { size = 1, body, areReplicas }: { size?: number; body?: Body; areReplicas?: boolean } = {},
-  ): Promise<Hosts> {
-    const hosts = new Hosts();
-    hosts.schedule = schedule;
-    const warn = (message: string, fields?: pul.LogFields) => {
-      if (fields?.entity ?? fields?.actor) hosts.warnings.push(`${message}: ${fields?.error}`);
-    };
-    let isApart = false;
-    hosts.cluster = await TestCluster.start(size, {
-      logger: { ...pul.silentLogger, warn },
-      configure: (options) => isApart ? { ...options, seeds: [] } : options,
-      onStart: ({ system }) => hosts.declare(system, body),
-    });
-    if (areReplicas) {
-      isApart = true;
-      hosts.cluster.partition(...hosts.cluster.nodes.map(({ index }) => [index]));
-    }
-    await hosts.cluster.advance(areReplicas ? 40_000 : 2_000);
-    return hosts;
-  }
-
-  get system(): pul.ActorSystem {
-    return this.cluster.nodes.find(({ state }) => state === "running")!.system;
-  }
-
-  declare(system: pul.ActorSystem, body?: Body): void {
-    pul.workflow("w", async (run, ...args) => {
-      await run.step("note", () => this.started.push(run.id));
-      return await body?.(run, ...args);
-    }, { system, backend: () => this.#open(), ...(this.schedule && { schedule: this.schedule }) });
-  }
-
-  async deploy(schedule: pul.WorkflowSchedule | undefined, index = 0): Promise<void> {
-    this.schedule = schedule;
-    await this.cluster.stop(index);
-    await this.cluster.restart(index);
-    await this.cluster.advance(2_000);
-  }
-
-  async skipTo(time: string): Promise<void> {
-    await this.cluster.skip(Date.parse(time) - hostOf(this.system).clock.wallTime());
-  }
-
-  async outage(ms: number): Promise<void> {
-    this.cluster.kill(0);
-    await this.cluster.skip(ms);
-    await this.cluster.restart(0);
-    await this.cluster.advance(5_000);
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.cluster[Symbol.asyncDispose]();
-  }
-
-  #open(): pul.EntityStorage {
-    const records = this.#records;
-    const written = <R>(key: string, answer: R) => {
-      this.writes++;
-      this.onWrite(key);
-      return answer;
-    };
-    return {
-      id: "shared",
-      load: (key) => records.load(key),
-      keys: (...query) => records.keys(...query),
-      readItems: (key, query) => records.readItems(key, query),
-      store: (key, ...write) => written(key, records.store(key, ...write)),
-      commit: (key, ...write) => written(key, records.commit(key, ...write)),
-      delete: (key, ...write) => written(key, records.delete(key, ...write)),
-      due: (until) => records.due(until),
-      count: () => records.count(),
-      close() {},
-    };
-  }
-}
+import { type Body, DAY, never } from "./rig.ts";
+import { AT_3, AT_4, Hosts, HOUR, iso, MINUTE } from "./schedule_rig.ts";
 
 test("a schedule starts one run without arguments for each planned time, which is its id and its plannedAt", async () => {
   const body: Body = (run, ...args) => [run.plannedAt, args, run.user];
@@ -160,7 +61,9 @@ test("after a downtime the latest missed time of a schedule runs, once", async (
 test("a crash between the start of a planned run and the write of the next time starts no second run", async () => {
   await using hosts = await Hosts.start(AT_3, { body: (run) => run.plannedAt });
   hosts.onWrite = (key) => {
-    if (key.includes(iso(1, "03:00"))) hosts.cluster.kill(0);
+    if (!key.includes(iso(1, "03:00"))) return;
+    hosts.cluster.kill(0);
+    return never();
   };
   await hosts.cluster.skip(4 * HOUR);
   assert.equal(hosts.cluster.at(0).state, "killed");
@@ -291,8 +194,49 @@ test("a malformed schedule is refused at once, and a date that never comes is lo
     message: /^Cannot use cron "0 25 \* \* \*" for workflow "w": its hour is "25", expected/,
   });
   assert.throws(declare({ ...AT_3, timeZone: "Berlin" }), /IANA time zone/);
+  assert.throws(declare({ ...AT_3, overlap: "queue" }), /"overlap".*"skip"/);
   assert.throws(declare({ ...AT_3, everyMs: 1 }), /"everyMs"/);
   assert.throws(() => chat("c", () => "", { schedule: AT_3 } as object), /"schedule"/);
   await using hosts = await Hosts.start({ cron: "0 3 30 2 *" });
   assert.match(hosts.warnings.join("\n"), /cannot be applied: .*it matches no date/);
+});
+
+/** How many failed runs the live page reports. */
+async function failedRuns({ cluster }: Hosts): Promise<number> {
+  await cluster.advance(5_000);
+  const overview = await viewerOf(cluster).text("view=overview");
+  return Number(/Failed runs workflow w (\d+)/.exec(overview)?.[1] ?? 0);
+}
+
+test("a business error is logged and counted in a scheduled run, but not in one that somebody has started", async () => {
+  const refuse = () => Promise.reject(new pul.PulsingBusinessError(401, "no token"));
+  const body: Body = (run, round = 1) => round < 2 ? run.continueWith(2) : run.step("up", refuse);
+  await using hosts = await Hosts.start(AT_3, { body });
+  await hosts.run("by-hand").start();
+  await assert.rejects(hosts.run("by-hand").result(), /no token/);
+  assert.deepEqual([hosts.warnings, await failedRuns(hosts)], [[], 0]);
+  await hosts.skipTo(iso(1, "04:00"));
+  assert.match(hosts.warnings.join("\n"), /^a workflow has failed: .*no token$/);
+  assert.equal(await failedRuns(hosts), 1);
+});
+
+test("a scheduled run is reported if its child is cancelled, but not if it is cancelled itself", async () => {
+  const body: Body = (run) => run.plannedAt ? run.child("c", pul.workflow("w")) : run.waitFor("go");
+  await using hosts = await Hosts.start(AT_3, { body });
+  await hosts.skipTo(iso(2, "04:00"));
+  await hosts.run(iso(1, "03:00")).cancel();
+  await hosts.cluster.advance(5_000);
+  assert.deepEqual([hosts.warnings, await failedRuns(hosts)], [[], 0]);
+  await hosts.run([iso(2, "03:00"), "c#1"]).cancel();
+  await hosts.cluster.advance(5_000);
+  assert.match(hosts.warnings.join("\n"), /^a workflow has failed: .*cancelled[^\n]*$/);
+  assert.equal(await failedRuns(hosts), 1);
+});
+
+test("a schedule in the form of AWS runs as it is read, with one warning", async () => {
+  await using hosts = await Hosts.start({ cron: "0 10 * * ? *" });
+  assert.deepEqual(hosts.logged.map(({ suggestion }) => suggestion), ["0 10 * * *"]);
+  await hosts.skipTo(iso(1, "02:00"));
+  assert.deepEqual(hosts.started, [iso(1, "00:10"), iso(1, "01:10")]);
+  assert.match(hosts.warnings.join("\n"), /^[^\n]*first field is read as seconds[^\n]*$/);
 });

@@ -442,7 +442,10 @@ export interface NodeReport extends ServiceFigures {
     /** Why one of them is paused. */
     readonly error: string;
   }[];
-  /** The same for the runs that have failed on the node within a day, except by a business error. */
+  /**
+   * The same for the runs that have failed on the node within a day. A business error counts only
+   * in a scheduled run.
+   */
   readonly failedRuns?: NodeReport["pausedRuns"];
   /** What this node fails to read or store, the latest first; absent if all is well. */
   readonly storageTroubles?: readonly {

@@ -12,6 +12,7 @@ import {
   check,
   isText,
   nonEmptyText,
+  oneOf,
   type OptionTable,
   readOptionBag,
   required,
@@ -48,6 +49,7 @@ const ITEM = /^(?:(?:[*?]|(?<from>\w+)-(?<to>\w+))(?:\/(?<step>\d+))?|(?<only>\w
 const OPTIONS = {
   cron: required(nonEmptyText),
   timeZone: withDefault(check<string>('an IANA time zone, such as "Europe/Oslo"', isZone), "UTC"),
+  overlap: withDefault(oneOf("allow", "skip"), "allow"),
 } satisfies OptionTable<WorkflowSchedule>;
 
 /**

@@ -65,8 +65,8 @@ export interface WorkflowOptions<Args extends unknown[] = unknown[]> extends
 /**
  * When a workflow starts by itself. The id of each run is its planned time as ISO text.
  *
- * Runs may overlap. After a downtime, only the latest missed time runs. A new or changed schedule
- * catches nothing up.
+ * After a downtime, only the latest missed time runs. A new or changed schedule catches nothing up.
+ * Nobody awaits a scheduled run, so its failure is logged even if it is a `PulsingBusinessError`.
  *
  * @category Workflows
  */
@@ -82,6 +82,14 @@ export interface WorkflowSchedule {
    * @default "UTC"
    */
   readonly timeZone?: string;
+  /**
+   * What happens at a planned time while the schedule's last run has not ended: `"allow"` starts
+   * another run, and `"skip"` leaves that time out and logs a warning. A run that is queued, waiting
+   * or paused has not ended.
+   *
+   * @default "allow"
+   */
+  readonly overlap?: "allow" | "skip";
 }
 
 /**

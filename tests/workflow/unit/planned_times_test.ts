@@ -1,6 +1,9 @@
 import assert from "node:assert/strict";
 import { loadCron, nextCronTime } from "../../../lib/services/entity/cron.ts";
-import { planSchedule } from "../../../lib/services/workflow/schedule/planned_times.ts";
+import {
+  planSchedule,
+  previousTime,
+} from "../../../lib/services/workflow/schedule/planned_times.ts";
 import { test } from "../../harness.ts";
 
 test("planSchedule finds the latest of a year of missed seconds", async () => {
@@ -30,4 +33,21 @@ test("planSchedule finds the time that counting finds, also while the clocks cha
       }
     }
   }
+});
+
+test("previousTime undoes a step to the next time, also over years and while the clocks change", async () => {
+  await loadCron();
+  const timeZone = "Europe/Berlin";
+  for (const cron of ["* * * * * *", "30 2 * * *", "*/40 * * * *", "0 0 29 2 *"]) {
+    for (const change of [Date.UTC(2000, 2, 26, 1), Date.UTC(2000, 9, 29, 1)]) {
+      let time = nextCronTime(cron, timeZone, change - 7_200_000)!;
+      for (let steps = 0; steps < 5; steps++) {
+        const nextAt = nextCronTime(cron, timeZone, time)!;
+        assert.equal(previousTime({ cron, timeZone, nextAt }), time, `${cron} at ${nextAt}`);
+        time = nextAt;
+      }
+    }
+  }
+  const first = { cron: "0 0 29 2 *", timeZone: "UTC", nextAt: Date.UTC(1972, 1, 29) };
+  assert.equal(previousTime(first), undefined);
 });

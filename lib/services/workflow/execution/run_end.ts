@@ -9,6 +9,7 @@ import { isPulsingError } from "../../../base/errors.ts";
 import { shortText } from "../../../actors/system/node_log.ts";
 import { cancelled } from "../errors.ts";
 import type { ErrorFields } from "../journal/error_fields.ts";
+import type { History } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { RunRecord } from "../journal/journal_records.ts";
 import type { RunEnvironment } from "../run_environment.ts";
@@ -54,16 +55,15 @@ function lastRecord(
   { outcome, culprit, abortIndex, isForced }: Ending,
 ): RunRecord & { readonly kind: "end" } {
   const { entity, values, label } = env;
-  if ("error" in outcome && !isExpected(outcome.error)) {
-    entity.warn("a workflow has failed", { error: outcome.error });
-  }
+  const isReported = "error" in outcome && needsAttention(outcome.error, journal.history);
+  if (isReported) entity.warn("a workflow has failed", { error: outcome.error });
   if (journal.history.cancel !== undefined) {
     const error = values.encodeError(cancelled(label));
     return { kind: "end", state: "cancelled", error, ...(isForced && { isForced }) };
   }
   if ("error" in outcome) {
     const error = values.encodeError(outcome.error);
-    if (!isExpected(outcome.error)) countFailure(env, outcome.error);
+    if (isReported) countFailure(env, outcome.error);
     return { kind: "end", state: "failed", error, culprit, ...(abortIndex && { abortIndex }) };
   }
   try {
@@ -79,6 +79,11 @@ function countFailure(env: RunEnvironment, error: unknown): void {
   env.services.service(TroubledRuns).add("failed", env, { error: shortText(error), expiresAt });
 }
 
-function isExpected(error: unknown): boolean {
-  return isPulsingError(error, "business") || isPulsingError(error, "cancelled");
+/**
+ * Whether an error is logged and counted. A business error or a cancelled child is left to the
+ * caller of `result`, but a scheduled run has no such caller.
+ */
+function needsAttention(error: unknown, { start, cancel }: History): boolean {
+  if (start?.plannedAt !== undefined && cancel === undefined) return true;
+  return !isPulsingError(error, "business") && !isPulsingError(error, "cancelled");
 }

@@ -14,9 +14,12 @@ import type { WorkflowSchedule } from "../workflow_types.ts";
  */
 const ON_TIME_MS = 60_000;
 
+/** The options of a schedule that decide its times. */
+type Calendar = Required<Pick<WorkflowSchedule, "cron" | "timeZone">>;
+
 /** A schedule as it is stored. The names of its fields are fixed. */
-export interface StoredSchedule extends Required<WorkflowSchedule> {
-  /** The first planned time whose run has not been started. */
+export interface StoredSchedule extends Calendar {
+  /** The first planned time that has been neither started nor skipped. */
   readonly nextAt: number;
 }
 
@@ -34,14 +37,25 @@ export interface SchedulePlan {
  * @throws {RangeError} The cron expression or its time zone is invalid, or it never matches.
  */
 export function planSchedule(
-  declared: Required<WorkflowSchedule>,
+  declared: Calendar,
   stored: StoredSchedule | undefined,
   now: number,
 ): SchedulePlan {
+  const { cron, timeZone } = declared;
   const firstAt = firstOpenTime(declared, stored, now);
-  if (firstAt > now) return { plannedAt: undefined, schedule: { ...declared, nextAt: firstAt } };
+  if (firstAt > now) return { plannedAt: undefined, schedule: { cron, timeZone, nextAt: firstAt } };
   const plannedAt = latestTime(declared, firstAt, now);
-  return { plannedAt, schedule: { ...declared, nextAt: timeAfter(declared, plannedAt) } };
+  return { plannedAt, schedule: { cron, timeZone, nextAt: timeAfter(declared, plannedAt) } };
+}
+
+/** The time of a stored schedule that comes just before its next one, if it has any since 1970. */
+export function previousTime(stored: StoredSchedule): number | undefined {
+  const { nextAt } = stored;
+  for (let spanMs = 2_000; spanMs < 2 * nextAt; spanMs *= 2) {
+    const time = timeAfter(stored, Math.max(0, nextAt - spanMs));
+    if (time < nextAt) return latestTime(stored, time, nextAt - 1);
+  }
+  return undefined;
 }
 
 /**
@@ -49,7 +63,7 @@ export function planSchedule(
  * lose a time that has just come and that both declarations have.
  */
 function firstOpenTime(
-  declared: Required<WorkflowSchedule>,
+  declared: Calendar,
   stored: StoredSchedule | undefined,
   now: number,
 ): number {
@@ -65,7 +79,7 @@ function firstOpenTime(
  * The latest scheduled time up to `now`. It uses a binary search, since a long downtime may have
  * missed millions of times.
  */
-function latestTime(schedule: Required<WorkflowSchedule>, firstAt: number, now: number): number {
+function latestTime(schedule: Calendar, firstAt: number, now: number): number {
   let latest = firstAt;
   let bound = now; // no scheduled time lies between `bound` and `now`
   while (timeAfter(schedule, latest) <= now) {
@@ -77,7 +91,7 @@ function latestTime(schedule: Required<WorkflowSchedule>, firstAt: number, now: 
   return latest;
 }
 
-function timeAfter({ cron, timeZone }: Required<WorkflowSchedule>, after: number): number {
+function timeAfter({ cron, timeZone }: Calendar, after: number): number {
   const time = nextCronTime(cron, timeZone, after);
   if (time !== undefined) return time;
   throw new RangeError(`Cannot use cron "${cron}": it matches no date`);

@@ -16,19 +16,27 @@ import {
   loadCron,
   type ScheduleHost,
   type SideWork,
+  warnOfAwsCron,
 } from "../../entity/workflow_support.ts";
 import { admitFormat3 } from "../journal/journal_format.ts";
 import { callRun } from "../messages/run_calls.ts";
-import type { WorkflowDefinition } from "../workflow_types.ts";
-import { planSchedule, type StoredSchedule } from "./planned_times.ts";
+import type { RunState, RunStatus, WorkflowDefinition } from "../workflow_types.ts";
+import { planSchedule, previousTime, type StoredSchedule } from "./planned_times.ts";
 
 /** The name of the timer and of the method that it calls. Both are stored, so it is fixed. */
 const TIMER = "followSchedule";
 const FEATURE = 'the option "schedule"';
+const OPEN_STATES: readonly RunState[] = ["queued", "running", "waiting"];
+const SKIPPED = "a scheduled run is skipped because the last one has not ended";
 
 /** The part of the entity's state that only the scheduler has. */
 export interface SchedulerState {
   schedule?: StoredSchedule;
+  /**
+   * The planned time of the last run that the schedule has started or is starting. A host of 0.5.0
+   * keeps this field, but does not update it.
+   */
+  lastRunAt?: number | undefined;
 }
 
 /** Keeps the schedule of one workflow, from `onStart` of its entity until `onStop`. */
@@ -51,21 +59,59 @@ export class Scheduler implements SideWork {
    */
   async follow(): Promise<void> {
     const entity = this.#entity;
+    const { state } = this.#fields;
     const { name: workflow, schedule: declared } = this.#definition;
     if (declared === undefined) return entity.delete();
     admitFormat3({ env: { workflow, entity } }, FEATURE);
+    warnOfAwsCron(declared.cron, entity);
     await loadCron();
     const now = entity.services.clock.wallTime();
-    const { plannedAt, schedule } = planSchedule(declared, this.#fields.state.schedule, now);
-    if (plannedAt !== undefined) {
-      const to = { workflow, id: new Date(plannedAt).toISOString() };
-      await callRun(entity.services, { to, method: "startPlanned", argument: plannedAt });
-    }
-    this.#fields.state.schedule = schedule;
+    const { plannedAt, schedule } = planSchedule(declared, state.schedule, now);
+    if (declared.overlap === "skip") await this.#startAlone(plannedAt);
+    else if (plannedAt !== undefined) await this.#start(plannedAt);
+    state.schedule = schedule;
     entity.setTimer(TIMER, schedule.nextAt);
   }
 
   finish(): undefined {}
+
+  /**
+   * Starts the run that is due, if any, unless the last one is open.
+   *
+   * The decision is stored before the start, and whoever finds it stored repeats the start. So a
+   * host that takes over cannot miss a run that a crashed or frozen host was starting.
+   */
+  async #startAlone(plannedAt: number | undefined): Promise<void> {
+    const { state } = this.#fields;
+    const { schedule: stored, lastRunAt } = state;
+    if (stored === undefined) return;
+    if (lastRunAt === undefined) state.lastRunAt = previousTime(stored); // before "cron" may change
+    else if (lastRunAt >= stored.nextAt) await this.#start(lastRunAt);
+    if (plannedAt === undefined || plannedAt === lastRunAt) return;
+    // The previous time may have a run that a host of 0.5.0 has started, or somebody by hand.
+    for (const time of new Set([state.lastRunAt, previousTime(stored)])) {
+      if (time === undefined) continue;
+      const status = await this.#call<RunStatus>(time, "status", 0);
+      if (!OPEN_STATES.includes(status.state)) continue;
+      state.lastRunAt = time;
+      const openState = status.paused ? "paused" : status.state;
+      const fields = { skipped: idOf(plannedAt), open: idOf(time), state: openState };
+      return this.#entity.warn(SKIPPED, fields);
+    }
+    state.lastRunAt = plannedAt;
+    await this.#entity.save();
+    await this.#start(plannedAt);
+  }
+
+  async #start(plannedAt: number): Promise<void> {
+    await this.#call(plannedAt, "startPlanned", plannedAt);
+    this.#fields.state.lastRunAt = plannedAt;
+  }
+
+  #call<Answer>(plannedAt: number, method: string, argument: unknown): Promise<Answer> {
+    const to = { workflow: this.#definition.name, id: idOf(plannedAt) };
+    return callRun(this.#entity.services, { to, method, argument });
+  }
 }
 
 /**
@@ -78,4 +124,8 @@ export async function keepSchedule(workflow: string, host: ScheduleHost): Promis
   if (!host.ownsSchedule) return;
   const to = { workflow, id: SCHEDULE_KEY };
   await callRun(host.services, { to, method: TIMER, argument: undefined });
+}
+
+function idOf(plannedAt: number): string {
+  return new Date(plannedAt).toISOString();
 }
