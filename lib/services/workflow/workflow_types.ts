@@ -193,6 +193,11 @@ export interface WorkflowContext {
     options?: WaitForOptions,
   ): Promise<{ name: Name; value: T }>;
   /**
+   * Takes the oldest event of this name, as the first overload does. TypeScript picks the first
+   * overload for a name of type `any`, and the last one for `Parameters` and `ReturnType`.
+   */
+  waitFor<T = unknown>(name: string, options?: WaitForOptions): Promise<T>;
+  /**
    * Starts a run of a workflow exactly once, and waits for its end. The wait needs no memory.
    *
    * The child's id is this run's, as an array, and the name with its count: `["r1", "ask#3"]`. It
