@@ -72,7 +72,8 @@ async function main(): Promise<void> {
   const pool = await ThreadCounter.pool({ system, size: 1, placement: "worker" });
   const member = pool.$members()[0]!;
   await member.begin();
-  await count("worker", () => oneByOne(member), member);
+  const neighbour = await ThreadCounter.spawn({ system, placement: "worker" });
+  await count("worker", () => oneByOne(neighbour), member);
   await count("pool", () => oneByOne(pool), member);
   const map = () => Array.fromAsync(pool.$map(VALUES, (one, value) => one.echo(value)));
   await count("map", map, member);

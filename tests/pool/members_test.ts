@@ -93,6 +93,37 @@ test("a lost member is replaced with its index and arguments", async () => {
   assert.deepEqual(await tags(), before);
 });
 
+test("indexOnNode counts from 0 on each node, through replacements and deploys", async () => {
+  await using cluster = await quietCluster(3);
+  await using pool = await Scorer.pool({
+    system: cluster.systems[0],
+    size: 6,
+    placement: "remote",
+    args: (_index, { indexOnNode }) => [indexOnNode],
+  });
+  const places = async () => {
+    const all = await cluster.run(Promise.all(pool.$members().map((one) => one.who())));
+    const nodeIds = cluster.nodes.map(({ system }) => system.nodeId);
+    return all.map(({ nodeId, tag }) => `${nodeIds.indexOf(nodeId)}:${tag}`);
+  };
+  const before = await places();
+  assert.deepEqual(before.toSorted(), ["1:0", "1:1", "1:2", "2:0", "2:1", "2:2"]);
+  for (const lost of [[2], [4, 0], [1, 5, 3]]) {
+    const members = pool.$members();
+    await cluster.run(Promise.all(lost.map((index) => members[index]!.$kill())));
+    await cluster.advance(6_000);
+    assert.deepEqual(await places(), before);
+  }
+  for (const index of [1, 2, 1]) {
+    await cluster.stop(index);
+    await cluster.advance(1_000);
+    assert.deepEqual((await places()).sort(), [...range(6)].map((n) => `${3 - index}:${n}`));
+    await cluster.restart(index);
+    await cluster.until(() => `${spreadOf(pool, cluster.systems)}` === "0,3,3");
+    assert.deepEqual((await places()).sort(), before.toSorted());
+  }
+});
+
 test("the replacement of a distant member gets the arguments as they were at the start", async () => {
   await using cluster = await quietCluster(2);
   const list = [1];

@@ -1,11 +1,13 @@
 /** The members of the pools in these tests. */
 
+import { existsSync } from "node:fs";
 import process from "node:process";
 import { threadId } from "node:worker_threads";
 import { TestCluster, type TestClusterOptions } from "../../lib/testing/mod.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { sleep } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
+import { blockFor } from "../system/blocking.ts";
 
 class ScorerClass {
   readonly tag: unknown;
@@ -45,6 +47,59 @@ export const Scorer: pul.RemoteClass<typeof ScorerClass> = pul.remote(ScorerClas
 });
 
 export type ScorerProxy = pul.ActorProxy<InstanceType<typeof Scorer>>;
+
+/** Handles one call at a time, and ignores cancellation. With `Infinity` it is stuck. */
+class SleeperClass {
+  async sleep(ms: number): Promise<number> {
+    await (ms === Infinity ? new Promise(() => {}) : pause(pul.context().system, ms));
+    return ms;
+  }
+  async *ticks(ms: number): AsyncGenerator<number> {
+    yield 0;
+    yield await this.sleep(ms);
+  }
+}
+
+export const Sleeper: pul.RemoteClass<typeof SleeperClass> = pul.remote(SleeperClass, {
+  name: "Sleeper",
+  concurrency: "sequential",
+});
+
+export type SleeperPool = pul.Pool<SleeperClass>;
+
+/** Hangs by blocking its thread, for as long as a file exists. */
+class BlockerClass {
+  readonly #file: string;
+  constructor(file: string) {
+    this.#file = file;
+  }
+  parse(n: number, hangs: boolean): number {
+    while (hangs && existsSync(this.#file)) blockFor(20);
+    return n;
+  }
+  async hangLater(): Promise<void> {
+    await new Promise((resolve) => setTimeout(resolve, 1));
+    this.parse(0, true);
+  }
+  thread(): number {
+    return threadId;
+  }
+}
+
+export const Blocker: pul.RemoteClass<typeof BlockerClass> = pul.remote(BlockerClass, {
+  name: "Blocker",
+  module: import.meta.url,
+});
+
+/** Waits on the clock of a system, which may be simulated. */
+export function pause(system: pul.ActorSystem, ms: number): Promise<void> {
+  return sleep(hostOf(system).clock, ms);
+}
+
+/** The ids of the members, in the order of their indexes. */
+export function idsOf(pool: { $members(): { $ref: pul.ActorRef }[] }): string[] {
+  return pool.$members().map(({ $ref }) => $ref.actorId);
+}
 
 /** A simulated cluster whose node 0 drives. */
 export function quietCluster(size: number, options: TestClusterOptions = {}): Promise<TestCluster> {

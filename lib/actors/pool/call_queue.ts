@@ -7,13 +7,19 @@
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { Line, type Place } from "../../base/platform/line.ts";
+import type { HeldMember } from "./held_member.ts";
 
 /** A running actor of a pool. */
 export interface PoolMember {
   readonly index: number;
+  readonly indexOnNode: number;
   readonly ref: ActorRef;
   /** How many calls and items it is working on. */
   calls: number;
+  /** How many callers wait for an answer of it or read a stream, in the pool or past it. */
+  callers: number;
+  /** How many probes it has yet to answer. Meanwhile it gets no calls. */
+  probes: number;
   /** Set when the member is retired, and called when its last call has ended. */
   onIdle: (() => void) | undefined;
 }
@@ -22,6 +28,8 @@ export interface PoolMember {
 export interface WaitingCall {
   /** Where it waits. {@link CallQueue.wait} sets it. */
   place: Place<WaitingCall> | undefined;
+  /** The member that its caller holds, if that is an item of `$map`. */
+  readonly held: HeldMember | undefined;
   /** Takes the member, and later returns it with {@link CallQueue.release}. It must not throw. */
   begin(member: PoolMember): void;
   /** Called in place of `begin` when the pool ends. */
@@ -37,7 +45,10 @@ export class CallQueue {
   /** Calls that are repeated because their member was lost. They are served first. */
   readonly #repeated = new Line<WaitingCall>();
   readonly #fresh = new Line<WaitingCall>();
+  /** The held members for which calls may be waiting. */
+  readonly #held = new Set<HeldMember>();
   #isDispatching = false;
+  /** Calls, items and probes that have not ended. */
   #running = 0;
   #onIdle: (() => void) | undefined = undefined;
   /** The error that all waiting and later calls get, once the pool has ended. */
@@ -77,13 +88,16 @@ export class CallQueue {
     if (this.#end !== undefined) return call.fail(this.#end);
     const line = kind === "fresh" ? this.#fresh : this.#repeated;
     call.place = line.add(call);
+    if (call.held !== undefined) {
+      call.held.waiting.add(call);
+      this.#held.add(call.held);
+    }
     this.#dispatch();
   }
 
   /** Removes a call, if it still waits. */
   leave(call: WaitingCall): void {
-    this.#fresh.delete(call.place);
-    this.#repeated.delete(call.place);
+    this.#delete(call);
     this.#reportIdle();
   }
 
@@ -92,6 +106,19 @@ export class CallQueue {
     member.calls--;
     this.#running--;
     if (member.calls === 0) member.onIdle?.();
+    this.#dispatch();
+    this.#reportIdle();
+  }
+
+  /** Gives a member no calls until {@link CallQueue.endProbe}. */
+  beginProbe(member: PoolMember): void {
+    member.probes++;
+    this.#running++;
+  }
+
+  endProbe(member: PoolMember): void {
+    member.probes--;
+    this.#running--;
     this.#dispatch();
     this.#reportIdle();
   }
@@ -118,14 +145,43 @@ export class CallQueue {
     this.#isDispatching = true;
     while (this.waiting > 0) {
       const member = this.#takeFree();
-      if (member === undefined) break;
-      this.#next().begin(member);
+      if (member !== undefined) this.#next().begin(member);
+      else if (this.#held.size === 0 || !this.#lend()) break;
     }
     this.#isDispatching = false;
   }
 
+  /**
+   * Begins a call of an item on the member that the item holds; returns whether there was one.
+   *
+   * The items that such a call may be part of do not count towards `callsPerMember`. So the
+   * innermost calls always find room, and do not all run at once.
+   */
+  #lend(): boolean {
+    for (const held of this.#held) {
+      const { member, places, waiting: [call] } = held;
+      const hasRoom = member.probes === 0 && member.calls - places < this.#callsPerMember;
+      if (call === undefined) this.#held.delete(held);
+      if (call === undefined || !hasRoom || !held.isHeld) continue;
+      this.#delete(call);
+      member.calls++;
+      this.#running++;
+      call.begin(member);
+      return true;
+    }
+    return false;
+  }
+
   #next(): WaitingCall {
-    return (this.#repeated.shift() ?? this.#fresh.shift()) as WaitingCall; // never both empty
+    const call = (this.#repeated.shift() ?? this.#fresh.shift()) as WaitingCall; // never both empty
+    call.held?.waiting.delete(call);
+    return call;
+  }
+
+  #delete(call: WaitingCall): void {
+    this.#fresh.delete(call.place);
+    this.#repeated.delete(call.place);
+    call.held?.waiting.delete(call);
   }
 
   /** Takes the member with the fewest calls, if that one has room. */
@@ -136,7 +192,8 @@ export class CallQueue {
     for (let step = 0; step < members.length && best?.calls !== 0; step++) {
       const position = (first + step) % members.length;
       const member = members[position];
-      if (member === undefined || member.calls >= (best?.calls ?? this.#callsPerMember)) continue;
+      if (member === undefined || member.probes > 0) continue;
+      if (member.calls >= (best?.calls ?? this.#callsPerMember)) continue;
       best = member;
       this.#position = position + 1;
     }

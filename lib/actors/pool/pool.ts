@@ -29,6 +29,8 @@ import type { MapOptions } from "../system/pool_types.ts";
 import { type HostedSystem, hostOf } from "../system/services/service_host.ts";
 import { within } from "../system/services/waiting.ts";
 import type { AnyPoolOptions } from "../system/remote.ts";
+import type { PoolMember } from "./call_queue.ts";
+import { MemberTarget } from "./member_target.ts";
 import { mapItems } from "./pool_map.ts";
 import { poolSettings } from "./pool_settings.ts";
 import { PoolTarget } from "./pool_target.ts";
@@ -83,7 +85,7 @@ class ActorPool {
   readonly #pool: RunningPool;
   readonly #ref: ActorRef;
   readonly #options: CallOptions | undefined;
-  readonly #proxies = new WeakMap<ActorRef, AnyProxy>();
+  readonly #proxies = new WeakMap<PoolMember, AnyProxy>();
 
   constructor(pool: RunningPool, ref: ActorRef, options: CallOptions | undefined) {
     this.#pool = pool;
@@ -110,9 +112,11 @@ class ActorPool {
   }
 
   $members(): AnyProxy[] {
-    return this.#pool.roster.members.map(({ ref }) => {
-      const proxy = this.#proxies.get(ref) ?? this.#pool.proxyOf(ref, this.#options);
-      this.#proxies.set(ref, proxy);
+    const pool = this.#pool;
+    return pool.roster.members.map((member) => {
+      const proxy = this.#proxies.get(member) ??
+        pool.proxyOf(new ActorRef(new MemberTarget(pool.parts.node.clock, member)), this.#options);
+      this.#proxies.set(member, proxy);
       return proxy;
     });
   }

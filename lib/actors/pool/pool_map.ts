@@ -20,6 +20,7 @@ import { captureSender, resumeCall } from "../actor/current_call.ts";
 import { asError, PulsingRuntimeError } from "../../base/errors.ts";
 import { type AsyncValues, captureValues } from "../../base/platform/async_scope.ts";
 import { Line } from "../../base/platform/line.ts";
+import { HeldMember, heldMemberOf } from "./held_member.ts";
 import { ItemTarget } from "./item_target.ts";
 import type { RunningPool } from "./running_pool.ts";
 import type { PoolMember, WaitingCall } from "./call_queue.ts";
@@ -73,6 +74,9 @@ class MapRun<I, R> {
   readonly #plan: MapPlan<I, R>;
   /** The async context of the loop, including its current message. `work` runs in it. */
   readonly #values: AsyncValues | undefined;
+  /** The member that the loop's own code holds, if the loop runs in an item of another one. */
+  readonly #outer: HeldMember | undefined;
+  readonly #held = new WeakMap<PoolMember, HeldMember>();
   readonly #signal: AbortSignal | undefined;
   readonly #cancel = callGroup();
   readonly #callOptions: CallOptions;
@@ -97,6 +101,7 @@ class MapRun<I, R> {
     this.#plan = plan;
     const sender = captureSender(pool.parts.node, options);
     this.#values = sender.resume(captureValues);
+    this.#outer = heldMemberOf(pool.queue);
     this.#signal = sender.signal;
     this.#callOptions = { ...options, signal: this.#cancel.signal };
     const isAsync = typeof items === "object" && Symbol.asyncIterator in items;
@@ -157,7 +162,9 @@ class MapRun<I, R> {
           this.#sourceFailure = { error: refusal }; // a pool that drains finishes the open items
           break;
         }
-        this.#add(step.value);
+        const task: Task<I> = { item: step.value, position: this.#read, attempts: 0 };
+        this.#read++;
+        this.#wait(task, "fresh");
       }
       if (this.#source === "reading") this.#source = "ended";
     } catch (error) {
@@ -173,16 +180,11 @@ class MapRun<I, R> {
     return this.#waiting.size === 0 && this.#read - this.#taken < most;
   }
 
-  #add(item: I): void {
-    const task: Task<I> = { item, position: this.#read, attempts: 0 };
-    this.#read++;
-    this.#wait(task, "fresh");
-  }
-
   #wait(task: Task<I>, kind: "fresh" | "repeated"): void {
     if (this.#failure !== undefined) return;
     const call: WaitingCall = {
       place: undefined,
+      held: this.#outer,
       begin: (member) => {
         this.#waiting.delete(ownPlace);
         void this.#attempt(task, member);
@@ -197,8 +199,10 @@ class MapRun<I, R> {
     this.#room.wake();
     const target = new ItemTarget(this.#pool, member);
     const proxy = this.#pool.proxyOf(new ActorRef(target), this.#callOptions);
+    const held = this.#held.get(member) ?? this.#hold(member);
+    held.items++;
     try {
-      const result = await resumeCall(this.#values, () => this.#plan.work(proxy, task.item));
+      const result = await resumeCall(held.values, () => this.#plan.work(proxy, task.item));
       this.#finish(task, result);
     } catch (error) {
       if (!target.isRefused) task.attempts++;
@@ -206,8 +210,15 @@ class MapRun<I, R> {
       else if (task.attempts < this.#plan.attempts) this.#wait(task, "repeated");
       else this.#fail(usedUp(task, member, error));
     }
-    target.release();
+    held.items--;
+    this.#pool.queue.release(member);
     this.progress.wake(); // last, so that the member's next call leaves before the loop's body runs
+  }
+
+  #hold(member: PoolMember): HeldMember {
+    const held = resumeCall(this.#values, () => new HeldMember(this.#pool.queue, member));
+    this.#held.set(member, held);
+    return held;
   }
 
   #finish({ position }: Task<I>, result: Awaited<R>): void {

@@ -2,7 +2,14 @@
 
 import { checkPlacement, type PlacementOption } from "../actor/spawn_options.ts";
 import { MAX_POOL_SIZE } from "../../base/fixed_limits.ts";
-import { abortSignal, check, checkOptions, duration, integer } from "../../base/options.ts";
+import {
+  abortSignal,
+  check,
+  checkOptions,
+  duration,
+  integer,
+  positive,
+} from "../../base/options.ts";
 import { randomId } from "../../base/platform/random.ts";
 import { keepArguments } from "../system/node/kept_arguments.ts";
 import {
@@ -15,6 +22,7 @@ import type { PlacementParts } from "../system/placement/placement.ts";
 import type { AnyPoolOptions } from "../system/remote.ts";
 
 const DEFAULT_WAIT_MS = 30_000;
+const DEFAULT_STUCK_MS = 30_000;
 const ID_DIGITS = 8;
 
 const OWN_OPTIONS = {
@@ -24,6 +32,7 @@ const OWN_OPTIONS = {
     (args) => Array.isArray(args) || typeof args === "function",
   ),
   callsPerMember: integer(1),
+  stuckMs: positive,
   timeoutMs: duration,
   signal: abortSignal,
 };
@@ -37,11 +46,13 @@ export interface PoolSettings {
   readonly placement: PlacementOption;
   readonly size: number | undefined;
   readonly callsPerMember: number;
+  /** How long a member may stay silent after a caller has given up. */
+  readonly stuckMs: number;
   /** How long the start waits for a node. */
   readonly waitMs: number;
   /** The options that all members share. */
   readonly spawnOptions: PlacedOptions;
-  argsOf(index: number): readonly unknown[];
+  argsOf(index: number, place: { readonly indexOnNode: number }): readonly unknown[];
 }
 
 /**
@@ -56,9 +67,10 @@ export function poolSettings(
   options: AnyPoolOptions,
 ): PoolSettings {
   const usual = cluster.isVisitor ? "remote" : "local";
-  const { size, args = [], callsPerMember, signal, placement = usual, ...spawnOptions } = options;
+  const { size, args = [], callsPerMember, stuckMs, signal, placement = usual, ...spawnOptions } =
+    options;
   const { timeoutMs } = options;
-  checkOptions("a pool", { size, args, callsPerMember, timeoutMs, signal }, OWN_OPTIONS);
+  checkOptions("a pool", { size, args, callsPerMember, stuckMs, timeoutMs, signal }, OWN_OPTIONS);
   checkPlacement(placement);
   for (const name of ["name", "unique"]) {
     if (Reflect.get(options, name) === undefined) continue;
@@ -74,6 +86,7 @@ export function poolSettings(
     placement,
     size,
     callsPerMember: callsPerMember ?? 1,
+    stuckMs: stuckMs ?? DEFAULT_STUCK_MS,
     waitMs: timeoutMs ?? DEFAULT_WAIT_MS,
     spawnOptions,
     argsOf: typeof args === "function" ? args : fixedArgs(args),

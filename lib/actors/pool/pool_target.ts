@@ -15,7 +15,8 @@ import { PulsingRuntimeError } from "../../base/errors.ts";
 import { isActorGone } from "../../base/failed_calls.ts";
 import { machineOf } from "../../base/platform/clock.ts";
 import { rejectSoon } from "../../base/platform/microtask.ts";
-import { isMethodsAnswer, type RunningPool } from "./running_pool.ts";
+import { heldMemberOf } from "./held_member.ts";
+import type { RunningPool } from "./running_pool.ts";
 import type { PoolMember, WaitingCall } from "./call_queue.ts";
 
 /** A call on its way to a member. */
@@ -80,6 +81,7 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
       const { promise: reply, resolve, reject } = Promise.withResolvers();
       const waiting: WaitingCall = {
         place: undefined,
+        held: sender.resume(() => heldMemberOf(queue)),
         begin: (member) => resolve(sender.run(() => this.#send(call, member))),
         fail: reject,
       };
@@ -94,31 +96,37 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
     const { parts: { resolver }, queue, roster } = this.#pool;
     const { target } = member.ref;
     let isTaken = true;
-    const release = () => {
-      if (!isTaken) return;
-      isTaken = false;
-      queue.release(member);
-    };
     const onRefused = (error: Error) => {
       if (!isActorGone(error)) return refused(error, undefined);
       roster.lose(member, error);
       const reply = this.#wait(call, "repeated");
-      release();
+      isTaken = false;
+      member.callers--;
+      queue.release(member);
       return reply;
     };
+    member.callers++;
+    let answer: unknown;
     try {
       const payload = call.copy === undefined
         ? call.payload
         : resolver.payloadFor(target.actorId, call.payload, call.copy);
-      const answer = await target.ask(call.method, payload, call.sender.optionsLeft(), onRefused);
-      if (answer instanceof ReplyStream) whenStreamEnds(answer, release);
-      else release();
-      return answer;
+      answer = await target.ask(call.method, payload, call.sender.optionsLeft(), onRefused);
     } catch (error) {
-      if (isTaken && !isMethodsAnswer(error)) this.#pool.releaseWhenFree(member);
-      else release();
+      if (!isTaken) throw error;
+      this.#pool.callFailed(member, error);
+      queue.release(member);
       throw error;
     }
+    if (!isTaken) return answer;
+    if (answer instanceof ReplyStream) {
+      const stream = this.#pool.follow(member, answer, call.sender.signal);
+      whenStreamEnds(stream, () => queue.release(member));
+      return stream;
+    }
+    member.callers--;
+    queue.release(member);
+    return answer;
   }
 
   /** Copies the arguments of a call that waits, since its caller may go on changing them. */

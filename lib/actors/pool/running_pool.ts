@@ -7,18 +7,21 @@
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
-import { LIST_METHODS } from "../actor/classes/methods.ts";
 import { type AnyProxy, standInProxy, typedProxy } from "../actor/classes/proxy.ts";
-import { outsideCalls } from "../actor/current_call.ts";
+import { ReplyStream, whenStreamEnds } from "../actor/reply_stream.ts";
 import type { EndMode } from "../actor/stop_options.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
-import { isActorGone } from "../../base/failed_calls.ts";
+import { effectOfFailedCall } from "../../base/failed_calls.ts";
 import { isPython } from "../system/placement/placed_class.ts";
 import type { Placement, PlacementParts } from "../system/placement/placement.ts";
 import { asOneWait, untilAborted } from "../system/services/waiting.ts";
 import type { PoolSettings } from "./pool_settings.ts";
 import { Roster } from "./roster.ts";
 import { CallQueue, type PoolMember } from "./call_queue.ts";
+import { StuckMembers } from "./stuck_members.ts";
+
+/** How many causes of an error are searched for the loss of a member. A chain may be a circle. */
+const MAX_CAUSES = 8;
 
 /** The members of a pool and the calls that wait for them. */
 export class RunningPool {
@@ -30,6 +33,7 @@ export class RunningPool {
   readonly roster: Roster;
   /** The error of new calls and items, from the moment that the pool is told to end. */
   refusal: Error | undefined = undefined;
+  readonly #stuck: StuckMembers;
   readonly #systemEnded: AbortSignal;
   #drained: Promise<void> | undefined = undefined;
   readonly #onSystemEnded = (): void => {
@@ -43,6 +47,7 @@ export class RunningPool {
     this.label = `pool ${settings.id} of ${settings.className}`;
     this.queue = new CallQueue(settings.callsPerMember);
     this.roster = new Roster(placement, settings, this.queue);
+    this.#stuck = new StuckMembers(this.parts.node.clock, settings, this.queue, this.roster);
     this.#systemEnded = systemEnded;
   }
 
@@ -74,20 +79,42 @@ export class RunningPool {
     await this.#close(mode === "kill" ? "kill" : "stop", error);
   }
 
+  /** Ends the wait of a member's caller. Unless the method has thrown, the member is probed. */
+  callFailed(member: PoolMember, error: unknown): void {
+    member.callers--;
+    if (isPulsingError(error, "actor-error") || isPulsingError(error, "business")) return;
+    // Nobody has given up on a member that restarts, which may take long.
+    if (isLossOf(member, error)) this.#stuck.probe(member);
+    else this.#stuck.suspect(member);
+  }
+
   /**
-   * Gives back a member whose call has failed without its answer, as after a timeout.
+   * Ends the wait of a member's caller when its stream ends. If it is cancelled, the member is
+   * probed, since it may be stuck in the next item.
    *
-   * The member may still compute, or be lost. So it stays taken until it has answered a probe,
-   * which waits in its mailbox like any call.
+   * @param signal Cancels the stream.
+   * @returns The stream for the caller.
    */
-  releaseWhenFree(member: PoolMember): void {
-    const onRefused = (error: Error) => {
-      if (isActorGone(error)) this.roster.lose(member, error);
-      return Promise.resolve();
-    };
-    const ask = () => member.ref.target.ask(LIST_METHODS, [], { timeoutMs: Infinity }, onRefused);
-    const release = () => this.queue.release(member);
-    outsideCalls(ask).then(release, release);
+  follow(
+    member: PoolMember,
+    stream: ReplyStream<unknown>,
+    signal: AbortSignal | undefined,
+  ): ReplyStream<unknown> {
+    const { source } = stream;
+    let isCancelled = false;
+    whenStreamEnds(stream, () => {
+      member.callers--;
+      if (isCancelled || signal?.aborted) this.#stuck.suspect(member);
+    });
+    return new ReplyStream({
+      pull: () => source.pull(),
+      claim: () => source.claim?.(),
+      whenEnded: (callback) => whenStreamEnds(stream, callback),
+      cancel: (reason) => {
+        isCancelled = true;
+        return source.cancel(reason);
+      },
+    });
   }
 
   /** Makes a proxy of the pool's class. */
@@ -110,7 +137,19 @@ export class RunningPool {
   }
 }
 
-/** Whether a call has failed with what its method has thrown, so that its member is free again. */
-export function isMethodsAnswer(error: unknown): boolean {
-  return isPulsingError(error, "actor-error") || isPulsingError(error, "business");
+/**
+ * Whether an error, or a cause of it, says that a member has ended or its node is lost.
+ *
+ * The member's method may pass on such an error of a call of its own. That error names another actor
+ * or another node.
+ */
+export function isLossOf({ ref }: PoolMember, thrown: unknown): boolean {
+  let error = thrown;
+  for (let depth = 0; depth < MAX_CAUSES && error instanceof Error; depth++) {
+    if (isPulsingError(error) && effectOfFailedCall(error) !== undefined) {
+      return error.nodeId === ref.nodeId && (error.actor ?? ref.actorId) === ref.actorId;
+    }
+    error = error.cause;
+  }
+  return false;
 }

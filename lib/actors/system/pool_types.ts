@@ -26,15 +26,30 @@ export interface PoolOptions<A extends readonly unknown[]>
   /**
    * The constructor's arguments, or a function that makes them from a member's index.
    *
-   * The function is called again for the replacement of a member.
+   * Its second argument has `indexOnNode`, the lowest number from 0 that no other member of the
+   * pool has on the member's node. It can choose a GPU. The function is called again for the
+   * replacement of a member, which on the same node gets the same number.
    */
-  readonly args?: Readonly<A> | ((index: number) => Readonly<A>);
+  readonly args?:
+    | Readonly<A>
+    // The pool always passes one `place`. As a rest parameter, it is optional only for other callers.
+    | ((index: number, ...place: { readonly indexOnNode: number }[]) => Readonly<A>);
   /**
    * How many calls a member has at once. The others wait in the pool, in order.
    *
    * @default 1
    */
   readonly callsPerMember?: number | undefined;
+  /**
+   * Milliseconds after which a member that is stuck in a call is killed and replaced.
+   *
+   * They begin when a caller gives up, by a timeout, a signal or cancelling a stream, and the member
+   * gets no calls until it answers again. It is not killed while another caller waits for it, or for
+   * a member that may share its thread. With `Infinity` it never is.
+   *
+   * @default 30 000
+   */
+  readonly stuckMs?: number | undefined;
   /**
    * Where the members run, as for `spawn`. Nodes that do not know the class get none.
    *
@@ -101,7 +116,7 @@ export interface PoolOperations<T> extends AsyncDisposable {
    *
    * @param items Of any length. If they throw, the loop does so after the results of earlier items.
    * @param work Has its member until its promise settles, so it should read a stream to the end.
-   * It must not wait for a call of the pool itself, for which no member may ever be free.
+   * Its calls of the pool, and the items of a nested `$map`, get a free member or else this one.
    * To have its item repeated, it must let the error of a lost member through, or be its `cause`.
    * @throws {PulsingRuntimeError} Kind `"node-lost"`: an item has used up its attempts.
    */

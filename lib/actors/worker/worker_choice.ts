@@ -13,6 +13,8 @@ export interface WorkerLoad {
   readonly isBusy: boolean;
   /** Whether it is busy with the code of a killed actor, which may never end. */
   readonly isStuck: boolean;
+  /** Whether that code can only be a killed actor's, so that it is abandoned unless the code ends. */
+  readonly runsOnlyKilled?: boolean;
 }
 
 /** What to do with the next actor. */
@@ -26,11 +28,11 @@ export type WorkerChoice<W extends WorkerLoad> =
  *
  * An empty worker that answers comes first, then a new one if `max` allows it, then the one with
  * the fewest actors. Workers that answer are preferred to busy ones. A stuck worker gets no actor:
- * if all are stuck, a new worker is started in its place.
+ * if all are stuck, or if it runs only killed actors, a new worker is started in its place.
  *
  * @param workers The running workers, in the order in which they were started.
  * @param max How many workers there may be.
- * @param spare How many more there may be while all are stuck. It is negative when the threads of
+ * @param spare How many more there may be in the place of stuck ones. It is negative when the threads of
  * too many stuck workers still run; then it lowers `max`.
  */
 export function chooseWorker<W extends WorkerLoad>(
@@ -44,7 +46,8 @@ export function chooseWorker<W extends WorkerLoad>(
     undefined,
   );
   const isIdle = best !== undefined && best.actors === 0 && !best.isBusy;
-  const most = max + (best === undefined ? spare : Math.min(spare, 0));
+  const doomed = workers.filter(({ isStuck, runsOnlyKilled }) => isStuck && runsOnlyKilled).length;
+  const most = max + (best === undefined ? spare : Math.min(spare, doomed));
   if (workers.length < most && !isIdle) return { kind: "start" };
   return best === undefined ? { kind: "refuse" } : { kind: "use", worker: best };
 }

@@ -35,6 +35,17 @@ async function _typesOfPools(): Promise<void> {
   const _vector: number[] = await (await Embedder.pool({ args: ["small"], env: {} })).embed("a");
 }
 
+async function _typesOfArgs(options: pul.PoolOptions<[string, number]>): Promise<void> {
+  await Scorer.pool({ args: (_index, { indexOnNode }) => ["small", indexOnNode], stuckMs: 1 });
+  // @ts-expect-error -- the number is no text
+  await Scorer.pool({ args: (_index, { indexOnNode }) => [indexOnNode] });
+  // Programs that know only the index pass on and call such a function.
+  if (typeof options.args !== "function") return;
+  const args: (index: number) => readonly [string, number] = options.args;
+  options.args(0);
+  await Scorer.pool({ args });
+}
+
 test("a class with a static pool keeps its type", () => {
   const Open = pul.remote(
     class Open {

@@ -1,14 +1,26 @@
-/** A driver that maps items over a pool, while nodes and links fail. */
+/** Drivers of a pool, while nodes and links fail or members hang. */
 
 import assert from "node:assert/strict";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { sleep } from "../../../lib/base/platform/clock.ts";
 import type * as pul from "../../../mod.ts";
-import { membersOn, range, Scorer, type ScorerProxy } from "../../pool/pool_actors.ts";
+import {
+  idsOf,
+  membersOn,
+  range,
+  Scorer,
+  type ScorerProxy,
+  Sleeper,
+  type SleeperPool,
+} from "../../pool/pool_actors.ts";
 import type { Scenario } from "./scenario.ts";
 import type { Trial } from "./trial.ts";
 
 const REPEATED = "an item ran again";
 const USED_UP = "an item used up its attempts";
 const COMPLETE = "all items were mapped";
+const REPLACED = "a stuck member was replaced";
+const OUTWAITED = "a call was answered after it had waited for longer than stuckMs";
 
 export const POOL_SCENARIOS: readonly Scenario[] = [
   {
@@ -40,7 +52,65 @@ export const POOL_SCENARIOS: readonly Scenario[] = [
       assert.deepEqual(await membersOn(...cluster.systems), []);
     },
   },
+  {
+    name: "a pool with calls that never return",
+    promise: "stuck members are replaced, and none for which a caller still waits",
+    cases: [REPLACED, OUTWAITED],
+    run: async (trial) => {
+      const cluster = await trial.start(trial.int(1, 2));
+      const size = trial.int(1, 3);
+      const pool = await cluster.run(Sleeper.pool({
+        system: trial.system(0),
+        placement: trial.system(trial.pick(trial.indexes)).nodeId,
+        size,
+        callsPerMember: trial.int(1, 3),
+        stuckMs: STUCK_MS,
+      }));
+      const before = idsOf(pool);
+      const calls = [...range(trial.int(4, 16))].map(() => callAndGiveUp(trial, pool));
+      await cluster.run(Promise.all(calls));
+      await trial.wait(10 * STUCK_MS);
+      const running = await membersOn(...cluster.systems);
+      assert.deepEqual(running.map(({ actorId }) => actorId).sort(), idsOf(pool).sort());
+      const answers = pool.$members().map((one) => one.$with({ timeoutMs: 100 }).sleep(1));
+      assert.equal((await cluster.run(Promise.all(answers))).length, size);
+      if (idsOf(pool).some((id) => !before.includes(id))) trial.reach(REPLACED);
+      await cluster.run(pool.$stop());
+    },
+  },
 ];
+
+const STUCK_MS = 200;
+
+/** Makes one drawn call. It must be answered, or end because its caller has given up. */
+async function callAndGiveUp(trial: Trial, pool: SleeperPool): Promise<void> {
+  const clock = trial.clock(0);
+  const way = trial.pick(["call", "item", "nested", "stream", "member"] as const);
+  // A call past the pool never hangs: the pool does not learn of that.
+  const ms = trial.pick(way === "member" ? [1, 500] : [1, 50, 500, 900, Infinity]);
+  const patienceMs = trial.pick([20, 100, 1_000, 2_500]);
+  const isBySignal = way === "stream" || trial.int(0, 1) === 1;
+  await sleep(clock, trial.int(0, 1_500));
+  const controller = new AbortController();
+  const timer = clock.setTimer(() => controller.abort(new Error("enough")), patienceMs);
+  const options = isBySignal ? { signal: controller.signal } : { timeoutMs: patienceMs };
+  const limited = pool.$with(options);
+  const began = clock.now();
+  try {
+    if (way === "call") await limited.sleep(ms);
+    else if (way === "stream") await Array.fromAsync(limited.ticks(ms));
+    else if (way === "member") await limited.$members()[0]?.sleep(ms);
+    else {
+      const work = (one: Pick<SleeperPool, "sleep">) => (way === "item" ? one : limited).sleep(ms);
+      await Array.fromAsync(limited.$map([0], work, { attempts: 1 }));
+    }
+    if (clock.now() - began > ms + STUCK_MS) trial.reach(OUTWAITED);
+  } catch (error) {
+    if (error !== controller.signal.reason && !isPulsingError(error, "timeout")) throw error;
+  } finally {
+    timer.cancel();
+  }
+}
 
 /** Maps items, and checks the results against what the members have begun. */
 async function mapItems(trial: Trial, pool: pul.Pool<InstanceType<typeof Scorer>>): Promise<void> {

@@ -40,6 +40,13 @@ test("chooseWorker: a stuck worker gets no actor, and is replaced when no other 
   assert.equal(chosen([], 1, -1), "refuse", "too many have been given up");
 });
 
+test("chooseWorker: a stuck worker that runs only killed actors is replaced at once", () => {
+  const doomed = { ...STUCK, runsOnlyKilled: true };
+  assert.equal(chosen([doomed, load(1)], 2), "start");
+  assert.equal(chosen([doomed, load(1), load(1)], 2, 8), 1, "but only once");
+  assert.equal(chosen([doomed, load(1)], 2, 0), 1, "and only within maxStuckWorkers");
+});
+
 test("chooseWorker: any number of actors is spread evenly over workers that answer", () => {
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 0, max: 60 }), (max, count) => {

@@ -1,0 +1,52 @@
+/**
+ * Tracks which member the running item of `$map` holds, also across `await`.
+ *
+ * Code in such an item may call the pool, or run another `$map`. If all members are held by items
+ * that do so, none would ever become free. So the `CallQueue` lets these calls use the held member.
+ *
+ * @module
+ */
+
+import { AsyncScope, type AsyncValues, captureValues } from "../../base/platform/async_scope.ts";
+import type { CallQueue, PoolMember, WaitingCall } from "./call_queue.ts";
+
+/** The members that the running code holds, in any pool. That of the innermost loop is last. */
+const scope = new AsyncScope<readonly HeldMember[]>();
+
+/** A member as the items of one loop hold it. They share this, which keeps an item cheap. */
+export class HeldMember {
+  readonly queue: CallQueue;
+  readonly member: PoolMember;
+  /** The async context in which the items run. */
+  readonly values: AsyncValues | undefined;
+  /** The calls of the items that wait in the pool, in order. */
+  readonly waiting: Set<WaitingCall> = new Set();
+  /** How many items run on the member now. */
+  items = 0;
+  /** The same member as the loops around this one hold it. */
+  readonly #outer: readonly HeldMember[];
+
+  /** To be called in the async context of the loop. */
+  constructor(queue: CallQueue, member: PoolMember) {
+    const outer = scope.get()?.filter(({ items }) => items > 0) ?? [];
+    this.queue = queue;
+    this.member = member;
+    this.#outer = outer.filter((held) => held.member === member);
+    this.values = scope.run([...outer, this], captureValues);
+  }
+
+  /** How many places of the member are taken by items of this loop, and of those around it. */
+  get places(): number {
+    return this.#outer.reduce((sum, { items }) => sum + items, this.items);
+  }
+
+  /** Whether an item holds the member, and the member still belongs to the pool. */
+  get isHeld(): boolean {
+    return this.items > 0 && this.member.onIdle === undefined;
+  }
+}
+
+/** The member of a pool that the running code holds, if it is part of an item of `$map`. */
+export function heldMemberOf(queue: CallQueue): HeldMember | undefined {
+  return scope.get()?.findLast((held) => held.queue === queue && held.isHeld);
+}

@@ -1,0 +1,14 @@
+"""A member of a pool that hangs on some inputs."""
+
+import os
+import time
+
+
+class Parser:
+    def parse(self, n, hangs):
+        while hangs:
+            time.sleep(1)
+        return n
+
+    def pid(self):
+        return os.getpid()
