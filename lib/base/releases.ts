@@ -14,7 +14,7 @@ import type { NodeId } from "./address.ts";
 import { type PulsingErrorOptions, PulsingRuntimeError } from "./errors.ts";
 
 /** A release that has added a feature which all nodes must know. */
-export type Release = "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0";
+export type Release = "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0" | "0.6.0";
 
 /** What a member of the cluster announces in its record. */
 export interface MemberSigns {
@@ -45,6 +45,7 @@ const SIGNS: Readonly<Record<Release, (signs: Partial<MemberSigns & HostSigns>) 
     journalFormat >= 3 || // of a workflow
     readOnly.includes("fileUrls") || // of a chat
     cores !== undefined, // a member
+  "0.6.0": ({ journalFormat = 1 }) => journalFormat >= 4, // of a workflow
 };
 
 /**

@@ -75,3 +75,21 @@ test("each step of an ended run has a button to retry from it, which names what 
   await rig.cluster.advance(5_000);
   assert.match(await viewer.text(page), /Retry from here/);
 });
+
+test("the button of a failed item retries it without force, and repeats no other item", async () => {
+  const charged: string[] = [];
+  await using rig = await Rig.start(async (run) => {
+    for (const key of ["ann", "bob"]) {
+      const charge = () => key === "bob" || charged.length > 0 ? charged.push(key) : fail("no")();
+      await run.step("charge", charge, { key, attempts: 1 }).catch(() => {});
+    }
+  });
+  const viewer = viewerOf(rig.cluster);
+  const page = "view=workflows&name=w&key=r";
+  const run = await rig.started();
+  await run.result();
+  assert.match(await viewer.html(page), /again, with no other item\?"/);
+  await viewer.press(page, "Retry from here");
+  await run.result();
+  assert.deepEqual(charged, ["bob", "ann"]);
+});

@@ -120,12 +120,15 @@ test("a plain retry gives each failed keyed step fresh attempts, and keeps the f
   }
 });
 
-test("a retry from a failed item advises a plain retry, and not force", async () => {
+test("a retry from an item needs force if it has finished, and none if it has failed", async () => {
   const billing = new Billing();
   await using rig = await Rig.start(billing.body, { version: 1 });
   const run = await billing.fail(rig);
-  await assert.rejects(run.retry({ from: "charge#=bob" }), /again; retry without "from"/);
   await assert.rejects(run.retry({ from: "charge#=ann" }), /again; check that and add force/);
+  billing.declined.clear();
+  await run.retry({ from: "charge#=bob" });
+  await assert.rejects(run.result(), /declined/);
+  assert.deepEqual(billing.done, ["charge bob", "ship bob"]);
 });
 
 test("a crash in the retry of a batch repeats no finished item, and pauses nothing", async () => {

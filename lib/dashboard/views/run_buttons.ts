@@ -41,7 +41,9 @@ export function retryFromButton({ place }: Scene, step: InspectedStep): Part {
   return button(
     "Retry from here",
     command,
-    `Run "${from}" again, with all that followed it?${more}`,
+    `Run "${from}" again, with ${
+      retryFrom.isRepair ? "no other item" : "all that followed it"
+    }?${more}`,
   );
 }
 

@@ -132,6 +132,22 @@ export function leftOut(label: string, step: string): Error {
   return wrongState("retry", label, why);
 }
 
+/** The error that fails a run whose repaired item asks for a step of a later item. */
+export function takesLaterStep(label: string, { step, follows }: Entry): Error {
+  const why = `it asks for "${step}" before "${follows}", after which that step had run; a step ` +
+    "without a key goes by its count, so an item would get the result of another, and the last " +
+    "would run again; give all steps of an item its key in new runs, and finish this one by hand " +
+    `or repeat the later items with retry({ from: ${JSON.stringify(step)}, force: true })`;
+  return wrongState("retry", label, why);
+}
+
+/** What is added to the error of a run that has failed again, although its retry ran nothing. */
+export function idleRetryAdvice({ step, kind }: Entry): string {
+  const ofChild = kind === "child" ? ", which runs all steps of that child again" : "";
+  return "the retry ran no step, since a later step may be the clean-up of a failed item; repeat " +
+    `one with retry({ from: ${JSON.stringify(step)} })${ofChild}`;
+}
+
 /**
  * Lists finished steps for a message that says "would run …". Of a long list, it names the first
  * steps and counts the rest.
@@ -195,6 +211,12 @@ export function tooLongEventText(label: string): Error {
 
 export function childNeedsUpgrade(workflow: string): Error {
   return needsRelease("0.3.0", `start a child of workflow "${workflow}"`);
+}
+
+export function childIsGone(label: string): Error {
+  const why = 'it was deleted, or its "keepMs" has passed; retry({ force: true }) of its parent ' +
+    "starts it anew, and runs its finished steps again";
+  return wrongState("retry the child", label, why);
 }
 
 export function idIsTaken(label: string): Error {

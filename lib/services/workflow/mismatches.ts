@@ -50,6 +50,15 @@ export function leftUnasked(label: string, entry: Entry, instead: string | undef
   return { kind: "unasked", cause: nameOf(instead ?? entry.step), message };
 }
 
+/** @param change The id of a stored step or child, and the one that the code has in its place. */
+export function changedKey(label: string, change: { stored: string; asked: string }): Mismatch {
+  const message =
+    `Cannot replay ${label}: its code calls "${change.asked}" in place of the stored ` +
+    `"${change.stored}", and adding or removing "key" would run finished steps again; roll the ` +
+    "change back or put it behind run.version";
+  return { kind: "unasked", cause: nameOf(change.asked), message };
+}
+
 export function otherKind(label: string, { step, kind }: Entry, now: Entry["kind"]): Mismatch {
   const message = `Cannot replay ${label}: "${step}" was a ${kind} and is a ${now} now; roll the ` +
     "change back or put it behind run.version";

@@ -13,6 +13,7 @@ type Mistake =
   | "manySteps"
   | "cancelIgnored"
   | "continueIgnored"
+  | "idleRetry"
   | "untaken";
 
 /** The text of each warning. The run and the step are fields of the log entry. */
@@ -31,5 +32,7 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
     "a cancelled run asks again for what the cancel has aborted: check run.signal in " +
     "its loop, or end it with cancel({ force: true })",
   continueIgnored: "a workflow goes on after run.continueWith(): return its result",
+  idleRetry: "a retry has run no step, and its run has failed again: name the failed item with " +
+    "retry({ from })",
   untaken: "a run has ended with events that no waitFor() has taken",
 };

@@ -1,6 +1,8 @@
 /** Workflows whose nodes crash, freeze, join, leave and lose sight of each other. */
 
 import assert from "node:assert/strict";
+import { underRepairs } from "../../workflow/check/batches/batches.ts";
+import { BATCH_CASES } from "../../workflow/check/batches/repairer.ts";
 import { ERRAND_CASES } from "../../workflow/check/errands/errand_rules.ts";
 import { errands } from "../../workflow/check/errands/errands.ts";
 import { DEPLOY_CASES, UNCHANGED_CASES } from "../../workflow/check/programs/cases.ts";
@@ -39,6 +41,12 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
       const subject = errands(traceInMemory(), (name) => trial.reach(name));
       assert.deepEqual((await underFaults(trial, subject)).slice(0, 5), []);
     },
+  },
+  {
+    name: "batches under repairs, expiry and changed keys",
+    promise: "a finished step runs again only where the manual says so, and every batch finishes",
+    cases: BATCH_CASES,
+    run: async (trial) => assert.deepEqual((await underRepairs(trial)).slice(0, 5), []),
   },
   {
     name: "workflows in a rolling restart",

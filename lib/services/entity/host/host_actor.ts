@@ -116,7 +116,7 @@ class HostActor {
     const numbers = { version: `${version}`, since: `${this.#since}`, format: `${FORMAT}` };
     const storage = { backend: this.#backend, storage: id, ...this.#claims };
     const ofRuns = latestVersion > version &&
-      { latestVersion: `${latestVersion}`, journalFormat: "3" };
+      { latestVersion: `${latestVersion}`, journalFormat: "4" };
     return { ...storage, readOnly: readOnlyText(readOnly), ...numbers, ...ofRuns };
   }
 

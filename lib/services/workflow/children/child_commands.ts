@@ -44,14 +44,24 @@ export interface ChildCommand extends ChildId {
    * Whether the parent had cancelled the child before this round. Version 0.3.0 does not send it.
    */
   readonly wasCancelled?: boolean;
+  /**
+   * After a retry, if the child may have finished steps: when the parent first asked for it, and
+   * whether the child has reported such work. Versions up to 0.5.0 neither send nor read it.
+   */
+  readonly earlier?: { readonly askedAt: number; readonly isCertain: boolean } | undefined;
   /** The child's arguments; left out once the child is known to have started. */
   readonly args: Uint8Array | undefined;
   readonly user: string | undefined;
   readonly traceparent: string | undefined;
 }
 
-/** The answer to a command. After `"later"` the parent sends it again. */
-export type CommandAnswer = "accepted" | "later" | { readonly refusal: StoredError };
+/**
+ * The answer to a command. After `"later"` the parent sends it again. After `"replaceable"` it does
+ * so without `earlier`, since the stored run cannot go on, and the child has to start anew.
+ */
+export type CommandAnswer = "accepted" | "later" | "replaceable" | {
+  readonly refusal: StoredError;
+};
 
 /** A child's report to its parent of how it has ended. */
 export interface ChildEnd extends ChildId {
@@ -106,6 +116,20 @@ export function decideCommand(
   if (hasEnded) return hasUnsent ? "wait" : "replace";
   if (isOfParent) return "evict";
   return (cancelledForMs ?? Infinity) < CLEAN_UP_MS ? "wait" : "refuse";
+}
+
+/**
+ * Whether a command for a child that is not stored would repeat the child's finished steps without
+ * `force`. A failed parent takes no reports, so it may not know how an expired child had ended.
+ *
+ * A cancel counts too. It would store a blank child, which the next retry would start anew.
+ */
+export function repeatsDeletedChild(
+  { wish, earlier }: Pick<ChildCommand, "wish" | "earlier">,
+  { now, keepMs }: { now: number; keepMs: number },
+): boolean {
+  if (wish === "forceRun" || earlier === undefined) return false;
+  return earlier.isCertain || earlier.askedAt + keepMs <= now;
 }
 
 /** The id of a child: that of its parent, as an array, and the name of its entry. */

@@ -35,6 +35,8 @@ const ENTRIES_PER_IDLE_TIME = 10;
 export class ChildRuns {
   readonly #home: RunHome;
   readonly #outbox: Outbox;
+  /** The commands whose child has answered `"replaceable"`. */
+  readonly #replacing = new WeakSet<ChildCommand>();
   #hasReports = false;
   #hasRevived = false;
 
@@ -111,8 +113,10 @@ export class ChildRuns {
   }
 
   async #send(workflow: string, command: ChildCommand): Promise<"delivered" | "later"> {
-    const answer = await this.#ask(workflow, command);
-    if (answer === "later") return answer;
+    const sent = this.#replacing.has(command) ? { ...command, earlier: undefined } : command;
+    const answer = await this.#ask(workflow, sent);
+    if (answer === "replaceable") this.#replacing.add(command);
+    if (answer === "later" || answer === "replaceable") return "later";
     const child = this.#openChild(command);
     if (child === undefined || this.#home.journal.history.end !== undefined) return "delivered";
     if (answer === "accepted") this.#markStarted(child);
@@ -138,12 +142,14 @@ export class ChildRuns {
     }
   }
 
-  #commandFor({ step, birth, round, wish, wasCancelled, phase, args }: Child): ChildCommand {
+  #commandFor({ step, birth, round, wish, wasCancelled, phase, work, args }: Child): ChildCommand {
     const { journal } = this.#home;
     const { workflow, entity } = this.#home.env;
     const { uid = "", user, traceparent } = journal.history.start ?? {};
     const parent = { workflow, id: entity.key };
     const startArgs = phase === "unconfirmed" ? args : undefined;
+    const askedAt = journal.history.entries.get(step)?.startedAt ?? 0;
+    const mayHaveWork = round !== birth && work !== "void";
     return {
       parent,
       uid,
@@ -152,6 +158,7 @@ export class ChildRuns {
       round,
       wish,
       wasCancelled,
+      ...(mayHaveWork && { earlier: { askedAt, isCertain: work === "real" } }),
       args: startArgs,
       user,
       traceparent,

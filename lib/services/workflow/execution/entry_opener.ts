@@ -127,7 +127,7 @@ export class EntryOpener {
     const mismatch = gate.checkAsk(pending.id, kind);
     if (mismatch !== undefined) return this.#target.pause(mismatch);
     const entry = this.#entry(pending.id);
-    const refusal = entry ? replay.checkKind(entry, kind) : this.#checkNewEntry(kind);
+    const refusal = entry ? replay.checkRecorded(entry, kind) : this.#checkNewEntry(kind);
     if (refusal !== undefined) return this.#target.fail(refusal);
     const isNewKey = entry === undefined && keyOf(pending.id) !== undefined;
     if (isNewKey && !this.admits('the option "key"')) return;

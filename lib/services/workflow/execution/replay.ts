@@ -6,7 +6,7 @@
  * @module
  */
 
-import { changedKind, keyIsUsed, leftOut } from "../errors.ts";
+import { changedKind, keyIsUsed, leftOut, takesLaterStep } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
 import { countIn, idInRound } from "../journal/rounds.ts";
 import { keyedId, keyOf } from "../journal/step_keys.ts";
@@ -56,15 +56,27 @@ export class Replay {
 
   /** The recorded entries that the workflow has not asked for. */
   unasked(): Entry[] {
-    return [...this.#home.journal.history.entries.values()].filter(({ step }) => {
-      if (keyOf(step) !== undefined) return !this.#keyed.has(step);
-      return countIn(step) > this.#countOf(nameOf(step));
-    });
+    return [...this.#home.journal.history.entries.values()].filter(({ step }) =>
+      !this.hasAsked(step)
+    );
   }
 
-  /** Returns an error if the workflow now asks for a recorded entry as another kind. */
-  checkKind(entry: Entry, kind: Entry["kind"]): Error | undefined {
-    return entry.kind === kind ? undefined : changedKind(this.#home.env.label, entry, kind);
+  hasAsked(id: string): boolean {
+    if (keyOf(id) !== undefined) return this.#keyed.has(id);
+    return countIn(id) <= this.#countOf(nameOf(id));
+  }
+
+  /**
+   * Returns an error if the workflow now asks for a recorded entry as another kind, or before the
+   * item that it belongs to.
+   */
+  checkRecorded(entry: Entry, kind: Entry["kind"]): Error | undefined {
+    const { env: { label }, journal: { history } } = this.#home;
+    if (entry.kind !== kind) return changedKind(label, entry, kind);
+    if (entry.follows === undefined || this.hasAsked(entry.follows)) return undefined;
+    return history.repaired.some((item) => this.hasAsked(item))
+      ? takesLaterStep(label, entry)
+      : undefined;
   }
 
   /**

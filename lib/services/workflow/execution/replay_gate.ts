@@ -5,8 +5,8 @@
  *
  * The gate decides once: when the workflow throws, returns, or first needs something that is not
  * recorded. A later pause could come after a `catch` has refunded an order, which the old code
- * would then ship. Only a result that `durable` refuses pauses the run later too, since a model
- * step may end on a node with other code.
+ * would then ship. Two things pause the run later too: a result that `durable` refuses, since a
+ * model step may end on a node with other code, and a changed `key`, which would repeat steps.
  *
  * An _entry_ is a step, sleep, wait or child run in the journal. It is _unasked_ if this replay has
  * not requested it, and _binding_ if unchanged code is certain to request it.
@@ -14,8 +14,9 @@
  * @module
  */
 
-import type { Entry } from "../journal/history.ts";
+import { type Entry, hasEffects } from "../journal/history.ts";
 import {
+  changedKey,
   leftUnasked,
   type Mismatch,
   newerVersion,
@@ -24,6 +25,7 @@ import {
   threwEarly,
 } from "../mismatches.ts";
 import type { ExecutionHome } from "../run_home.ts";
+import { KeyChanges } from "./key_changes.ts";
 import type { Replay } from "./replay.ts";
 import { firstMissed, isBinding } from "./replay_rules.ts";
 import type { Outcome } from "./run_end.ts";
@@ -46,6 +48,10 @@ export class ReplayGate {
   readonly #justAsked: Entry[] = [];
   /** The first id that the workflow has asked for and the journal does not have. */
   #firstNew: string | undefined = undefined;
+  /** The new steps and children that the workflow has asked for before it met the gate. */
+  readonly #newSteps: string[] = [];
+  /** Set when the workflow meets the gate. */
+  #keyChanges: KeyChanges | undefined = undefined;
 
   constructor(home: ExecutionHome, replay: Replay) {
     this.#home = home;
@@ -88,9 +94,9 @@ export class ReplayGate {
   /** Notes that the workflow asks for an entry, and checks its kind against the recorded kind. */
   checkAsk(id: string, kind: Entry["kind"]): Mismatch | undefined {
     const entry = this.#home.journal.history.entries.get(id);
-    if (entry === undefined) this.#firstNew ??= id;
-    else if (entry.kind === kind) this.#justAsked.push(entry);
-    else return this.#onOtherKind(entry, kind);
+    if (entry === undefined) return this.#onNew(id, kind);
+    if (entry.kind !== kind) return this.#onOtherKind(entry, kind);
+    this.#justAsked.push(entry);
     return undefined;
   }
 
@@ -115,16 +121,40 @@ export class ReplayGate {
   pass(outcome: Outcome | undefined): Mismatch | undefined {
     if (this.#isOpen) return undefined;
     const mismatch = this.#findMissed(outcome);
-    if (mismatch !== undefined && !this.#skipByForce()) return mismatch;
+    if (mismatch !== undefined && !this.#skipByForce(this.#bindingUnasked())) return mismatch;
+    this.#keyChanges = new KeyChanges(this.#home.journal.history, this.#replay);
+    for (const id of this.#newSteps.splice(0)) {
+      const change = this.#checkKey(id);
+      if (change !== undefined) return change;
+    }
     this.#isOpen = true;
     this.#home.onMatch();
     return undefined;
   }
 
+  #onNew(id: string, kind: Entry["kind"]): Mismatch | undefined {
+    this.#firstNew ??= id;
+    if (!hasEffects({ kind })) return undefined;
+    if (this.#isOpen) return this.#checkKey(id);
+    this.#newSteps.push(id);
+    return undefined;
+  }
+
+  /** Returns a mismatch if a new step is a recorded one that has gained or lost its `key`. */
+  #checkKey(asked: string): Mismatch | undefined {
+    const replaced = this.#keyChanges?.replacedBy(asked) ?? [];
+    const [stored] = replaced;
+    if (stored === undefined) return undefined;
+    const { env: { label }, journal: { history } } = this.#home;
+    const entries = replaced.flatMap((step) => history.entries.get(step) ?? []);
+    const isSkipped = this.#skipByForce(entries.filter((one) => !one.isSkipped));
+    return isSkipped ? undefined : changedKey(label, { stored, asked });
+  }
+
   /**
    * Handles an entry that the workflow asks for as another kind than was recorded. A forced retry
    * forgets the entry, and otherwise a closed gate returns a mismatch. If neither happens,
-   * `Replay.checkKind` fails the run.
+   * `Replay.checkRecorded` fails the run.
    */
   #onOtherKind(entry: Entry, kind: Entry["kind"]): Mismatch | undefined {
     const { env: { definition, label }, journal, attempts } = this.#home;
@@ -162,9 +192,8 @@ export class ReplayGate {
    * A skipped step retains its result, in case the workflow asks for it later. So nothing is
    * skipped while an unasked step is running, and the forced retry then applies to the next try.
    */
-  #skipByForce(): boolean {
+  #skipByForce(unasked: readonly Entry[]): boolean {
     const { journal, attempts } = this.#home;
-    const unasked = this.#bindingUnasked();
     if (!this.#isForced || unasked.some(({ step }) => attempts.has(step))) return false;
     for (const { step } of unasked) journal.add({ kind: "skipped", step });
     return true;

@@ -7,11 +7,12 @@
 
 import { isPulsingError } from "../../../base/errors.ts";
 import { shortText } from "../../../actors/system/node_log.ts";
-import { cancelled } from "../errors.ts";
+import { cancelled, idleRetryAdvice } from "../errors.ts";
 import type { ErrorFields } from "../journal/error_fields.ts";
 import type { History } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
-import type { RunRecord } from "../journal/journal_records.ts";
+import type { RunRecord, StoredError } from "../journal/journal_records.ts";
+import { itemLeftByIdleRetry } from "../journal/retry_rules.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import { TroubledRuns } from "../troubled_runs.ts";
 import { WARNINGS } from "../warnings.ts";
@@ -62,7 +63,7 @@ function lastRecord(
     return { kind: "end", state: "cancelled", error, ...(isForced && { isForced }) };
   }
   if ("error" in outcome) {
-    const error = values.encodeError(outcome.error);
+    const error = storedFailure(env, journal.history, outcome.error);
     if (isReported) countFailure(env, outcome.error);
     return { kind: "end", state: "failed", error, culprit, ...(abortIndex && { abortIndex }) };
   }
@@ -72,6 +73,18 @@ function lastRecord(
   } catch (error) {
     return lastRecord(env, journal, { outcome: { error } });
   }
+}
+
+/**
+ * Encodes the error of a failed run. If a retry has run nothing, the log and the message that
+ * `status` shows say so. `result` still rejects with the workflow's own error.
+ */
+function storedFailure(env: RunEnvironment, history: History, thrown: unknown): StoredError {
+  const error = env.values.encodeError(thrown);
+  const item = isPulsingError(thrown, "wrong-state") ? undefined : itemLeftByIdleRetry(history);
+  if (item === undefined) return error;
+  env.entity.warn(WARNINGS.idleRetry, { step: item.step });
+  return { ...error, message: `${error.message} (${idleRetryAdvice(item)})` };
 }
 
 function countFailure(env: RunEnvironment, error: unknown): void {

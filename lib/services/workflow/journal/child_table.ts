@@ -8,6 +8,8 @@
  * @module
  */
 
+import type { ChildState } from "../workflow_types.ts";
+
 /**
  * The state that a parent desires of a child, as spelled on the wire. `"forceRun"` forces the retry
  * of a failed child.
@@ -28,6 +30,12 @@ export interface Child {
   wasCancelled: boolean;
   /** The state that the child has reported in this round. */
   phase: "unconfirmed" | "started" | "ended";
+  /**
+   * What the parent knows of the child's work: `"real"` if the child has run until it was done or
+   * failed, and `"void"` if it was refused at its start or has ended as cancelled. A later round
+   * keeps this until the child accepts that round.
+   */
+  work?: "real" | "void" | undefined;
   /** The child's encoded arguments, until it is done. */
   args: Uint8Array | undefined;
 }
@@ -80,6 +88,15 @@ export class ChildTable {
     this.#children.set(child.step, added);
     this.#open.add(added);
     this.#changed.add(added);
+  }
+
+  /** Notes the state that a child has reported. A refusal is a failure without a start. */
+  takeState(step: string, state: ChildState): void {
+    const { phase, birth, round } = this.#children.get(step) ?? {};
+    if (state === "started") return this.update(step, { phase: state, work: undefined });
+    this.update(step, { phase: "ended" });
+    if (phase === "started") this.update(step, { work: state === "cancelled" ? "void" : "real" });
+    else if (round === birth) this.update(step, { work: "void" });
   }
 
   update(step: string, changes: Partial<Omit<Child, "step" | "workflow" | "birth">>): void {

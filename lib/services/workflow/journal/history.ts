@@ -20,7 +20,8 @@ import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
 import { ChildTable } from "./child_table.ts";
 import type { ChildRecord, JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
 import { lackingEvents } from "./lacking_events.ts";
-import { failedItems, hasBegun, mayUndo } from "./retry_rules.ts";
+import { failedItems, hasBegun, itemEndsAfter, mayUndo } from "./retry_rules.ts";
+import { keyOf } from "./step_keys.ts";
 import { sumOfTokens, type Tokens } from "./tokens.ts";
 
 /** How many attempts of one step `status` shows. */
@@ -74,6 +75,11 @@ export interface Entry {
    * reach it only after that item has run again.
    */
   isAhead: boolean;
+  /**
+   * For a step or child without a key that a repair has kept: the item after whose end it began. If a
+   * repaired item asks for the entry before that item, it means another call of the same name.
+   */
+  follows: string | undefined;
   error: StoredError | undefined;
   value: Uint8Array | undefined;
   /** The index of the record with the entry's value. For a wait, that is the event. */
@@ -125,6 +131,8 @@ export class History {
   retry: "usual" | "forced" | undefined = undefined;
   /** The index of the record of the last retry; 0 if there was none. */
   retryIndex = 0;
+  /** The items that retries have repaired, the latest last. */
+  readonly repaired: string[] = [];
   /** How often each step was forgotten. */
   readonly generations: Map<string, number> = new Map();
   /** The run's children; `undefined` until it has asked for one. */
@@ -245,6 +253,7 @@ export class History {
       hasOutput: false,
       isSkipped: false,
       isAhead: false,
+      follows: undefined,
       error: undefined,
       value: undefined,
       valueIndex: undefined,
@@ -391,7 +400,7 @@ export class History {
     if (birth !== undefined && birth < this.firstIndex) {
       this.earlierTokens = sumOfTokens([{ tokens }, { tokens: this.earlierTokens }]);
     } else if (birth === round) this.retry = undefined; // something new has begun, as with an attempt
-    this.children?.update(step, { phase: state === "started" ? state : "ended" });
+    this.children?.takeState(step, state);
   }
 
   #receive(event: PendingEvent): void {
@@ -436,7 +445,7 @@ export class History {
    * Reopens the failed step, the steps that failed concurrently with it, the failed items of a
    * batch, and the entries that the failure has aborted.
    */
-  #retry({ isForced, abortIndex = Infinity, rewound }: RecordOf<"retry">): void {
+  #retry({ isForced, abortIndex = Infinity, rewound, repaired }: RecordOf<"retry">): void {
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
     const { culprit } = rewound ?? this.end ?? {};
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index;
@@ -453,9 +462,11 @@ export class History {
     this.end = undefined;
     this.retry = isForced ? "forced" : "usual";
     this.retryIndex = this.length;
+    if (repaired !== undefined) this.repaired.push(repaired);
+    const kept = repaired === undefined ? undefined : this.#keepAfter(abortIndex);
     for (const entry of this.entries.values()) {
       const { step, end } = entry;
-      if (end?.kind === "aborted" && end.index >= firstAbort) {
+      if (end?.kind === "aborted" && end.index >= firstAbort && !kept?.has(entry)) {
         entry.end = undefined;
         entry.error = undefined;
       }
@@ -478,6 +489,20 @@ export class History {
       this.entries.values().filter((one) => one.kind === "wait" && !one.end),
     );
     this.#resumeChildren(isForced ? "forceRun" : "run");
+  }
+
+  /** Marks and returns the entries that began after the failure of an item that is repaired. */
+  #keepAfter(failedIndex: number): Set<Entry> {
+    const kept = new Set(this.entries.values().filter((one) => one.begunIndex > failedIndex));
+    const items = itemEndsAfter(failedIndex, this);
+    let last: string | undefined;
+    for (const entry of kept) {
+      entry.isAhead = true;
+      if (!hasEffects(entry) || keyOf(entry.step) !== undefined) continue;
+      while ((items.at(-1)?.index ?? Infinity) < entry.begunIndex) last = items.pop()?.step;
+      entry.follows ??= last;
+    }
+    return kept;
   }
 
   /**

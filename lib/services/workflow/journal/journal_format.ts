@@ -6,6 +6,9 @@
  * So these features are refused while the workflow has a host before 0.5.0. A run that has used one
  * gets entity version 3, which such a host refuses to load after a rollback.
  *
+ * Format 4 and entity version 4 came with 0.6.0, and do the same for the repair of an item; see
+ * `retry_rules.ts`.
+ *
  * @module
  */
 
@@ -17,6 +20,8 @@ import type { Journal } from "./journal.ts";
 export const RUN_VERSION_SINCE_0_3 = 2;
 /** The entity version of a run that version 0.4.0 would misread. */
 export const RUN_VERSION_SINCE_0_5 = 3;
+/** The entity version of a run that version 0.5.0 would misread. */
+export const RUN_VERSION_SINCE_0_6 = 4;
 
 /** The run that wants to use a feature. `LoadedRun` and `ExecutionHome` both have this shape. */
 export interface FeatureUser {

@@ -9,7 +9,7 @@
  * Version 0.2.0 ignores fields and records of steps that it does not know, and mistakes any unknown
  * record of a run for a retry. A run that 0.2.0 would misread is stored with entity version 2,
  * which 0.2.0 refuses to load. `journal_format.ts` does the same for format 3, which 0.5.0 has
- * introduced and 0.4.0 would misread.
+ * introduced and 0.4.0 would misread, and for format 4 of 0.6.0.
  *
  * @module
  */
@@ -94,6 +94,11 @@ export type RunRecord =
      * other failures, it undoes only that of this `culprit`, with those beside it.
      */
     readonly rewound?: { readonly culprit?: string };
+    /**
+     * In format 4, with `rewound`: the failed step with a `key` that the retry repairs. The entries
+     * of other items that began after `abortIndex` are not forgotten, and stay as they have ended.
+     */
+    readonly repaired?: string;
   };
 
 /** What the start of a round says about the rounds before it. */

@@ -9,6 +9,8 @@
  * failure has ended the run. A retry _forgets_ an entry by dropping it, so that it runs anew. A
  * step with `saves` only saves a result or a _draft_ (a partial result), and so undoes nothing.
  *
+ * A _repair_ is a retry from a failed step with a `key` that keeps the later steps of the batch.
+ *
  * @module
  */
 
@@ -81,9 +83,45 @@ export function forgottenFrom(from: Entry, history: History): Entry[] {
   return [...new Set(later.flatMap((one) => [askerOf(one, history) ?? one, one]))];
 }
 
+/**
+ * The entries that a repair of a failed item forgets: those with its key. Returns `undefined` if no
+ * other item has finished work since the failure, so that an ordinary retry from the entry will do,
+ * or if the item itself has, since that may be its clean-up.
+ */
+export function forgottenByRepair(from: Entry, history: History): Entry[] | undefined {
+  const key = keyOf(from.step);
+  if (key === undefined || from.end?.kind !== "failed") return undefined;
+  const keyed = forgottenFrom(from, history).filter(({ step }) => keyOf(step) !== undefined);
+  const own = keyed.filter(({ step }) => keyOf(step) === key);
+  const finished = keyed.filter((one) => one !== from && hasFinishedWork(one));
+  return finished.length === 0 || finished.some((one) => own.includes(one)) ? undefined : own;
+}
+
 /** The finished steps that a retry from an entry would run again, besides that entry. */
 export function repeatedAfter(from: Entry, history: History): string[] {
   return repeatedOf(forgottenFrom(from, history).filter((one) => one !== from));
+}
+
+/** The ends of the steps and children with a `key` after an index of the journal, the last first. */
+export function itemEndsAfter(
+  first: number,
+  { entries }: History,
+): { step: string; index: number }[] {
+  const items = entries.values().filter(({ step }) => keyOf(step) !== undefined);
+  const ends = items.map(({ step, end }) => ({ step, index: end?.index ?? 0 }));
+  return [...ends.filter(({ index }) => index > first)].sort((one, other) =>
+    other.index - one.index
+  );
+}
+
+/** If no entry has ended since the last retry, returns the first item that it has left failed. */
+export function itemLeftByIdleRetry({ entries, retryIndex }: History): Entry | undefined {
+  if (retryIndex === 0 || entries.values().some(({ end }) => end && end.index > retryIndex)) {
+    return undefined;
+  }
+  return entries.values().find(({ step, end }) =>
+    end?.kind === "failed" && keyOf(step) !== undefined
+  );
 }
 
 /**

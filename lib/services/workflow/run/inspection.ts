@@ -12,7 +12,12 @@
 import { runAgain } from "../errors.ts";
 import type { Entry, History } from "../journal/history.ts";
 import type { JournalRecord, StoredError } from "../journal/journal_records.ts";
-import { cleanUpsOf, repeatedAfter, repeatedOf } from "../journal/retry_rules.ts";
+import {
+  cleanUpsOf,
+  forgottenByRepair,
+  repeatedAfter,
+  repeatedOf,
+} from "../journal/retry_rules.ts";
 import type { Tokens } from "../journal/tokens.ts";
 import type { RunStatus, StepStatus } from "../workflow_types.ts";
 import { payloadOf, readValues, type ValueSource } from "./status_values.ts";
@@ -30,6 +35,8 @@ export type Sizes = Readonly<Record<"input" | "value", number>>;
 export interface Repetition {
   readonly count: number;
   readonly text: string;
+  /** Whether the retry is from a failed item of a batch, and keeps the steps that followed it. */
+  readonly isRepair?: true;
 }
 
 /** A step without its values. */
@@ -128,9 +135,16 @@ export async function detailsOf(
       input: inputs[at],
       value: values[at],
       stack: stackOf(entry?.error),
-      ...(query.retries && entry && { retryFrom: repetitionOf(repeatedAfter(entry, history)) }),
+      ...(query.retries && entry && { retryFrom: repetitionFrom(entry, history) }),
     })),
   };
+}
+
+function repetitionFrom(entry: Entry, history: History): Repetition {
+  if (forgottenByRepair(entry, history) === undefined) {
+    return repetitionOf(repeatedAfter(entry, history));
+  }
+  return { ...repetitionOf([]), isRepair: true };
 }
 
 function repetitionOf(steps: readonly string[]): Repetition {

@@ -38,9 +38,11 @@ import {
   type CommandAnswer,
   decideCommand,
   type ParentLink,
+  repeatsDeletedChild,
 } from "../children/child_commands.ts";
 import {
   cancelled,
+  childIsGone,
   childNeedsUpgrade,
   deleted,
   ended,
@@ -533,6 +535,8 @@ export class RunKeeper implements SideWork {
           return { refusal: values.encodeError(error) };
         }
       case "replace":
+        // After the delete, the next copy of this command would take the child for an expired one.
+        if (command.earlier !== undefined) return "replaceable";
         entity.delete();
         return "later";
       case "evict":
@@ -550,9 +554,11 @@ export class RunKeeper implements SideWork {
   /** Starts a child. Even a cancelled child is stored, so that no late command starts it. */
   #startChild(command: ChildCommand & Start, link: ParentLink): CommandAnswer {
     const { state } = this.fields;
-    const { values, label } = this.env;
+    const { values, label, services, definition: { keepMs } } = this.env;
+    const now = services.clock.wallTime();
     let slot: StoredRunSlot | undefined;
     try {
+      if (repeatsDeletedChild(command, { now, keepMs })) throw childIsGone(label);
       if (!this.env.entity.hosts.allHave("0.3.0")) throw childNeedsUpgrade(this.env.workflow);
       values.checkSize(command.args, `the arguments of ${label}`);
       if (!isCancel(command.wish)) slot = this.#firstSlot(() => values.decode(command.args));

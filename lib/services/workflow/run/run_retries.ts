@@ -13,13 +13,18 @@
  * @module
  */
 
+import { needsRelease } from "../../../base/releases.ts";
 import { mayBeUndone, runAgain, wrongState } from "../errors.ts";
 import type { Entry, History } from "../journal/history.ts";
-import { admitFormat3, RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
+import {
+  admitFormat3,
+  RUN_VERSION_SINCE_0_3,
+  RUN_VERSION_SINCE_0_6,
+} from "../journal/journal_format.ts";
 import {
   askerOf,
   cleanUpsOf,
-  failedItems,
+  forgottenByRepair,
   forgottenFrom,
   repeatedAfter,
   repeatedOf,
@@ -96,13 +101,11 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   if (from === undefined) {
     throw wrongState("retry", label, `it has no step "${step}", use an id that status() shows`);
   }
+  const ofItem = mode === "usual" ? forgottenByRepair(from, history) : undefined;
+  if (ofItem !== undefined) return repairItem(run, from, ofItem);
   const repeated = repeatedAfter(from, history);
   if (mode === "usual" && repeated.length > 0) {
-    const isFailedItem = history.end?.state === "failed" &&
-      failedItems([...history.entries.values()]).includes(from);
-    const advice = isFailedItem
-      ? 'retry without "from", which repeats only the failed items'
-      : "check that and add force: true";
+    const advice = "check that and add force: true";
     const why = `going on from "${step}" would run ${runAgain(repeated)}; ${advice}`;
     throw wrongState("retry", label, why);
   }
@@ -116,6 +119,21 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   const records = [...forgotten].map((entry) => forgetting(entry, history));
   for (const record of records) journal.add(record);
   journal.add({ kind: "retry", abortIndex, rewound });
+  return resumed(run);
+}
+
+/** Runs a failed item of a batch again. All other items stay as they have ended. */
+function repairItem(run: LoadedRun, from: Entry, ofItem: readonly Entry[]): Change {
+  const { journal, env: { entity, label } } = run;
+  const { lastDrafts, length } = journal.history;
+  if (!entity.hosts.allHave("0.6.0")) {
+    throw needsRelease("0.6.0", `retry only the item "${from.step}" of ${label}`);
+  }
+  entity.raiseVersion(RUN_VERSION_SINCE_0_6);
+  const abortIndex = from.end?.index ?? length;
+  const forgotten = new Set([...ofItem.map(({ step }) => step), ...lastDrafts]);
+  for (const step of forgotten) journal.add({ kind: "forgotten", step });
+  journal.add({ kind: "retry", abortIndex, rewound: {}, repaired: from.step });
   return resumed(run);
 }
 

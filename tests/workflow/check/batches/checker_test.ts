@@ -1,0 +1,41 @@
+/** The checker finds each double charge when the rule that prevents it is taken out. */
+
+import { KeyChanges } from "../../../../lib/services/workflow/execution/key_changes.ts";
+import { RunKeeper } from "../../../../lib/services/workflow/run/run_keeper.ts";
+import { findIn, replaced } from "../../../entity/check/planting.ts";
+import { simulatorTest } from "../../../harness.ts";
+import { afterApplied } from "../journal_planting.ts";
+import { underRepairs } from "./batches.ts";
+
+const CHARGED_TWICE = /^no finished step runs again: charge/;
+
+/** Each changes a class of the runtime until its result is disposed. */
+const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposable]>> = {
+  "a retry from a failed item that repeats the later ones": [CHARGED_TWICE, () => {
+    const { retryFrom } = RunKeeper.prototype;
+    return replaced(RunKeeper.prototype, "retryFrom", function (this: RunKeeper, step) {
+      return retryFrom.call(this, step, "forced");
+    });
+  }],
+  "a plain retry that starts an expired child anew": [CHARGED_TWICE, () => {
+    const { obey } = RunKeeper.prototype;
+    return replaced(RunKeeper.prototype, "obey", function (this: RunKeeper, command) {
+      return obey.call(this, { ...command, earlier: undefined });
+    });
+  }],
+  "a replay that goes on with changed keys": [
+    CHARGED_TWICE,
+    () => replaced(KeyChanges.prototype, "replacedBy", () => []),
+  ],
+  "a repaired item that takes the step of a later one": [
+    /^each item gets its own result/,
+    () => afterApplied(({ repaired }) => repaired.splice(0)),
+  ],
+};
+
+for (const [fault, [promise, plant]] of Object.entries(PLANTED)) {
+  simulatorTest(`the simulation of batches finds ${fault}`, async () => {
+    using _ = plant();
+    await findIn(promise, underRepairs);
+  });
+}

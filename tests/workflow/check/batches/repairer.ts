@@ -1,0 +1,128 @@
+/** The operator of one batch. It tries the mildest retry first, and forces one only if it is told to. */
+
+import * as pul from "../../../../mod.ts";
+import { sleep } from "../../../../lib/base/platform/clock.ts";
+import type { Trial } from "../../../robustness/simulation/trial.ts";
+import { Batches, type Loop } from "./batch.ts";
+import type { Ledger } from "./ledger.ts";
+
+/** What a series of seeds has to reach, or it would show nothing. */
+export const BATCH_CASES = [
+  "an item is repaired before a step without a key",
+  "a repair stops before it takes the step of another item",
+  "a retry says that it ran nothing",
+  "a retry is refused for an expired child",
+  "a run pauses for an added key",
+  "a run pauses for a removed key",
+] as const;
+
+/** How often the operator looks at a run after the last deploy, before it gives up. */
+const MAX_LOOKS = 150;
+/** The error of a run that only `force` could finish, by mixing up its items. */
+const MIXES_UP = /goes by its count/;
+
+export class Repairer {
+  /** Whether the deploys are over. Under broken code, `force` may repeat anything. */
+  isCalm = false;
+  readonly #trial: Trial;
+  readonly #ledger: Ledger;
+  readonly #id: string;
+  readonly #loops: readonly Loop[];
+
+  constructor(trial: Trial, ledger: Ledger, id: string, loops: readonly Loop[]) {
+    this.#trial = trial;
+    this.#ledger = ledger;
+    this.#id = id;
+    this.#loops = loops;
+  }
+
+  /** Starts the run, and repairs it until it is done. */
+  async finish(): Promise<void> {
+    const { violations } = this.#ledger;
+    let status: pul.RunStatus | undefined;
+    for (let looks = 0; looks < MAX_LOOKS && violations.length === 0; looks += +this.isCalm) {
+      status = await this.#look().catch((error) => {
+        if (!pul.isPulsingError(error)) throw error; // faults may fail any call
+        return status;
+      });
+      if (MIXES_UP.test(status?.error ?? "")) return this.#checkMixUp();
+      if (status?.state === "done") return this.#checkCharges();
+      await sleep(this.#trial.clock(0), this.#trial.pick([200, 200, 1_000, 4_000]));
+    }
+    if (violations.length > 0) return;
+    const why = status?.paused?.error ?? status?.error;
+    violations.push(`every run finishes: ${this.#id} is ${status?.state}, after "${why}"`);
+  }
+
+  get #run(): pul.WorkflowRun<[readonly Loop[]], void> {
+    return Batches.at(this.#id, { system: this.#trial.system(0) }).$with({ timeoutMs: 10_000 });
+  }
+
+  async #look(): Promise<pul.RunStatus> {
+    const status = await this.#run.status();
+    const { state, paused, error = "" } = status;
+    if (state === "not-started") await this.#run.start(this.#loops);
+    else if (state === "failed" && !MIXES_UP.test(error)) await this.#repair(status);
+    else if (paused !== undefined) {
+      const isAdded = /calls "[^"]*#=/.test(paused.error);
+      this.#reach(`a run pauses for ${isAdded ? "an added" : "a removed"} key`);
+      await this.#run.retry();
+    }
+    return status;
+  }
+
+  async #repair({ steps, error = "" }: pul.RunStatus): Promise<void> {
+    for (const item of this.#items) {
+      if (this.#trial.int(1, 2) === 1) this.#ledger.declined.delete(item);
+    }
+    const items = steps.filter(({ state, step }) => state === "failed" && step.includes("#="));
+    const isIdle = error.includes("retry({ from:");
+    if (isIdle) this.#reach("a retry says that it ran nothing");
+    if (error.includes('"keepMs"')) this.#reach("a retry is refused for an expired child");
+    if (items.length > 0 && (isIdle || this.#trial.int(1, 4) === 1)) {
+      return await this.#retryFrom(this.#trial.pick(items), steps);
+    }
+    const force = this.isCalm && error.includes("force: true") && this.#trial.int(1, 2) === 1;
+    const ofChildren = this.#loops.filter((loop) => loop.hasChildren).flatMap(({ items }) => items);
+    for (const item of force ? ofChildren : []) this.#ledger.repeatable.add(item);
+    await this.#run.retry({ force });
+  }
+
+  /** No other item may run again, also if the retry asks for `force`. Steps without a key may. */
+  async #retryFrom(item: pul.StepStatus, steps: readonly pul.StepStatus[]): Promise<void> {
+    const from = item.step;
+    this.#ledger.repeatable.add(from.slice(from.indexOf("=") + 1));
+    try {
+      await this.#run.retry({ from });
+    } catch (error) {
+      if (!this.isCalm || !`${error}`.includes("add force: true")) throw error;
+      const unkeyed = this.#loops.filter(({ receipt }) => receipt === "withoutKey");
+      for (const one of unkeyed.flatMap(({ items }) => items)) {
+        this.#ledger.repeatable.add(`receipt ${one}`);
+      }
+      return await this.#run.retry({ from, force: true });
+    }
+    const isPaged = steps.slice(steps.indexOf(item)).some(({ name }) => name === "page");
+    if (isPaged) this.#reach("an item is repaired before a step without a key");
+  }
+
+  #checkMixUp(): void {
+    this.#reach("a repair stops before it takes the step of another item");
+    if (this.#loops.some(({ receipt }) => receipt === "withoutKey")) return;
+    this.#ledger.violations.push(`every run finishes: ${this.#id} has stopped without a reason`);
+  }
+
+  #checkCharges(): void {
+    for (const item of this.#items.filter((item) => !this.#ledger.isCharged(item))) {
+      this.#ledger.violations.push(`every item is charged: ${item} is not`);
+    }
+  }
+
+  get #items(): string[] {
+    return this.#loops.flatMap(({ items }) => items);
+  }
+
+  #reach(name: typeof BATCH_CASES[number]): void {
+    this.#trial.reach(name);
+  }
+}

@@ -1,0 +1,96 @@
+/** The retry of a parent whose children have been deleted after their `keepMs`. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import { test } from "../harness.ts";
+import { type Body, DAY, ONCE, pause } from "./rig.ts";
+
+/** A parent that is kept for ever, and orders that are kept for a day. */
+class Shop implements AsyncDisposable {
+  readonly charged: string[] = [];
+  isDown = true;
+  cluster!: TestCluster;
+
+  /** An order charges, takes its time, and fails while the carrier is down. */
+  readonly order: Body = async (run, customer: string, ms: number) => {
+    await run.step("charge", () => this.charged.push(customer));
+    await run.step("ship", () => pause(ms).then(() => assert.ok(!this.isDown)), ONCE);
+  };
+
+  async fail(parent: Body, order: Body = this.order): Promise<pul.WorkflowRun> {
+    this.cluster = await TestCluster.start(1, {
+      storage: "memory",
+      logger: pul.silentLogger,
+      onStart({ system }) {
+        pul.workflow("order", order, { system, keepMs: DAY });
+        pul.workflow("batch", parent, { system });
+      },
+    });
+    const run = pul.workflow("batch").at("r", { system: this.cluster.at(0).system });
+    await run.start();
+    await assert.rejects(run.result());
+    this.isDown = false;
+    return run;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.cluster[Symbol.asyncDispose]();
+  }
+}
+
+function orderFor(run: pul.WorkflowContext, key: string, ms = 0): Promise<unknown> {
+  return run.child("order", pul.workflow("order"), { key, args: [key, ms] });
+}
+
+test("only a forced retry starts a failed child anew whose keepMs has passed", async () => {
+  await using shop = new Shop();
+  const run = await shop.fail((run) => orderFor(run, "ann"));
+  await shop.cluster.skip(2 * DAY);
+  for (let retries = 0; retries < 2; retries++) {
+    await run.retry();
+    await assert.rejects(run.result(), { kind: "wrong-state", message: /"keepMs".*force: true/ });
+  }
+  assert.deepEqual(shop.charged, ["ann"]);
+  await run.retry({ force: true });
+  await run.result();
+  assert.deepEqual(shop.charged, ["ann", "ann"]);
+});
+
+test("no plain retry starts an expired child anew whose end the parent has not seen", async () => {
+  await using shop = new Shop();
+  const run = await shop.fail(async (run) => {
+    const check = run.step("check", () => pause(100).then(() => assert.ok(!shop.isDown)), ONCE);
+    await Promise.all([check, orderFor(run, "ann", 1_000), orderFor(run, "bob", 1_000)]);
+  });
+  await shop.cluster.skip(2 * DAY);
+  for (let retries = 0; retries < 3; retries++) {
+    await run.retry();
+    await assert.rejects(run.result(), /"keepMs"/);
+    await shop.cluster.advance(1_000);
+  }
+  assert.deepEqual(shop.charged.sort(), ["ann", "bob"]);
+});
+
+test("a cancelled child that has cleaned up starts anew, however long it had run", async () => {
+  await using shop = new Shop();
+  const run = await shop.fail(async (run) => {
+    const check = async () => {
+      await run.sleep("wait", { afterMs: 3_000 });
+      await run.step("check", () => assert.ok(!shop.isDown), ONCE);
+    };
+    await Promise.all([check(), orderFor(run, "ann")]);
+  }, async (run) => {
+    await run.step("charge", () => shop.charged.push("ann"));
+    if (!shop.isDown) return;
+    await run.waitFor("never").catch(() => run.waitFor("refund")).then(() =>
+      run.step("refund", () => {})
+    );
+  });
+  await shop.cluster.skip(2 * DAY);
+  const system = shop.cluster.at(0).system;
+  await pul.workflow("order").at(["r", "order#=ann"], { system }).send("refund");
+  await run.retry();
+  await run.result();
+  assert.deepEqual(shop.charged, ["ann", "ann"]);
+});

@@ -1,0 +1,137 @@
+/** `retry({ from })` for one failed item of a batch, and a retry that runs nothing. */
+
+import assert from "node:assert/strict";
+import type * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { type Body, ONCE, Rig } from "./rig.ts";
+
+const PAGES = [["ann", "bob"], ["cy", "di"], ["ed"]];
+
+/** A batch that reads its customers page by page, in steps without a key. */
+class Billing {
+  readonly declined = new Set(["bob"]);
+  readonly done: string[] = [];
+  hasKeys = true;
+  throws = true;
+  onCharged: (run: pul.WorkflowContext, key: string) => unknown = () => {};
+  onDeclined: (run: pul.WorkflowContext, key: string) => unknown = () => {};
+
+  step(run: pul.WorkflowContext, name: string, customer: string, key?: string): Promise<void> {
+    return run.step(name, () => {
+      assert.ok(name !== "charge" || !this.declined.has(customer), "declined");
+      this.done.push(`${name} ${customer}`);
+    }, { ...ONCE, ...(key && this.hasKeys && { key }) });
+  }
+
+  readonly body: Body = async (run) => {
+    let failures = 0;
+    for (const page of PAGES) {
+      await this.step(run, "read", page.join());
+      for (const key of page) {
+        try {
+          await this.step(run, "charge", key, key);
+          await this.onCharged(run, key);
+        } catch {
+          failures++;
+          await this.onDeclined(run, key);
+        }
+      }
+    }
+    if (failures > 0 && this.throws) throw new Error(`${failures} have failed`);
+    return failures;
+  };
+
+  /** Lets the batch end, forgets what it has done, and accepts all cards from then on. */
+  async end(rig: Rig): Promise<pul.WorkflowRun> {
+    const run = await rig.started();
+    await rig.until(this.throws ? "failed" : "done");
+    this.done.length = 0;
+    this.declined.clear();
+    return run;
+  }
+}
+
+test("a retry from a failed item runs only that item, also in a run that is done", async () => {
+  for (const throws of [true, false]) {
+    const billing = Object.assign(new Billing(), { throws });
+    billing.onCharged = (run, key) => billing.step(run, "ship", key, key);
+    await using rig = await Rig.start(billing.body, { version: 1 });
+    const run = await billing.end(rig);
+    await run.retry({ from: "charge#=bob" });
+    assert.equal(await run.result(), 0);
+    assert.deepEqual(billing.done, ["charge bob", "ship bob"]);
+    assert.deepEqual(rig.warnings.filter((text) => /replay/.test(text)), []);
+  }
+});
+
+test("the repair of an item leaves the other failed items for their own, also after a crash", async () => {
+  const billing = new Billing();
+  billing.declined.add("di");
+  await using rig = await Rig.start(billing.body, { version: 1 });
+  const run = await billing.end(rig);
+  await run.retry({ from: "charge#=bob" });
+  await assert.rejects(run.result(), /1 have failed/);
+  await rig.crash();
+  await run.retry({ from: "charge#=di" });
+  await run.result();
+  assert.deepEqual(billing.done, ["charge bob", "charge di"]);
+});
+
+test("a forced retry from a failed item still repeats all that followed it", async () => {
+  const billing = new Billing();
+  await using rig = await Rig.start(billing.body, { version: 1 });
+  const run = await billing.end(rig);
+  await run.retry({ from: "charge#=bob", force: true });
+  await run.result();
+  assert.deepEqual(billing.done, [
+    ...["charge bob", "read cy,di", "charge cy", "charge di", "read ed", "charge ed"],
+  ]);
+});
+
+test("an item with a finished clean-up under its key is not repaired without force", async () => {
+  const billing = new Billing();
+  billing.onDeclined = (run, key) => billing.step(run, "release", key, key);
+  await using rig = await Rig.start(billing.body, { version: 1 });
+  const run = await billing.end(rig);
+  await assert.rejects(run.retry({ from: "charge#=bob" }), /"release#=bob", .*"charge#=cy".*force/);
+});
+
+test("a repaired item does not take the step without a key of a later item, even by force", async () => {
+  const billing = new Billing();
+  billing.onCharged = (run, key) => billing.step(run, "ship", key);
+  await using rig = await Rig.start(billing.body, { version: 1 });
+  const run = await billing.end(rig);
+  for (const options of [{ from: "charge#=bob" }, {}, { force: true }]) {
+    await run.retry(options);
+    await assert.rejects(run.result(), /asks for "ship#2" before "charge#=cy"/);
+  }
+  assert.deepEqual(billing.done, ["charge bob"]);
+});
+
+test("the repair of the first item pauses if a deploy has removed the keys", async () => {
+  const billing = new Billing();
+  billing.declined.add("ann").delete("bob");
+  await using rig = await Rig.start(billing.body);
+  const run = await billing.end(rig);
+  billing.hasKeys = false;
+  await run.retry({ from: "charge#=ann" });
+  assert.match(`${(await rig.until("waiting")).paused?.error}`, /adding or removing "key"/);
+  assert.deepEqual(billing.done, []);
+});
+
+test("a retry that runs nothing says so and names from, and keeps the run's own error", async () => {
+  const billing = new Billing();
+  await using rig = await Rig.start(billing.body, { version: 1 });
+  const run = await billing.end(rig);
+  assert.equal((await run.status()).error, "1 have failed");
+  for (const force of [false, true]) {
+    await run.retry({ force });
+    await assert.rejects(run.result(), { message: "1 have failed" });
+    const { error } = await run.status({ lastSteps: 0 });
+    assert.match(`${error}`, /^1 have failed \(the retry ran no step.*from: "charge#=bob"/);
+  }
+  assert.ok(rig.warnings.some((text) => text.includes("retry({ from })")));
+  billing.throws = false; // so the retry could not have been refused
+  await run.retry();
+  assert.equal(await run.result(), 1);
+});
