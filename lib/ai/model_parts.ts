@@ -11,6 +11,7 @@ import { isSameData } from "./plain_data.ts";
 /** A model in the SDK's current form. The SDK exports no name for it. */
 export type Model = ReturnType<typeof wrapLanguageModel>;
 export type ModelRequest = Parameters<Model["doGenerate"]>[0];
+export type Prompt = ModelRequest["prompt"];
 export type Generated = Awaited<ReturnType<Model["doGenerate"]>>;
 export type Streamed = Awaited<ReturnType<Model["doStream"]>>;
 export type ModelPart = Streamed["stream"] extends ReadableStream<infer Part> ? Part : never;

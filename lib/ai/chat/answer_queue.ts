@@ -29,9 +29,10 @@ import {
 } from "./answer_run.ts";
 import type { ChatInput } from "./chat_types.ts";
 import type { ChatParts } from "./conversation.ts";
-import { olderChatHosts } from "./node_calls.ts";
+import { hasHostWithoutPortions, olderChatHosts } from "./node_calls.ts";
 import { type RunInput, withFileNotes, withNewestFiles } from "./run_input.ts";
 import { RunWatchers, WATCH_AGAIN_MS } from "./run_watchers.ts";
+import { portionFor } from "./summary.ts";
 
 /** The shortest time between two checks of a run, while nothing waits for that run to end. */
 const IDLE_MS = 60_000;
@@ -225,7 +226,10 @@ export class AnswerQueue {
 
   async #inputOf(answerId: string, { history, body }: Material): Promise<RunInput> {
     const { messages, summary, cutMessages } = this.#history.plan(answerId, history);
-    const older = await olderChatHosts(servicesOf(undefined), this.#parts.runs.name);
+    const { runs: { name }, bounds } = this.#parts;
+    const services = servicesOf(undefined);
+    const older = await olderChatHosts(services, name);
+    const hasPortions = cutMessages.length > 0 && !await hasHostWithoutPortions(services, name);
     return {
       uiMessages: older.length > 0
         ? await withNewestFiles(messages, this.#transcript)
@@ -233,6 +237,7 @@ export class AnswerQueue {
       body,
       ...summary !== undefined && { summary },
       ...cutMessages.length > 0 && { cutMessages },
+      ...hasPortions && { portionCharacters: portionFor(bounds.characters) },
     };
   }
 

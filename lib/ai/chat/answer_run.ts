@@ -7,7 +7,7 @@
 
 import type { UIMessage } from "ai";
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
-import { asError, isPulsingError } from "../../base/errors.ts";
+import { asError, isPulsingError, PulsingBusinessError } from "../../base/errors.ts";
 import { isWorthRepeating } from "../../base/failed_calls.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import { causeChain } from "../../services/workflow/journal/error_fields.ts";
@@ -24,6 +24,8 @@ import type { ChatApproval, ChatInput } from "./chat_types.ts";
 
 /** Bounds the read of a failed run's error, which waits only if a retry has reopened the run. */
 const ERROR_TIMEOUT_MS = 5_000;
+/** The `code` of {@link tooLong}. */
+const TOO_LONG = "too-long";
 
 export type AnswerRun = WorkflowRun<[ChatInput], UIMessage>;
 
@@ -90,13 +92,25 @@ export type FailureCause = Pick<RunStatus, "failedStep"> & { readonly error: unk
 export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage): Failure {
   const failure = failureText(error);
   const isRefused = isPulsingError(error, "business");
-  if (isRefused && answer.parts.length === 0) return { failure, withheld: "question" };
+  const isTooLong = propertiesOf(error)["code"] === TOO_LONG;
+  if (isRefused && (answer.parts.length === 0 || isTooLong)) {
+    return { failure, withheld: "question" };
+  }
   // A file that cannot be read would fail each later answer too.
   const causes = causeChain(error);
   const isLasting = failedStep === undefined
     ? !causes.some(isOutage)
     : isRefused || (causes.some(isFinal) && !causes.some(isAboutAccount));
   return { failure, withheld: isLasting ? "files" : "nothing" };
+}
+
+/** Makes the error of an answer whose model has no room for its turn, even without a history. */
+export function tooLong(cause: unknown): Error {
+  const error = new PulsingBusinessError(
+    TOO_LONG,
+    "Cannot answer the message: it is too long for the model, or the results of its tools are",
+  );
+  return Object.assign(error, { cause }); // `retry()` follows the cause to the model's step
 }
 
 /** Whether an error that no step has thrown is temporary. The SDK's timeouts are such errors. */

@@ -7,6 +7,7 @@
  */
 
 import type * as ai from "ai";
+import { isPulsingError } from "../../base/errors.ts";
 import { servicesOf } from "../../services/entity/entity.ts";
 import { controlOf } from "../../services/workflow/run_control.ts";
 import type { StepContext, WorkflowContext } from "../../services/workflow/workflow_types.ts";
@@ -21,7 +22,10 @@ import {
   withoutModelOutputs,
 } from "../history/model_outputs.ts";
 import type { Origin } from "../history/turn.ts";
+import { HistoryFit } from "../model/history_fit.ts";
+import { refusalOf } from "../model/refusals.ts";
 import type { ChatClient } from "../tools/client_tools.ts";
+import { tooLong } from "./answer_run.ts";
 import type { ChatAnswer, ChatOptions } from "./chat_types.ts";
 import type { ChatParts } from "./conversation.ts";
 import { ignoreMissingMethod, retryInterrupted } from "./node_calls.ts";
@@ -40,8 +44,26 @@ export interface ChatCode extends Pick<ChatOptions, "summarize"> {
   readonly parts: ChatParts;
 }
 
-/** Answers one question, and returns the message. */
+/**
+ * Answers one question, and returns the message.
+ *
+ * @throws A business error if the question is too long for the model. The app's code gets the
+ * model's own error first, so that it can fall back on another model.
+ */
 export async function answerIn(
+  run: WorkflowContext,
+  input: RunInput,
+  code: ChatCode,
+): Promise<ai.UIMessage> {
+  try {
+    return await answerAndSave(run, input, code);
+  } catch (error) {
+    const isTooLong = refusalOf(error) === "too-long" && !isPulsingError(error, "business");
+    throw isTooLong ? tooLong(error) : error;
+  }
+}
+
+async function answerAndSave(
   run: WorkflowContext,
   input: RunInput,
   code: ChatCode,
@@ -59,9 +81,12 @@ export async function answerIn(
     isAllowed: (url) => parts.isAllowedUrl(url, user),
     warn: (message, fields) => control.warn(message, fields),
   });
-  agent.modelRules = { maxRetryAfterMs: MAX_RETRY_AFTER_MS, middleware };
+  const rules = { maxRetryAfterMs: MAX_RETRY_AFTER_MS, middleware };
+  agent.modelRules = { ...rules, fit: new HistoryFit([]) }; // a summary must not miss a message
   const summary = input.cutMessages ? await renewSummary(run, input, code) : input.summary;
 
+  const fit = new HistoryFit(history);
+  agent.modelRules = { ...rules, fit };
   const client: ChatClient = {};
   agent.client = client;
   const messages = await toModelMessages(history);
@@ -72,9 +97,11 @@ export async function answerIn(
   async function save(
     message: ai.UIMessage,
     { signal }: StepContext,
-    origin?: Origin,
+    author?: Origin,
   ): Promise<void> {
     const stored = await withModelOutputs(message, client.declaredTools ?? {});
+    const { lastCutId } = fit;
+    const origin = { ...author, ...lastCutId !== undefined && { lastCutId } };
     const conversation = parts.conversations.at([user, chatId]);
     await retryInterrupted(servicesOf(undefined), () => conversation.save(stored, origin), signal);
   }

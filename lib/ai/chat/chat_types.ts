@@ -109,10 +109,13 @@ export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedul
    * Workflow code that runs at each cut, before the answer. The answers up to the next cut get its
    * text as `summary`. Its steps emit nothing, and their names begin with `summarize:`.
    *
-   * If it throws, or its text is blank or above 100 000 characters, the earlier summary stays. Of a
-   * very long cut, as after an import, it gets the last `maxHistoryCharacters`, but at least
-   * 200 000. The same holds after an edit has dropped the summary, so a very long chat then forgets
-   * its oldest messages.
+   * A long cut, as after an import or an edit, comes in several calls of up to
+   * `maxHistoryCharacters` (at least 4 000), each with the summary so far. If it throws a model's
+   * error that says "too long", it gets half as much, and a single turn is left out. If it throws
+   * anything else, or its text is blank or above 100 000 characters, the summary so far stays.
+   *
+   * All calls together get the last `maxHistoryCharacters` of a cut, but at least 200 000. So a
+   * very long chat forgets its oldest messages when its summary is made anew.
    */
   readonly summarize?: (run: WorkflowContext, cut: ChatCut) => string | PromiseLike<string>;
   /**

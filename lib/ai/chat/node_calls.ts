@@ -1,6 +1,6 @@
 /**
  * Helpers with which a chat's routes and runs call its entities and its workflow. They repeat
- * interrupted calls, poll, and cope with hosts of 0.4.0 during an upgrade.
+ * interrupted calls, poll, and cope with older hosts during an upgrade.
  *
  * @module
  */
@@ -8,6 +8,7 @@
 import { type RunSource, SEARCHED_STEPS } from "../../client/chat/run_events.ts";
 import { hostsBefore } from "../../services/entity/entity.ts";
 import type { EntityAtOptions } from "../../services/entity/entity_types.ts";
+import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import { isPulsingError } from "../../base/errors.ts";
 import { isWorthRepeating } from "../../base/failed_calls.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
@@ -89,6 +90,14 @@ export function runSource(
 /** Returns the ids of the nodes that host the chat of this name, and run a release before 0.5.0. */
 export function olderChatHosts(services: ServiceHost, name: string): Promise<NodeId[]> {
   return hostsBefore(services, `chat-${name}`, "0.5.0");
+}
+
+/** Whether a host of the chat's workflow would replay only one call of `summarize`. */
+export async function hasHostWithoutPortions(
+  services: ServiceHost,
+  name: string,
+): Promise<boolean> {
+  return (await hostsBefore(services, WORKFLOW_PREFIX + name, "0.6.0")).length > 0;
 }
 
 /** Rethrows an error, unless it says that a host of version 0.4.0 lacks the called method. */

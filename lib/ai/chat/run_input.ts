@@ -23,6 +23,11 @@ export interface RunInput extends ChatInput {
   readonly summary?: string | undefined;
   /** The messages that the run has to add to the summary before it answers. */
   readonly cutMessages?: UIMessage[] | undefined;
+  /**
+   * The most characters of them for one call of `summarize`. It is stored since it decides the
+   * run's steps. Without it there is a single call, as version 0.5.0 makes and replays it.
+   */
+  readonly portionCharacters?: number;
 }
 
 /**

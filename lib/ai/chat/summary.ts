@@ -5,45 +5,108 @@
  * @module
  */
 
+import type { UIMessage } from "ai";
 import { check, checkArgument, isText } from "../../base/options.ts";
 import { controlOf } from "../../services/workflow/run_control.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import { agentOf } from "../agent_state.ts";
+import { sizeOf } from "../history/json.ts";
 import { toModelMessages } from "../history/model_outputs.ts";
+import { refusalOf } from "../model/refusals.ts";
 import type { ChatOptions } from "./chat_types.ts";
 import type { RunInput } from "./run_input.ts";
 
 /** The summary is part of the conversation's state, and of each run's argument. */
 const MAX_CHARACTERS = 100_000;
+/** Keeps a tiny bound of the history from costing a call of the model for each turn. */
+const MIN_PORTION_CHARACTERS = 4_000;
+/** How many portions of one cut may be too long. At the next, the summary so far is kept. */
+const MAX_REFUSALS = 16;
 
 const SUMMARY = check<string>(
   `a text of 1 to ${MAX_CHARACTERS} characters`,
   (one) => isText(one) && one.trim() !== "" && one.length <= MAX_CHARACTERS,
 );
 
+type Summarize = NonNullable<ChatOptions["summarize"]>;
+
+/** Returns the most characters of one call of `summarize`, for a chat's bound of its history. */
+export function portionFor(historyCharacters: number): number {
+  return Math.max(historyCharacters, MIN_PORTION_CHARACTERS);
+}
+
 /**
- * Returns the summary that includes the cut messages, or the earlier one if `summarize` fails.
+ * Returns the summary that includes the cut messages, which `summarize` gets in portions.
+ *
+ * If the model finds a portion too long, the portions are halved, and a single turn is left out.
+ * After any other failure, this returns the summary so far.
  *
  * @throws The cancel of the run.
  */
 export async function nextSummary(
   run: WorkflowContext,
-  { summary: earlier, cutMessages = [] }: RunInput,
-  summarize: NonNullable<ChatOptions["summarize"]>,
+  { summary: earlier, cutMessages = [], portionCharacters }: RunInput,
+  summarize: Summarize,
 ): Promise<string | undefined> {
   const control = controlOf(run);
+  const turns = turnsOf(cutMessages);
   let summary = earlier;
-  try {
-    const messages = await toModelMessages(cutMessages);
-    const text = await summarize(silenced(run), { summary, messages });
-    summary = checkArgument("summary", text, SUMMARY).toWellFormed();
-  } catch (error) {
-    const isNew = !run.signal.aborted && !control.isReplaying();
-    if (isNew) control.warn("summarize has failed, so the earlier summary stays", { error });
+  let room = portionCharacters ?? Infinity;
+  let refusalsLeft = portionCharacters === undefined ? 0 : MAX_REFUSALS;
+  while (turns.length > 0) {
+    const portion = firstPortion(turns, room);
+    try {
+      summary = await summarizeOnce(run, { summary, messages: portion.flat() }, summarize);
+    } catch (error) {
+      run.signal.throwIfAborted();
+      const mayGoOn = refusalOf(error) === "too-long" && refusalsLeft-- > 0;
+      if (mayGoOn && portion.length > 1) {
+        room = sizeOf(portion.flat()) / 2;
+        continue;
+      }
+      const isNew = !control.isReplaying();
+      if (isNew) control.warn("summarize has failed, so the earlier summary stays", { error });
+      if (!mayGoOn) break;
+    }
+    run.signal.throwIfAborted();
+    turns.splice(0, portion.length);
   }
-  run.signal.throwIfAborted();
-  agentOf(run).failedAnswers.clear(); // or the answer would continue a failed summary's chunks
   return summary;
+}
+
+async function summarizeOnce(
+  run: WorkflowContext,
+  cut: { readonly summary: string | undefined; readonly messages: UIMessage[] },
+  summarize: Summarize,
+): Promise<string> {
+  try {
+    const messages = await toModelMessages(cut.messages);
+    const text = await summarize(silenced(run), { ...cut, messages });
+    return checkArgument("summary", text, SUMMARY).toWellFormed();
+  } finally {
+    agentOf(run).failedAnswers.clear(); // or the answer would continue a failed summary's chunks
+  }
+}
+
+/** Groups each question with its answer. */
+function turnsOf(messages: readonly UIMessage[]): UIMessage[][] {
+  const turns: UIMessage[][] = [];
+  for (const message of messages) {
+    const last = turns.at(-1);
+    if (last?.at(-1)?.role === "user" && message.role !== "user") last.push(message);
+    else turns.push([message]);
+  }
+  return turns;
+}
+
+/** Returns the oldest turns that fit into a number of characters, and at least one. */
+function firstPortion(turns: readonly UIMessage[][], room: number): UIMessage[][] {
+  let characters = 0;
+  for (const [index, turn] of turns.entries()) {
+    characters += sizeOf(turn);
+    if (characters > room && index > 0) return turns.slice(0, index);
+  }
+  return [...turns];
 }
 
 /**

@@ -4,7 +4,7 @@
  *
  * Providers cache the start of a request, and some bind their reasoning to it. So a history only
  * grows until it exceeds a bound, and then its oldest turns are cut off, down to half of that
- * bound.
+ * bound. It is also cut where an earlier answer had to cut it, since its model had no room.
  *
  * @module
  */
@@ -20,6 +20,8 @@ import { messagesOf, type PlacedTurn } from "./turn.ts";
 const MESSAGE_SHARE = 0.4;
 /** A message of up to this many characters is shortened only if its turn would not fit at all. */
 const HUGE_CHARACTERS = 80_000;
+/** The most characters that a refused question counts for. No model gets it, so it cuts nothing. */
+const REFUSED_CHARACTERS = 200;
 /**
  * A turn that gets shortened must still be read whole for each answer. Its `load` measures that
  * cost, from 0 up to 1 at either of these sizes. A history is also cut if the sum of its loads
@@ -56,6 +58,8 @@ export interface History {
 interface MeasuredTurn {
   readonly answerId: string;
   readonly position: number;
+  /** Whether the model of a later answer had no room for this turn. */
+  readonly isTooOld: boolean;
   /** The turn's messages, if they fit without shortening together with all newer ones. */
   readonly whole: UIMessage[] | undefined;
   readonly short: UIMessage[];
@@ -79,11 +83,13 @@ export async function historyOf(
   const turns: MeasuredTurn[] = [];
   for await (const turn of measured(earlier, room.characters)) {
     turns.push(turn);
-    if (room.cutCharacters === 0 && exceeds(turn.total, room)) break;
+    if (room.cutCharacters === 0 && (turn.isTooOld || exceeds(turn.total, room))) break;
     if (turn.total.characters > readable.characters || turn.total.load > readable.load) break;
   }
 
-  const kept = turns.slice(0, keptCount(turns, room)).reverse();
+  const tooOld = turns.findIndex(({ isTooOld }) => isTooOld);
+  const fitting = tooOld < 0 ? turns : turns.slice(0, tooOld);
+  const kept = fitting.slice(0, keptCount(fitting, room)).reverse();
   const [oldest] = kept;
   const form = oldest?.whole === undefined ? "short" : "whole";
   const messages = [...kept.flatMap((turn) => turn[form] ?? []), question];
@@ -126,23 +132,28 @@ async function* measured(
   const share = MESSAGE_SHARE * maxCharacters;
   let total: Size = { messages: 0, characters: 0, fileBytes: 0, load: 0 };
   let wholeCharacters = 0;
+  const cutIds = new Set<string | undefined>();
   for await (const { turn, messages: whole } of usable(turns)) {
     const characters = sizeOf(whole);
-    const longest = characters > maxCharacters ? share : Math.max(share, HUGE_CHARACTERS);
+    // A refused question is left out. It still counts as a shortened turn, since the bounds also
+    // limit how much is read for each answer.
+    const isRefused = turn.withheld === "question";
+    const usual = characters > maxCharacters ? share : Math.max(share, HUGE_CHARACTERS);
+    const longest = isRefused ? Math.min(usual, REFUSED_CHARACTERS) : usual;
     const short = characters > longest ? whole.map((one) => shortened(one, longest)) : whole;
-    wholeCharacters += characters;
+    wholeCharacters += isRefused ? sizeOf(short) : characters;
     total = {
       messages: total.messages + short.length,
       characters: total.characters + (short === whole ? characters : sizeOf(short)),
       fileBytes: total.fileBytes + fileBytesOf(short),
       load: total.load + (short === whole ? 0 : loadOf(whole, characters)),
     };
-    // A question that the app has refused is left out, but its size still counts, since the bounds
-    // also limit how much is read for each answer.
-    const given = (messages: UIMessage[]) => turn.withheld === "question" ? [] : messages;
+    const given = (messages: UIMessage[]) => isRefused ? [] : messages;
+    if (!isRefused) cutIds.add(turn.lastCutId);
     yield {
       answerId: turn.answer.id,
       position: turn.position,
+      isTooOld: cutIds.has(turn.question.id) || cutIds.has(turn.answer.id),
       whole: wholeCharacters <= maxCharacters ? given(whole) : undefined,
       short: given(short),
       total,

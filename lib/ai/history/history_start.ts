@@ -30,10 +30,7 @@ export interface Cut {
   readonly answerId: string;
   readonly position: number;
   readonly summary: string | undefined;
-  /**
-   * Whether the summary was dropped because a turn that it covered was removed. The next summary
-   * then covers the turns before this cut again.
-   */
+  /** Version 0.5.0 sets this when it removes a summarized turn. Such a cut is invalid. */
   readonly hasLostSummary?: true;
 }
 
@@ -46,7 +43,7 @@ export interface CutState {
 /** The history for the question at a position. */
 export interface ReadHistory extends History {
   readonly position: number;
-  /** Whether the stored cut is invalid, since its `lastId` is no longer in the chat. */
+  /** Whether the stored cut is invalid, since a turn before it was edited or removed. */
   readonly isCutVoid: boolean;
 }
 
@@ -105,8 +102,8 @@ export class HistoryStart {
   }
 
   /**
-   * Handles the removal of a turn that is not the last, which `empty` now replaces. It drops the
-   * summary if that covers the turn, and leaves the start of the history where it is.
+   * Handles the removal of a turn that is not the last, which `empty` now replaces. If the summary
+   * covers the turn, it undoes the cut, so that the next answer cuts and summarizes anew.
    */
   async onEmptied(removed: Turn, empty: PlacedTurn): Promise<void> {
     const { state } = this.#fields;
@@ -115,8 +112,7 @@ export class HistoryStart {
       state.cut = { ...state.cut, lastId: empty.answer.id };
     }
     const isCovered = removed.withheld !== "question" && empty.position < await this.#position();
-    if (!isCovered || state.cut?.summary === undefined) return;
-    state.cut = { ...state.cut, summary: undefined, hasLostSummary: true };
+    if (isCovered && state.cut?.summary !== undefined) state.cut = undefined;
   }
 
   /**
@@ -137,10 +133,9 @@ export class HistoryStart {
       historyOf(this.#measuredTurns(start, position), question, bounds);
     const [recent, isCutValid] = await Promise.all([
       from(cut?.start ?? 0),
-      cut === undefined || positions.has(cut.lastId),
+      cut === undefined || (!cut.hasLostSummary && positions.has(cut.lastId)),
     ]);
-    const needsAll = !isCutValid || (recent.cut !== undefined && cut?.hasLostSummary);
-    return { ...needsAll ? await from(0) : recent, position, isCutVoid: !isCutValid };
+    return { ...isCutValid ? recent : await from(0), position, isCutVoid: !isCutValid };
   }
 
   /** Returns the position of the history's first turn, and forgets a cut that is invalid. */

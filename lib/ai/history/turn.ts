@@ -29,10 +29,15 @@ export interface Failure {
   readonly withheld: "question" | "files" | "nothing";
 }
 
-/** Who has written an answer. */
+/** Who has written an answer, and from which history. */
 export interface Origin {
   /** Whether the app's code wrote the text. It is then no proof that a model can read the files. */
   readonly isFromApp?: boolean;
+  /**
+   * The id of the newest message that the model had no room for. Later histories begin after its
+   * turn. Version 0.5.0 stores this field as it gets it, and ignores it.
+   */
+  readonly lastCutId?: string;
 }
 
 /** A question and its answer, which is empty until it is saved. */

@@ -34,13 +34,15 @@ import {
   type Model,
   type ModelPart,
   type ModelRequest,
+  type Prompt,
   storedRequest,
   storedResult,
   type Streamed,
 } from "../model_parts.ts";
-import { type Steps, withSignal } from "../steps.ts";
+import { type EmitChunk, type Steps, withSignal } from "../steps.ts";
 import { currentModelCall, type RunTelemetry } from "../telemetry/operation.ts";
 import type { Verdict, Verdicts } from "../tools/verdicts.ts";
+import type { Fitted, HistoryFit } from "./history_fit.ts";
 import type { MergePlan } from "./merged_deltas.ts";
 import { modelStepOptions, pauseMsOf, restoreError } from "./model_errors.ts";
 import {
@@ -61,6 +63,8 @@ export interface ModelRules {
   readonly maxRetryAfterMs: number;
   /** Middleware that wraps the real model, inside the model's step. */
   readonly middleware: readonly LanguageModelMiddleware[];
+  /** Repeats a request whose history the model has refused. */
+  readonly fit: HistoryFit;
 }
 
 /** What the steps of a model need besides the model. */
@@ -85,7 +89,7 @@ type StepPlan = ModelPlan & { readonly callee: Callee; readonly watcher?: StepWa
 type ModelResponse = Generated | Omit<Streamed, "stream"> & { readonly parts: ModelPart[] };
 
 /** The result of a model's step: the answer, with a verdict for each of its tool calls. */
-type StoredResponse = ModelResponse & { readonly calls: readonly Verdict[] };
+type StoredResponse = ModelResponse & Fitted & { readonly calls: readonly Verdict[] };
 
 /** Calls the real model within the step, and emits its answer. */
 type Ask = (
@@ -153,7 +157,8 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
     );
     return await responseTo(request, plan, ask); // a forced retry skips that step
   }
-  const { calls, ...answer } = stored;
+  plan.fit?.follow(stored);
+  const { calls, cutCount: _, ...answer } = stored;
   if (request.responseFormat?.type === "json") blameIfRejected(control, contentOf(answer));
   verdicts.follow(contentOf(answer), calls);
   const mismatch = verdicts.findMismatch(activeTools(request));
@@ -167,13 +172,19 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
  * Runs or replays the model's step. Older code may have stored any result under the step's name.
  */
 async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Promise<unknown> {
-  const { name, steps, tools, verdicts, callee, watcher } = plan;
+  const { name, steps, tools, verdicts, callee, watcher, fit } = plan;
   const retries = modelStepOptions(plan.options, plan.maxRetryAfterMs);
   const options = { ...retries, [WATCHER]: watcher, [CALLS]: callee };
   try {
     return await steps.runStep<StoredResponse>(name, async ({ signal: abortSignal }, emitChunk) => {
-      const output = outputFor(request, { tools, emitChunk });
-      const answer = await ask({ ...request, abortSignal }, output);
+      function call(prompt: Prompt, emitChunk: EmitChunk): Promise<ModelResponse> {
+        abortSignal.throwIfAborted();
+        return ask({ ...request, prompt, abortSignal }, outputFor(request, { tools, emitChunk }));
+      }
+      const { prompt } = request;
+      const answer = fit === undefined
+        ? await call(prompt, emitChunk)
+        : await fit.send({ prompt, isAnswer: steps.isEmitting, emitChunk, call });
       return { ...answer, calls: await verdicts.judge(contentOf(answer), activeTools(request)) };
     }, withSignal(options, request.abortSignal));
   } catch (error) {

@@ -16,10 +16,10 @@
  */
 
 import type { LanguageModelMiddleware, ProviderMetadata } from "ai";
-import type { Model, ModelPart, ModelRequest } from "../model_parts.ts";
+import type { Model, ModelPart, Prompt } from "../model_parts.ts";
 import { isRefusal } from "./model_errors.ts";
+import { refusalOf } from "./refusals.ts";
 
-type Prompt = ModelRequest["prompt"];
 type Message = Prompt[number];
 type AssistantPart = Extract<Message, { role: "assistant" }>["content"][number];
 
@@ -67,7 +67,8 @@ async function send<Result>(
     try {
       return mark(await call(plain(prompt)));
     } catch (error) {
-      throw isRefusal(error) ? refusal : error;
+      // A chat can mend a history that is too long or has the wrong roles, so it has to hear that.
+      throw isRefusal(error) && refusalOf(error) === undefined ? refusal : error;
     }
   }
 }
