@@ -425,6 +425,9 @@ export interface RetryOptions extends ForceOptions {
    * The run may be failed or done. If other finished steps would run again, the retry needs `force`.
    * The waits among them take their events again, but approvals are asked for anew.
    *
+   * Without `force`, a retry from a failed step with a `key` keeps the steps that followed it if
+   * other items are among them. That needs version 0.6.0 on all hosts of the workflow.
+   *
    * A child refuses, since its parent has its outcome. So does the done run of a chat's answer.
    *
    * @default the step whose failure has ended the run
@@ -713,7 +716,7 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * The failed step is the one whose error ended the run, directly or as a `cause`. Otherwise it is
    * the last step that failed, if no step, sleep or wait was called afterwards. Without one, the
    * run is just replayed. Whatever the failure has aborted gets fresh attempts too, and so do the
-   * failed steps that have a `key`.
+   * failed steps that have a `key`. If a child is gone because of its `keepMs`, the run fails again.
    *
    * @param options With `force`, the run forgets the steps that began after the failure. It also
    * continues without the stored steps that its code leaves out, which keep their results. With
