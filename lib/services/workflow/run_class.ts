@@ -163,7 +163,7 @@ export function runClass(
   const onRequest = async (request: StoredRequest, system: ActorSystem) =>
     (await workflowCode.load()).deliverToRun(request, (id) => runAt(id, system));
   const keepSchedule = async (host: ScheduleHost) =>
-    await (await workflowCode.load()).keepSchedule(definition.name, host);
+    await (await workflowCode.load()).keepSchedule(definition, host);
   return Object.defineProperties(Run, {
     name: { value: WORKFLOW_PREFIX + definition.name },
     [LATEST_VERSION]: { value: LATEST_RUN_VERSION },

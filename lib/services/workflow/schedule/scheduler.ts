@@ -9,6 +9,7 @@
  * @module
  */
 
+import { needsRelease } from "../../../base/releases.ts";
 import { SCHEDULE_KEY } from "../../entity/key.ts";
 import {
   attachSideWork,
@@ -117,13 +118,20 @@ export class Scheduler implements SideWork {
 /**
  * Lets the scheduler follow the declaration, if this host owns it.
  *
- * @throws Kind `"unsupported"` beside a host before 0.5.0, whichever host owns the scheduler.
+ * @throws Kind `"unsupported"` beside a host before 0.5.0, whichever host owns the scheduler. Also
+ * if the owner may be a host of 0.5.0, which goes on with its own declaration and never skips.
  */
-export async function keepSchedule(workflow: string, host: ScheduleHost): Promise<void> {
+export async function keepSchedule(
+  { name: workflow, schedule }: WorkflowDefinition,
+  host: ScheduleHost,
+): Promise<void> {
   admitFormat3({ env: { workflow, entity: host } }, FEATURE);
-  if (!host.ownsSchedule) return;
-  const to = { workflow, id: SCHEDULE_KEY };
-  await callRun(host.services, { to, method: TIMER, argument: undefined });
+  if (host.ownsSchedule) {
+    const to = { workflow, id: SCHEDULE_KEY };
+    await callRun(host.services, { to, method: TIMER, argument: undefined });
+  } else if (schedule?.overlap === "skip" && !host.hosts.allHave("0.6.0")) {
+    throw needsRelease("0.6.0", `use the option "overlap" in workflow "${workflow}"`);
+  }
 }
 
 function idOf(plannedAt: number): string {
