@@ -14,7 +14,7 @@ import { isBinding } from "./replay_rules.ts";
 /** Compares the new steps of one execution with the recorded ones that it has left out. */
 export class KeyChanges {
   /** The ids that the replay had not asked for when it was past its records, by their form. */
-  readonly #leftOut: ReadonlyMap<string, string[]>;
+  readonly #leftOut: Map<string, string[]>;
   readonly #replay: Replay;
 
   constructor(history: History, replay: Replay) {
@@ -25,10 +25,12 @@ export class KeyChanges {
     this.#replay = replay;
   }
 
-  /** The recorded ids in whose place the workflow asks for a new one. */
+  /** Returns the recorded ids in whose place the workflow asks for a new one, each only once. */
   replacedBy(id: string): string[] {
     if (this.#leftOut.size === 0) return [];
-    const others = this.#leftOut.get(formOf(nameOf(id), keyOf(id) === undefined)) ?? [];
+    const otherForm = formOf(nameOf(id), keyOf(id) === undefined);
+    const others = this.#leftOut.get(otherForm) ?? [];
+    this.#leftOut.delete(otherForm);
     return others.filter((other) => !this.#replay.hasAsked(other));
   }
 }
