@@ -204,7 +204,6 @@ export type Vector =
   | Int8Array
   | Uint8Array
   | Int16Array
-  | Uint16Array
   | Int32Array
   | Uint32Array;
 
@@ -212,8 +211,8 @@ export type Vector =
  * Vectors of equal length, alone or with token counts.
  *
  * The router also reads a vector or a whole matrix from a `ZeroCopyDescriptor` of any real `dtype`,
- * such as `"bfloat16"`. With the option `batch`, give such a descriptor a `Uint8Array`: the rows of
- * a `Uint16Array` would be taken for integers.
+ * such as `"bfloat16"`. With the option `batch`, give such a descriptor a `Uint8Array`, so that its
+ * rows keep the `dtype`. A bare `Uint16Array` is refused, since it may hold integers or floats.
  */
 export type Embeddings =
   | readonly Vector[]

@@ -51,6 +51,13 @@ function numbersOf(vector: unknown): Float32Array | undefined {
   if (isTensor(vector)) {
     return (vector.shape?.length ?? 1) === 1 ? readRows(vector, 1)[0] : undefined;
   }
+  // It usually holds the bits of 16-bit floats, which would be served as integers without a word.
+  if (vector instanceof Uint16Array) {
+    throw invalidAnswer(
+      "a Uint16Array does not say what its bits mean, return a Float16Array, a Float32Array, " +
+        "or a descriptor of bytes with a dtype",
+    );
+  }
   if (vector instanceof BigInt64Array || vector instanceof BigUint64Array) {
     return Float32Array.from(vector, Number);
   }

@@ -79,7 +79,7 @@ test("embeddingList reads every numeric array, as rows and as a matrix", () => {
       { vectors: matrix.withBuffers(rows) },
       rows.map((row) => tensor(row, { dtype, shape: [2] })),
       rows.map((row) => tensor(row, { dtype })),
-      ...name in arrays ? [rows] : [],
+      ...name in arrays && name !== "uint16" ? [rows] : [],
     ];
     for (const answer of answers) {
       assert.deepEqual(served(answer), [numbers.slice(0, 2), numbers.slice(2)], name);
@@ -117,6 +117,7 @@ test("embeddingList refuses a tensor that is no matrix of finite real numbers", 
     tensor(new Int8Array(2), { dtype: "int8", shape: [2, 1, 1] }),
     tensor(new Int8Array(1), { dtype: "int8", shape: [2, 2 ** 40], strides: [0, 0] }),
     [[1], tensor(new Int8Array(1), {})],
+    [[1], Uint16Array.of(0x3c00)],
     [[1], new DataView(new ArrayBuffer(1))],
   ];
   for (const answer of answers) assert.throws(() => served(answer), { status: 500 });
