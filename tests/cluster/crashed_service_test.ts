@@ -105,7 +105,7 @@ test("the error of a call to a crashed node names the actor and the reason, in p
   const { caller, first, spare } = cluster;
   const writer = await cluster.run(Writer.resolve("writer", { system: caller }));
   const error = await cluster.run(writer.where().catch((error) => error));
-  assert.match(error.message, /^Cannot send to "actors\/writer": .*the next attempt is in \d+ ms/);
+  assert.match(error.message, /^Cannot send to "actors\/writer": .*it is tried again in \d+ ms/);
   assert.doesNotMatch(error.message, /circuit/);
   const { kind, retryable, actor, nodeId } = error;
   const expected = { kind: "node-unreachable", retryable: true, actor: "actors/writer" };

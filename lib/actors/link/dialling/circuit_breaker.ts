@@ -175,14 +175,13 @@ function openFor(delayMs: number, now: number, { reconnectMaxMs }: CircuitLimits
 /** The error for a call that may not dial; its cause is the last failure. */
 function circuitOpen(nodeId: NodeId, { circuit, error }: FailingNode, now: number): Error {
   const leftMs = circuit.kind === "open" ? Math.ceil(circuit.until - now) : 0;
-  const next = `the next attempt is in ${leftMs} ms`;
+  const why = `it is tried again in ${leftMs} ms, after this failure: ${error.message}`;
   const address = error instanceof PulsingError ? error.address : undefined;
   // Keep the reason, since it tells callers that another node runs at the address.
   if (address !== undefined && isRejected(error, "other-node")) {
-    const message = `node ${nodeId} is no longer there (${next})`;
-    return new HandshakeRejected({ reason: "other-node", message }, address);
+    return new HandshakeRejected({ reason: "other-node", message: why }, address);
   }
-  return new PulsingRuntimeError(`${error.message} (${next})`, {
+  return new PulsingRuntimeError(`Cannot link to node ${nodeId}: ${why}`, {
     kind: "node-unreachable",
     retryable: true,
     nodeId,

@@ -39,7 +39,6 @@ import { SpawnedNames } from "./spawned_names.ts";
 import { WaitingCalls } from "./waiting_calls.ts";
 import type { NodeCluster } from "../network.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
-import type { OtherThreads } from "../workers/other_threads.ts";
 
 /** These avoid an actor that restarts. Other policies may tie keys, and so state, to an actor. */
 const BALANCING = [RoundRobinPolicy, RandomPolicy, PowerOfTwoPolicy, CacheAwarePolicy];
@@ -47,8 +46,11 @@ const BALANCING = [RoundRobinPolicy, RandomPolicy, PowerOfTwoPolicy, CacheAwareP
 /** An actor of a name, with the fields that policies use. */
 export type Choice = RemoteActor & Candidate;
 
-/** What only the node's main thread or its workers know. */
-type Threads = Pick<OtherThreads, "has" | "retryIfFailing">;
+/** What only another thread of the node may know; see `OtherThreads`. */
+interface Threads {
+  has(actorId: ActorId): Promise<boolean>;
+  retryIfFailing(nodeId: NodeId): Promise<boolean>;
+}
 
 /** Makes references to the actors of a name. */
 export class Resolver implements Resolving {

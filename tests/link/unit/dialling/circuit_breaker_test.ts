@@ -166,7 +166,7 @@ test("CircuitBreakers: the refusal says how long the circuit is open, and why", 
   const error = breakers.refusal("n");
   assert.ok(isPulsingError(error, "node-unreachable") && error.retryable);
   const { message, nodeId, address } = error;
-  assert.match(message, /^Cannot reach .*: nobody listens there \(the next attempt is in 40 ms\)$/);
+  assert.match(message, /^Cannot link to node n: .* again in 40 ms.*: nobody listens there$/);
   assert.deepEqual({ nodeId, address, cause: error.cause }, { nodeId: "n", address: "a:1", cause });
   assert.equal(breakers.refusal("other"), undefined, "one circuit for each node");
   await clock.advance(40);
