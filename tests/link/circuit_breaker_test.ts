@@ -119,7 +119,7 @@ const numbers = (count: number) => Array.from({ length: count }, (_, value) => (
 function assertOpenFor(ms: number, outcomes: readonly Outcome[]): void {
   for (const { error } of outcomes) {
     assert.ok(pul.isPulsingError(error, "node-unreachable") && error.retryable, String(error));
-    assert.match(error.message, new RegExp(`circuit is open for ${ms} ms`));
+    assert.match(error.message, new RegExp(`is tried again in ${ms} ms`));
   }
 }
 

@@ -24,6 +24,7 @@ export const REWORDED: readonly (readonly [then: string, today: string])[] = [
   ["all 2 compute", "all 2 still run"],
   ["/an instance of AsyncGenerator,/", "/an instance of AsyncGenerator at/"],
   ["/start a new run/", "/continueWith/"],
+  ["circuit is open for", "is tried again in"],
   ["/not left/", "/could not leave/"],
   ["the other node takes no more of this one", "the other node's limit of watches is reached"],
 ];

@@ -179,7 +179,7 @@ test("CircuitBreakers: the refusal tells that another node runs at the address",
   breakers.failed("n", new HandshakeRejected({ reason: "other-node", message: "gone" }, "a:1"));
   const error = breakers.refusal("n");
   assert.ok(isRejected(error, "other-node") && isPulsingError(error, "node-unreachable"));
-  assert.match(error.message, /open for 100 ms/);
+  assert.match(error.message, /again in 100 ms/);
 });
 
 test("CircuitBreakers: only nodes with failures are stored, at most maxMembers", () => {
@@ -214,7 +214,7 @@ test("CircuitBreakers: a probe is the one dial of an open circuit, and counts as
   breakers.probed("n");
   assert.ok(breakers.refusal("n"), "calls wait for the probe, which the caller looks for first");
   breakers.failed("n", unreachable());
-  assert.match(breakers.refusal("n")?.message ?? "", /open for 200 ms/);
+  assert.match(breakers.refusal("n")?.message ?? "", /again in 200 ms/);
   breakers.probed("n");
   breakers.close("n");
   assert.equal(breakers.refusal("n"), undefined);
