@@ -20,6 +20,9 @@ type Pause = number | "never" | undefined;
 const MISTAKE =
   /^AI_(?:Load\w+|Invalid(?:Argument|Prompt)|NoSuch\w+|UnsupportedFunctionality)Error$/;
 
+/** Gemini sends no `Retry-After`. Its 429 has the pause in seconds, in a `google.rpc.RetryInfo`. */
+const RETRY_DELAY = /"retryDelay":\s*"([\d.]+)s"/;
+
 /**
  * Returns the options of a model's step. The user's `retryAfter` decides first. If it returns
  * nothing, {@link retryAfterOf} does.
@@ -65,13 +68,15 @@ export function pauseMsOf(error: unknown): number | undefined {
 }
 
 function askedPauseOf(error: unknown): number | undefined {
-  const { responseHeaders, cause } = asCallError(error);
+  const { responseHeaders, responseBody, cause } = asCallError(error);
+  const body = responseBody ?? asCallError(cause).responseBody ?? "";
   const headers = new Headers(responseHeaders ?? asCallError(cause).responseHeaders);
   const asked = headers.get("retry-after") ?? "";
   const pauses = [
     parseFloat(headers.get("retry-after-ms") ?? ""),
     parseFloat(asked) * 1_000,
     Date.parse(asked) - Date.parse(headers.get("date") ?? ""),
+    Number(RETRY_DELAY.exec(body)?.[1]) * 1_000,
   ];
   return pauses.find((ms) => ms >= 0);
 }

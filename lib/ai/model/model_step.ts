@@ -54,6 +54,7 @@ import {
   outputFor,
 } from "./model_output.ts";
 import { PLAIN_AFTER_REFUSAL } from "./plain_history.ts";
+import { withRefusal } from "./refusals.ts";
 import { blameIfRejected } from "./rejected_answers.ts";
 import { type RunStreams, trackStream } from "./streamed_calls.ts";
 
@@ -177,9 +178,14 @@ async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Pr
   const options = { ...retries, [WATCHER]: watcher, [CALLS]: callee };
   try {
     return await steps.runStep<StoredResponse>(name, async ({ signal: abortSignal }, emitChunk) => {
-      function call(prompt: Prompt, emitChunk: EmitChunk): Promise<ModelResponse> {
+      async function call(prompt: Prompt, emitChunk: EmitChunk): Promise<ModelResponse> {
         abortSignal.throwIfAborted();
-        return ask({ ...request, prompt, abortSignal }, outputFor(request, { tools, emitChunk }));
+        const output = outputFor(request, { tools, emitChunk });
+        try {
+          return await ask({ ...request, prompt, abortSignal }, output);
+        } catch (error) {
+          throw withRefusal(error);
+        }
       }
       const { prompt } = request;
       const answer = fit === undefined
