@@ -28,6 +28,8 @@ import {
 import { forceRuns, handOver, openExport, openStored } from "./durable_checks.ts";
 import { refuseNewFeatures } from "./new_features.ts";
 import { findOldRuns } from "./old_runs.ts";
+import { shareSmallChats } from "./small_chat_upgrades.ts";
+import { repairOldBatches } from "./repairs.ts";
 import { refuseTeams } from "./team_refusals.ts";
 import { importTeams, openTeams, shareTeams } from "./team_upgrades.ts";
 
@@ -63,8 +65,10 @@ export type CheckName =
   | "handOverChats"
   | "handBackChats"
   | "rollBackChats"
+  | "smallChats"
   | "packOutputs"
   | "newFeatures"
+  | "repairs"
   | "paused"
   | "retried"
   | "storedApp"
@@ -125,6 +129,14 @@ const CHECKS: Readonly<Record<Release, Checks>> = {
     ...agentChecks("0.5.0"),
     ...chatChecks("0.5.0"),
     ...appChecks("0.5.0"),
+    repairs: [
+      "the repair of an item asks for an upgrade beside 0.5.0, which refuses a repaired run",
+      repairOldBatches,
+    ],
+    smallChats: [
+      "today and 0.5.0 continue each other's chats with long summaries and small models",
+      (storage) => shareSmallChats("0.5.0", storage),
+    ],
   },
 };
 

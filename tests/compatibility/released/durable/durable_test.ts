@@ -11,7 +11,7 @@ const ON_SQLITE: CheckChoice = isLong ? ALL_CHECKS : {
   "0.2.0": ["crash"],
   "0.3.0": ["storedTeams", "replay"],
   "0.4.0": ["storedChats", "paused", "newFeatures"],
-  "0.5.0": ["storedApp"],
+  "0.5.0": ["storedApp", "repairs"],
 };
 const SHARING = ["handOver", "handBack", "shareJobs", "finding"] as const;
 const SHARING_TEAMS = [...SHARING, "handOverTeams", "handBackTeams"] as const;
