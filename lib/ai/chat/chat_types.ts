@@ -120,7 +120,8 @@ export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedul
   readonly summarize?: (run: WorkflowContext, cut: ChatCut) => string | PromiseLike<string>;
   /**
    * Decides whether a user may send a file by an HTTP or HTTPS URL. Without it, none may. It may
-   * take 10 s, and must not call the chat.
+   * take 10 s, and must not call the chat. It never gets a URL with a login, or with an encoded `..`
+   * segment in its path.
    *
    * The model gets the URL, which must stay valid. If its provider cannot fetch it, the model's
    * step downloads it, and calls this function again for the URL and for each redirect.

@@ -209,6 +209,25 @@ test("a request is not repeated within its attempt once the model has written so
   assert.ok(site.requests.every((request) => promptOf(request)[0] === "a"));
 });
 
+test("a history is cut if the model finds it too long only after refusing its old reasoning", async () => {
+  const { model: inner, requests } = agent();
+  const middleware: ai.LanguageModelMiddleware = {
+    async wrapStream({ params, doStream }) {
+      if (!JSON.stringify(params.prompt).includes("signature")) return await doStream();
+      throw new ai.APICallError({ message: "no", url: "", requestBodyValues: {}, statusCode: 400 });
+    },
+  };
+  const model = ai.wrapLanguageModel({ model: limited(inner, { window: 9 }).model, middleware });
+  await using site = await Site.start((run, { messages }) =>
+    ai.streamText({ ...durable(run, { model }), messages })
+  );
+  const providerMetadata = { acme: { signature: "old" } };
+  const parts = [{ type: "text", text: "re a", providerMetadata } as const];
+  await site.handle.append([question("a"), { ...reply("1"), parts }, question("b"), reply("re b")]);
+  await site.handle.send("c");
+  assert.deepEqual(promptOf(requests[0]!), ["b", "re b", "c"]);
+});
+
 test("a template that demands alternating roles gets the neighbours of one role joined", async () => {
   await using site = await start({ window: 99, mustAlternate: true, lines: { b: [never] } });
   await site.handle.append([reply("hi")]);

@@ -25,6 +25,7 @@ export interface SmallChatHost {
   begin(user: string, messages: UIMessage[]): Promise<void>;
   /** Approves, and returns the answer: the number of summaries, and of questions in its prompt. */
   finish(user: string): Promise<string | undefined>;
+  remove(user: string, messageId: string): Promise<void>;
   leave(): Promise<void>;
 }
 
@@ -72,6 +73,7 @@ export async function start(
       const run = tutor.workflow.at([user, "1", id]).$with({ timeoutMs: 60_000 });
       return outline(await run.result()).at(-1);
     },
+    remove: (user, messageId) => tutor.at(user, "1").remove(messageId),
     leave: () => system.shutdown(),
   };
 }

@@ -20,6 +20,9 @@ const GUESTS = ["a", "b", "c", "d", "e", "f"];
 export async function shareSmallChats(release: Version, storage: Storage): Promise<void> {
   await using old = await startNode<typeof start>(release, PROGRAM, storage, [], WINDOW.large);
   await old.host.begin("early", turns(14));
+  await old.host.begin("removed", turns(6));
+  await old.host.finish("removed");
+  await old.host.remove("removed", "q0");
   await using today = await startNode<typeof start>(
     "today",
     PROGRAM,
@@ -35,6 +38,8 @@ export async function shareSmallChats(release: Version, storage: Storage): Promi
     assert.equal(await today.host.finish(user), "summaries 1, questions 3");
   }
 
+  await today.host.begin("removed", []);
+  assert.equal(await today.host.finish("removed"), "summaries 1, questions 3");
   await today.host.begin("late", turns(14));
   assert.equal(await today.host.finish("late"), "summaries 3, questions 3");
   await today.host.begin("cut", turns(4));
