@@ -11,7 +11,7 @@ import { LocalAsk } from "../actors/actor/calls/local_ask.ts";
 import { Refusal } from "../actors/actor/calls/refusal.ts";
 import { type ActorBody, type ActorProcess, ClassBody } from "../actors/actor/cell/actor_body.ts";
 import type { ActorCell } from "../actors/actor/cell/actor_cell.ts";
-import type { Method, MethodForm } from "../actors/actor/classes/methods.ts";
+import { LIST_METHODS, type Method, type MethodForm } from "../actors/actor/classes/methods.ts";
 import { runAcrossTurns } from "../actors/actor/current_call.ts";
 import { isPulsingError } from "../base/errors.ts";
 import type { Link } from "../actors/link/link.ts";
@@ -83,8 +83,12 @@ export class PythonBody implements ActorBody {
   }
 
   run(method: Method, envelope: Envelope): unknown {
-    if (method.body !== body) return this.#names.run(method, envelope); // such as `$methods`
     const { link, target } = this.#object as PythonObject; // attached before the first message
+    // A pool probes with this call, so it must wait while an `async def` or a generator blocks.
+    if (method.name === LIST_METHODS) {
+      return whenIdle(link).then(() => this.#names.run(method, envelope));
+    }
+    if (method.body !== body) return this.#names.run(method, envelope);
     const cell = envelope.cell as ActorCell; // only cells handle messages
     const answer = link.calls.relay(target, this.#relayed(envelope), cell.path);
     if (link.isCongested && !this.#isWaitingForRoom) this.#waitForRoom(link, cell);

@@ -12,3 +12,10 @@ class Parser:
 
     def pid(self):
         return os.getpid()
+
+    async def parse_later(self, n, hangs):
+        return self.parse(n, hangs)
+
+    def lines(self):
+        yield 1
+        self.parse(0, True)
