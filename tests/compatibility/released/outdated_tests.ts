@@ -187,6 +187,17 @@ const V0_5_0: readonly OutdatedTests[] = [
     reason: "a backup reads the smallest file first, which is not always that of a queue",
     tests: ["both commands show their progress"],
   },
+  {
+    reason: "the removal of a summarized message rebuilds the summary at the next answer",
+    tests: [
+      "removing a summarized message drops the summary, and removing a later one does not",
+      "the cut after a removal summarizes the remaining messages again",
+    ],
+  },
+  {
+    reason: "a retry from a failed item with a key repairs that item",
+    tests: ["a retry from a failed item advises a plain retry, and not force"],
+  },
 ];
 
 /** Any other failure means that a released program may break. */
