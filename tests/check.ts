@@ -118,7 +118,10 @@ const CHECKS: NamedCommands = {
     "the examples for the OpenAI Agents SDK, LangGraph and MCP",
   ),
   cli: checks("cli/", "the command line as processes, in a pipe and in tmux"),
-  models: checks("e2e/models/", "real llama.cpp servers, and the chat example's model"),
+  models: checks(
+    "e2e/models/",
+    "real llama.cpp behind a router and a chat, and the example's model",
+  ),
   codex: checks("e2e/codex/", "the real Codex CLI against a router"),
   sdks: checks("e2e/sdks/", "the SDKs for the OpenAI API against a router"),
   install: checks("e2e/install/", "every way to install the package, and every part"),

@@ -6,7 +6,7 @@
 
 /** For each folder of `tests/`, the names in `tests/check.ts` that run its `*_check.ts` files. */
 export const RELATED_CHECKS: Readonly<Record<string, readonly string[]>> = {
-  ai: ["chat"],
+  ai: ["chat", "models"],
   backup: ["backup"],
   bootstrap: ["postgres"],
   cli: ["cli", "postgres"],

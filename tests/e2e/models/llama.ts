@@ -70,12 +70,14 @@ export class LlamaServer implements AsyncDisposable {
   readonly #args: readonly string[];
   #kill = (): Promise<unknown> => Promise.resolve();
 
-  constructor(program: string, gguf: string, port: number) {
+  /** @param flags Further arguments of the program. */
+  constructor(program: string, gguf: string, port: number, flags: readonly string[] = []) {
     this.addr = `127.0.0.1:${port}`;
     this.#program = program;
     this.#args = [
       ...["-m", gguf, "--alias", MODEL, "--api-key", SERVER_KEY],
       ...`--host 127.0.0.1 --port ${port} -t 1 -np 1 -c 2048`.split(" "),
+      ...flags,
     ];
   }
 
