@@ -26,13 +26,16 @@ const rateLimit = pul.rateLimit("model", { count: 500, tokens: 200_000, perMs: 6
 /** The agents also outlast an outage of the provider of up to six hours. */
 const steps = { model: { rateLimit, retryForMs: 6 * 3_600_000 } };
 
+/** Deleting a parent leaves its children stored, so each is deleted a week after its end. */
+const keepMs = 7 * 24 * 3_600_000;
+
 export const Researcher = pul.workflow("researcher", async (run, question: string) => {
   const agent = new ToolLoopAgent({
     ...durable(run, { model, tools: { search }, steps }),
     instructions: "Search once, and then answer the question in one sentence.",
   });
   return (await agent.generate({ prompt: question })).text;
-}, { version: 1, concurrency: { key: (id) => id[0], perKey: AGENTS_PER_TENANT } });
+}, { version: 1, keepMs, concurrency: { key: (id) => id[0], perKey: AGENTS_PER_TENANT } });
 
 export const Research = pul.workflow("research", async (run, topic: string) => {
   const plan = await generateText({
