@@ -76,6 +76,19 @@ test("a new key pauses the run also for steps from before a retry, even with a v
   }
 });
 
+test("a new key pauses the run also for steps that a failure has skipped", async () => {
+  const billing = new Billing();
+  await using rig = await Rig.start(billing.body(false));
+  const run = await rig.started();
+  await rig.until("waiting");
+  await rig.deploy(() => Promise.reject(new pul.PulsingBusinessError(1, "closed")));
+  await run.send("go");
+  await assert.rejects(run.result(), /closed/);
+  await rig.deploy(billing.body(true));
+  await run.retry();
+  await billing.expectPause(rig);
+});
+
 test("unchanged code may use one name with and without a key", async () => {
   await using rig = await Rig.start(async (run) => {
     for (const key of [undefined, "ann", undefined, "bob"]) {

@@ -18,30 +18,44 @@ export class KeyChanges {
   readonly #replay: Replay;
 
   constructor(history: History, replay: Replay) {
-    const ids = replay.unasked().filter((one) => isExpected(one, history)).map(({ step }) => step);
+    const ids = expectedOf(replay.unasked(), history).map(({ step }) => step);
     // A repair has forgotten its item, which may be the only one that is not ahead.
     if (history.retry === "usual") ids.push(...history.repaired.slice(-1));
-    this.#leftOut = Map.groupBy(ids, (id) => formOf(nameOf(id), keyOf(id) !== undefined));
+    this.#leftOut = Map.groupBy(ids, formOf);
     this.#replay = replay;
   }
 
   /** Returns the recorded ids in whose place the workflow asks for a new one, each only once. */
   replacedBy(id: string): string[] {
     if (this.#leftOut.size === 0) return [];
-    const otherForm = formOf(nameOf(id), keyOf(id) === undefined);
+    const otherForm = otherFormOf(id);
     const others = this.#leftOut.get(otherForm) ?? [];
     this.#leftOut.delete(otherForm);
     return others.filter((other) => !this.#replay.hasAsked(other));
   }
 }
 
-/** Whether the workflow would have asked for a step or child by now, had its code not changed. */
-function isExpected(entry: Entry, history: History): boolean {
-  if (!hasEffects(entry)) return false;
-  if (isBinding(entry, history)) return true;
-  return !entry.isSkipped && !entry.isAhead && !history.cancel && history.retry !== "forced";
+/**
+ * The steps and children that the workflow would have asked for by now, had its code not changed. A
+ * skipped one counts until the run has gone on with the other form, as it does after `force`.
+ */
+function expectedOf(unasked: readonly Entry[], history: History): Entry[] {
+  if (unasked.length === 0) return [];
+  const lastBegun = new Map(
+    history.entries.values().map((one) => [formOf(one.step), one.begunIndex]),
+  );
+  return unasked.filter(hasEffects).filter((entry) => {
+    if (isBinding(entry, history)) return true;
+    if (entry.isAhead || history.cancel !== undefined || history.retry === "forced") return false;
+    return !entry.isSkipped || (lastBegun.get(otherFormOf(entry.step)) ?? 0) < entry.begunIndex;
+  });
 }
 
-function formOf(name: string, hasKey: boolean): string {
-  return hasKey ? `${name}#=` : `${name}#`;
+/** The name in an id, and whether it has a key. */
+function formOf(id: string): string {
+  return nameOf(id) + (keyOf(id) === undefined ? "#" : "#=");
+}
+
+function otherFormOf(id: string): string {
+  return nameOf(id) + (keyOf(id) === undefined ? "#=" : "#");
 }

@@ -147,7 +147,7 @@ export class ReplayGate {
     if (stored === undefined) return undefined;
     const { env: { label }, journal: { history } } = this.#home;
     const entries = replaced.flatMap((step) => history.entries.get(step) ?? []);
-    const isSkipped = this.#skipByForce(entries);
+    const isSkipped = this.#skipByForce(entries.filter((one) => !one.isSkipped));
     return isSkipped ? undefined : changedKey(label, { stored, asked });
   }
 

@@ -82,10 +82,19 @@ export class Repairer {
     if (items.length > 0 && (isIdle || this.#trial.int(1, 4) === 1)) {
       return await this.#retryFrom(this.#trial.pick(items), steps);
     }
-    const force = this.isCalm && error.includes("force: true") && this.#trial.int(1, 2) === 1;
+    if (error.includes("force: true") && this.#trial.int(1, 2) === 1) return await this.#force();
+    await this.#run.retry().catch((refusal) => {
+      if (!`${refusal}`.includes("force: true")) throw refusal;
+      return this.#force();
+    });
+  }
+
+  /** May start children anew. Waits for the last deploy. */
+  async #force(): Promise<void> {
+    if (!this.isCalm) return;
     const ofChildren = this.#loops.filter((loop) => loop.hasChildren).flatMap(({ items }) => items);
-    for (const item of force ? ofChildren : []) this.#ledger.repeatable.add(item);
-    await this.#run.retry({ force });
+    for (const item of ofChildren) this.#ledger.repeatable.add(item);
+    await this.#run.retry({ force: true });
   }
 
   /** No other item may run again, also if the retry asks for `force`. Steps without a key may. */
