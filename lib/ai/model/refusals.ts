@@ -35,8 +35,8 @@ const REFUSALS: readonly (readonly [Refusal, RegExp])[] = [
   // Anthropic: anthropics/claude-code#408
   ["too-long", /exceed context limit:\s+\d+ \+ (?<output>\d+) > (?<limit>\d+)/],
 
-  // llama.cpp: build 9222 answers 400, and ggml-org/llama.cpp#15780 shows 500. Its "Context size has
-  // been exceeded" is left out: parallel requests have filled their shared cache, so a retry helps.
+  // llama.cpp: build 9222 answers 400, and ggml-org/llama.cpp#15780 shows 500. Its "Context size
+  // has been exceeded" is left out: parallel requests have filled their cache, so a retry helps.
   ["too-long", /exceeds the available context size/],
   // vLLM: vllm/renderers/params.py. OpenAI's chat completions: Nutlope/aicommits#259
   ["too-long", /maximum context length is \d+ tokens/],

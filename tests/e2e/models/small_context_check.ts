@@ -99,7 +99,7 @@ check("of 60 questions with a Stop, an append and an edit, only a long paste fai
   return `The server refused ${tooLong.length} requests as too long, and ${roles.length} for roles`;
 });
 
-/** Copies the model without 29 of its 30 layers. It then reads fast, and needs a grammar to speak. */
+/** Copies the first of the model's 30 layers. That reads fast, but needs a grammar to speak. */
 async function keepOneLayer(server: string, from: string, to: string): Promise<void> {
   const layers = Array.from({ length: 29 }, (_, index) => index + 1).join();
   const program = join(dirname(server), "llama-quantize"); // without a folder, it is on the PATH
