@@ -119,6 +119,18 @@ test("the repair of the first item pauses if a deploy has removed the keys", asy
   assert.deepEqual(billing.done, []);
 });
 
+test("the repair of an item pauses if a deploy has given a key to a step of later items", async () => {
+  const billing = new Billing();
+  billing.declined.add("ann").delete("bob");
+  billing.onCharged = (run, key) => billing.step(run, "ship", key);
+  await using rig = await Rig.start(billing.body);
+  const run = await billing.end(rig);
+  billing.onCharged = (run, key) => billing.step(run, "ship", key, key);
+  await run.retry({ from: "charge#=ann" });
+  assert.match(`${(await rig.until("waiting")).paused?.error}`, /calls "ship#=ann" in place of/);
+  assert.deepEqual(billing.done, ["charge ann"]);
+});
+
 test("a retry that runs nothing says so and names from, and keeps the run's own error", async () => {
   const billing = new Billing();
   await using rig = await Rig.start(billing.body, { version: 1 });

@@ -19,8 +19,6 @@ export class KeyChanges {
 
   constructor(history: History, replay: Replay) {
     const ids = expectedOf(replay.unasked(), history).map(({ step }) => step);
-    // A repair has forgotten its item, which may be the only one that is not ahead.
-    if (history.retry === "usual") ids.push(...history.repaired.slice(-1));
     this.#leftOut = Map.groupBy(ids, formOf);
     this.#replay = replay;
   }
@@ -36,8 +34,9 @@ export class KeyChanges {
 }
 
 /**
- * The steps and children that the workflow would have asked for by now, had its code not changed. A
- * skipped one counts until the run has gone on with the other form, as it does after `force`.
+ * The steps and children that the workflow would ask for, had its code not changed. A skipped one
+ * counts until the run has gone on with the other form, as it does after `force`. One that is ahead
+ * of a retried item counts unless the run uses the name in both forms.
  */
 function expectedOf(unasked: readonly Entry[], history: History): Entry[] {
   if (unasked.length === 0) return [];
@@ -46,8 +45,10 @@ function expectedOf(unasked: readonly Entry[], history: History): Entry[] {
   );
   return unasked.filter(hasEffects).filter((entry) => {
     if (isBinding(entry, history)) return true;
-    if (entry.isAhead || history.cancel !== undefined || history.retry === "forced") return false;
-    return !entry.isSkipped || (lastBegun.get(otherFormOf(entry.step)) ?? 0) < entry.begunIndex;
+    if (history.cancel !== undefined || history.retry === "forced") return false;
+    const otherIndex = lastBegun.get(otherFormOf(entry.step));
+    if (otherIndex === undefined) return true;
+    return !entry.isAhead && (!entry.isSkipped || otherIndex < entry.begunIndex);
   });
 }
 

@@ -131,7 +131,7 @@ export class History {
   retry: "usual" | "forced" | undefined = undefined;
   /** The index of the record of the last retry; 0 if there was none. */
   retryIndex = 0;
-  /** The items that retries have repaired, the latest last. */
+  /** The items that retries have repaired. */
   readonly repaired: string[] = [];
   /** How often each step was forgotten. */
   readonly generations: Map<string, number> = new Map();
