@@ -90,3 +90,27 @@ test("a call inside $map whose item has lost its member goes to the replacement"
   });
   assert.deepEqual(await Array.fromAsync(results), [1]);
 });
+
+test("an item can call the pool while it reads a stream of the pool", async () => {
+  await using cluster = await quietCluster(2);
+  for (const placement of ["local", "remote"]) {
+    await using pool = await Scorer.pool({ system: cluster.systems[0], size: 2, placement });
+    const results = pool.$map(range(4), () => Array.fromAsync(pool.count(2), (n) => pool.echo(n)));
+    assert.deepEqual(await Array.fromAsync(results), Array(4).fill([0, 1]));
+  }
+});
+
+test("a pool that drains answers the calls and loops of its open items, and no others", async () => {
+  await using cluster = await quietCluster(1);
+  const system = cluster.systems[0]!;
+  const pool = await Scorer.pool({ system });
+  const results = Array.fromAsync(pool.$map([1], async (_one, n) => {
+    await pause(system, 100);
+    return [await pool.echo(n), await Array.fromAsync(pool.$map([2, 3], (one, m) => one.echo(m)))];
+  }));
+  await cluster.advance(10);
+  const drained = pool.$stop({ drain: true });
+  await assert.rejects(pool.echo(0), { kind: "actor-stopped" });
+  assert.deepEqual(await cluster.run(results), [[1, [2, 3]]]);
+  await drained;
+});

@@ -12,6 +12,11 @@ const hasty = { timeoutMs: 100 };
 const GIVING_UP: Record<string, (pool: SleeperPool, signal: AbortSignal) => Promise<unknown>> = {
   "a timeout": (pool) => assert.rejects(pool.$with(hasty).sleep(Infinity), timeout),
   "a signal": (pool, signal) => assert.rejects(pool.$with({ signal }).sleep(Infinity)),
+  "a signal whose reason is a business error": (pool, signal) => {
+    const own = new AbortController();
+    signal.addEventListener("abort", () => own.abort(new pul.PulsingBusinessError("gone", "gone")));
+    return assert.rejects(pool.$with({ signal: own.signal }).sleep(Infinity));
+  },
   "the timeout of an item": (pool) =>
     assert.rejects(pool.$with(hasty).$map([Infinity], (one, ms) => one.sleep(ms)).next(), timeout),
   "the signal of a loop": (pool, signal) =>
@@ -152,6 +157,39 @@ test("a member may take longer than stuckMs to restart", async () => {
   await cluster.run(interrupted);
   await cluster.advance(20_000);
   assert.deepEqual(idsOf(pool), before);
+});
+
+test("a member that works on a tell stays if a call fails without anybody giving up", async () => {
+  await using cluster = await quietCluster(2);
+  const options = { placement: "remote", stuckMs: 1_000 };
+  await using pool = await Sleeper.pool({ system: cluster.systems[0], ...options });
+  const before = idsOf(pool);
+  await pool.$members()[0]!.$ref.target.tell("sleep", [5_000]);
+  await assert.rejects(pool.sleep((() => {}) as never));
+  assert.equal(await pool.sleep(1), 1);
+  assert.deepEqual(idsOf(pool), before);
+});
+
+test("a stuck member is replaced after a cancellation that its caller has inherited", async () => {
+  await using cluster = await quietCluster(1);
+  const system = cluster.systems[0]!;
+  await using pool = await Sleeper.pool({ system, size: 2, stuckMs: 1_000 });
+  const before = idsOf(pool);
+  const { signal } = new AbortController();
+  const user = await system.spawn({
+    receive: () =>
+      Promise.all([
+        pool.sleep(Infinity),
+        pool.$map([Infinity], (one, ms) => one.$with({ signal }).sleep(ms)).next(),
+      ]),
+  });
+  const controller = new AbortController();
+  const cancelled = assert.rejects(user.ask("go", { signal: controller.signal }));
+  await cluster.advance(100);
+  controller.abort();
+  await cluster.run(cancelled);
+  await cluster.advance(2_000);
+  assert.deepEqual(idsOf(pool).map((id) => before.includes(id)), [false, false]);
 });
 
 test("a stuck member does not keep a pool from draining", async () => {

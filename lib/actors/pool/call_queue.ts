@@ -18,6 +18,8 @@ export interface PoolMember {
   calls: number;
   /** How many callers wait for an answer of it or read a stream, in the pool or past it. */
   callers: number;
+  /** How many of its `calls` have become streams that are still open. */
+  streams: number;
   /** How many probes it has yet to answer. Meanwhile it gets no calls. */
   probes: number;
   /** Set when the member is retired, and called when its last call has ended. */
@@ -45,8 +47,10 @@ export class CallQueue {
   /** Calls that are repeated because their member was lost. They are served first. */
   readonly #repeated = new Line<WaitingCall>();
   readonly #fresh = new Line<WaitingCall>();
-  /** The held members for which calls may be waiting. */
-  readonly #held = new Set<HeldMember>();
+  /** For each member, the loops that hold it and whose items have waiting calls. */
+  readonly #holders = new Map<PoolMember, Set<HeldMember>>();
+  /** Those of these members that may have gained room since `#lend` has looked at them. */
+  readonly #lenders = new Set<PoolMember>();
   #isDispatching = false;
   /** Calls, items and probes that have not ended. */
   #running = 0;
@@ -70,7 +74,7 @@ export class CallQueue {
 
   add(member: PoolMember): void {
     this.#members = [...this.#members, member];
-    this.#dispatch();
+    this.#dispatch(member);
   }
 
   /** Gives a member no more calls. */
@@ -88,11 +92,12 @@ export class CallQueue {
     if (this.#end !== undefined) return call.fail(this.#end);
     const line = kind === "fresh" ? this.#fresh : this.#repeated;
     call.place = line.add(call);
-    if (call.held !== undefined) {
-      call.held.waiting.add(call);
-      this.#held.add(call.held);
+    const { held } = call;
+    if (held !== undefined) {
+      held.waiting.add(call);
+      this.#holders.set(held.member, (this.#holders.get(held.member) ?? new Set()).add(held));
     }
-    this.#dispatch();
+    this.#dispatch(held?.member);
   }
 
   /** Removes a call, if it still waits. */
@@ -106,8 +111,19 @@ export class CallQueue {
     member.calls--;
     this.#running--;
     if (member.calls === 0) member.onIdle?.();
-    this.#dispatch();
+    this.#dispatch(member);
     this.#reportIdle();
+  }
+
+  /** Notes that a call has become a stream, which keeps its member until `endStream`. */
+  beginStream(member: PoolMember): void {
+    member.streams++;
+    this.#dispatch(member);
+  }
+
+  endStream(member: PoolMember): void {
+    member.streams--;
+    this.release(member);
   }
 
   /** Gives a member no calls until {@link CallQueue.endProbe}. */
@@ -119,7 +135,7 @@ export class CallQueue {
   endProbe(member: PoolMember): void {
     member.probes--;
     this.#running--;
-    this.#dispatch();
+    this.#dispatch(member);
     this.#reportIdle();
   }
 
@@ -140,13 +156,15 @@ export class CallQueue {
     this.#reportIdle();
   }
 
-  #dispatch(): void {
+  /** @param changed The member that may have gained room, or a call that can use it. */
+  #dispatch(changed: PoolMember | undefined): void {
+    if (changed !== undefined && this.#holders.has(changed)) this.#lenders.add(changed);
     if (this.#isDispatching) return; // `begin` re-enters here if its call is refused at once
     this.#isDispatching = true;
     while (this.waiting > 0) {
       const member = this.#takeFree();
       if (member !== undefined) this.#next().begin(member);
-      else if (this.#held.size === 0 || !this.#lend()) break;
+      else if (this.#lenders.size === 0 || !this.#lend()) break;
     }
     this.#isDispatching = false;
   }
@@ -154,34 +172,46 @@ export class CallQueue {
   /**
    * Begins a call of an item on the member that the item holds; returns whether there was one.
    *
-   * The items that such a call may be part of do not count towards `callsPerMember`. So the
-   * innermost calls always find room, and do not all run at once.
+   * The items that such a call may be part of do not count towards `callsPerMember`, nor do
+   * streams, whose reader may be the caller. So the innermost calls always find room, and do not
+   * all run at once.
    */
   #lend(): boolean {
-    for (const held of this.#held) {
-      const { member, places, waiting: [call] } = held;
-      const hasRoom = member.probes === 0 && member.calls - places < this.#callsPerMember;
-      if (call === undefined) this.#held.delete(held);
-      if (call === undefined || !hasRoom || !held.isHeld) continue;
-      this.#delete(call);
-      member.calls++;
-      this.#running++;
-      call.begin(member);
-      return true;
+    for (const member of this.#lenders) {
+      for (const { isHeld, places, waiting: [call] } of this.#holders.get(member) ?? []) {
+        const hasRoom = member.calls - member.streams - places < this.#callsPerMember;
+        if (call === undefined || !isHeld || !hasRoom || member.probes > 0) continue;
+        this.#delete(call);
+        member.calls++;
+        this.#running++;
+        call.begin(member);
+        return true;
+      }
+      this.#lenders.delete(member);
     }
     return false;
   }
 
   #next(): WaitingCall {
     const call = (this.#repeated.shift() ?? this.#fresh.shift()) as WaitingCall; // never both empty
-    call.held?.waiting.delete(call);
+    if (call.held !== undefined) this.#deleteFrom(call.held, call);
     return call;
   }
 
   #delete(call: WaitingCall): void {
     this.#fresh.delete(call.place);
     this.#repeated.delete(call.place);
-    call.held?.waiting.delete(call);
+    if (call.held !== undefined) this.#deleteFrom(call.held, call);
+  }
+
+  #deleteFrom(held: HeldMember, call: WaitingCall): void {
+    const { member, waiting } = held;
+    const holders = this.#holders.get(member);
+    waiting.delete(call);
+    if (waiting.size === 0) holders?.delete(held);
+    if (holders?.size !== 0) return;
+    this.#holders.delete(member);
+    this.#lenders.delete(member);
   }
 
   /** Takes the member with the fewest calls, if that one has room. */

@@ -8,11 +8,16 @@
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { refused } from "../actor/calls/refusal.ts";
+import { captureSender } from "../actor/current_call.ts";
 import { ReplyStream } from "../actor/reply_stream.ts";
-import { isActorGone } from "../../base/failed_calls.ts";
+import { isPulsingError } from "../../base/errors.ts";
+import { effectOfFailedCall, isActorGone } from "../../base/failed_calls.ts";
 import type { PoolMember } from "./call_queue.ts";
 import { MemberTarget } from "./member_target.ts";
-import { isLossOf, type RunningPool } from "./running_pool.ts";
+import type { RunningPool } from "./running_pool.ts";
+
+/** How many causes of an error are searched for the loss of a member. A chain may be a circle. */
+const MAX_CAUSES = 8;
 
 /** Forwards the calls of one item to its member, and counts those that the member refuses. */
 export class ItemTarget extends MemberTarget {
@@ -56,7 +61,7 @@ export class ItemTarget extends MemberTarget {
       member.callers--;
       return answer;
     } catch (error) {
-      this.#pool.callFailed(member, error);
+      this.#pool.callFailed(member, error, captureSender(this.#pool.parts.node, options));
       throw error;
     }
   }
@@ -69,4 +74,21 @@ export class ItemTarget extends MemberTarget {
     this.#sent++;
     return super.tell(method, payload, options);
   }
+}
+
+/**
+ * Whether an error, or a cause of it, says that a member has ended or its node is lost.
+ *
+ * The member's method may pass on such an error of a call of its own. That error names another actor
+ * or another node.
+ */
+function isLossOf({ ref }: PoolMember, thrown: unknown): boolean {
+  let error = thrown;
+  for (let depth = 0; depth < MAX_CAUSES && error instanceof Error; depth++) {
+    if (isPulsingError(error) && effectOfFailedCall(error) !== undefined) {
+      return error.nodeId === ref.nodeId && (error.actor ?? ref.actorId) === ref.actorId;
+    }
+    error = error.cause;
+  }
+  return false;
 }

@@ -158,7 +158,7 @@ class MapRun<I, R> {
         if (step.done) break;
         this.#source = "idle";
         const { refusal } = this.#pool;
-        if (refusal !== undefined) {
+        if (refusal !== undefined && this.#outer?.isHeld !== true) {
           this.#sourceFailure = { error: refusal }; // a pool that drains finishes the open items
           break;
         }

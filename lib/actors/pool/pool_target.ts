@@ -49,7 +49,8 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
 
   askNow(method: string | undefined, payload: unknown, given?: CallOptions): Promise<unknown> {
     const { parts: { node }, queue, refusal } = this.#pool;
-    if (refusal !== undefined) return rejectSoon(refusal);
+    // A pool that drains finishes its open items, including their calls.
+    if (refusal !== undefined && heldMemberOf(queue) === undefined) return rejectSoon(refusal);
     const options = node.withTimeout === undefined ? given : node.withTimeout(this, given);
     const call = { method, payload, copy: undefined, sender: captureSender(node, options) };
     const member = queue.take();
@@ -114,14 +115,15 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
       answer = await target.ask(call.method, payload, call.sender.optionsLeft(), onRefused);
     } catch (error) {
       if (!isTaken) throw error;
-      this.#pool.callFailed(member, error);
+      this.#pool.callFailed(member, error, call.sender);
       queue.release(member);
       throw error;
     }
     if (!isTaken) return answer;
     if (answer instanceof ReplyStream) {
       const stream = this.#pool.follow(member, answer, call.sender.signal);
-      whenStreamEnds(stream, () => queue.release(member));
+      queue.beginStream(member);
+      whenStreamEnds(stream, () => queue.endStream(member));
       return stream;
     }
     member.callers--;

@@ -176,11 +176,22 @@ export class Roster {
     }
     const sizing = this.#settings.size === undefined ? "growing" : "fixed";
     const starts = planStarts(this.#planned(), this.#nodes.shares(), sizing);
-    for (const { index, nodeId } of starts) {
-      this.#change(index, { startingOn: nodeId, indexOnNode: this.#freeIndexOn(nodeId) });
-    }
-    for (const start of starts) void this.#start(start);
+    if (starts.length > 0) this.#startAll(starts);
     this.#settleOpening();
+  }
+
+  #startAll(starts: readonly Start[]): void {
+    for (const [nodeId, own] of Map.groupBy(starts, ({ nodeId }) => nodeId)) {
+      const taken = this.#numbersOn(nodeId);
+      let indexOnNode = 0;
+      for (const { index } of own) {
+        while (taken.has(indexOnNode)) indexOnNode++;
+        taken.add(indexOnNode);
+        this.#change(index, { startingOn: nodeId, indexOnNode });
+      }
+    }
+    const planned = Map.groupBy(this.#planned(), ({ nodeId }) => nodeId);
+    for (const start of starts) void this.#start(start, planned.get(start.nodeId)?.length);
   }
 
   /** Updates the state of an index. One whose first start has failed is forgotten. */
@@ -190,16 +201,14 @@ export class Roster {
     else this.#indexes.delete(index);
   }
 
-  /** The lowest `indexOnNode` that no member of a node has, or is starting with. */
-  #freeIndexOn(nodeId: NodeId): number {
+  /** Each `indexOnNode` that a member of a node has, or is starting with. */
+  #numbersOn(nodeId: NodeId): Set<number | undefined> {
     const taken = new Set<number | undefined>();
     for (const { member, startingOn, indexOnNode } of this.#indexes.values()) {
       if (member?.ref.nodeId === nodeId) taken.add(member.indexOnNode);
       if (startingOn === nodeId) taken.add(indexOnNode);
     }
-    let free = 0;
-    while (taken.has(free)) free++;
-    return free;
+    return taken;
   }
 
   /**
@@ -225,7 +234,7 @@ export class Roster {
     } else if (this.#hasWaitedEnough) this.#opening.reject(this.#nodes.whyNone());
   }
 
-  async #start({ index, nodeId }: Start): Promise<void> {
+  async #start({ index, nodeId }: Start, membersOnNode: number | undefined): Promise<void> {
     const { node, spawning } = this.#placement.parts;
     const { id, cls, placement, spawnOptions, argsOf } = this.#settings;
     const { signal } = this.#closed;
@@ -245,11 +254,10 @@ export class Roster {
       const there = { nodeId, worker };
       const args = argsOf(index, { indexOnNode });
       const options = { ...spawnOptions, args, placement: there, signal };
-      const membersOnNode = this.#planned().filter((one) => one.nodeId === nodeId).length;
       const pool = { id, index, anchor, membersOnNode };
       const ref = await this.#placement.spawnOn(nodeId, cls, options, { pool, onRefused });
       signal.throwIfAborted();
-      const idle = { calls: 0, callers: 0, probes: 0, onIdle: undefined };
+      const idle = { calls: 0, callers: 0, streams: 0, probes: 0, onIdle: undefined };
       this.#enlist({ index, indexOnNode, ref, ...idle }, anchor);
     } catch (error) {
       if (anchor !== undefined) this.#drop(anchor);

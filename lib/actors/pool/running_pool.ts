@@ -8,10 +8,10 @@
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import { type AnyProxy, standInProxy, typedProxy } from "../actor/classes/proxy.ts";
+import type { Sender } from "../actor/current_call.ts";
 import { ReplyStream, whenStreamEnds } from "../actor/reply_stream.ts";
 import type { EndMode } from "../actor/stop_options.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
-import { effectOfFailedCall } from "../../base/failed_calls.ts";
 import { isPython } from "../system/placement/placed_class.ts";
 import type { Placement, PlacementParts } from "../system/placement/placement.ts";
 import { asOneWait, untilAborted } from "../system/services/waiting.ts";
@@ -19,9 +19,6 @@ import type { PoolSettings } from "./pool_settings.ts";
 import { Roster } from "./roster.ts";
 import { CallQueue, type PoolMember } from "./call_queue.ts";
 import { StuckMembers } from "./stuck_members.ts";
-
-/** How many causes of an error are searched for the loss of a member. A chain may be a circle. */
-const MAX_CAUSES = 8;
 
 /** The members of a pool and the calls that wait for them. */
 export class RunningPool {
@@ -79,13 +76,18 @@ export class RunningPool {
     await this.#close(mode === "kill" ? "kill" : "stop", error);
   }
 
-  /** Ends the wait of a member's caller. Unless the method has thrown, the member is probed. */
-  callFailed(member: PoolMember, error: unknown): void {
+  /**
+   * Ends the wait of a member's caller. Unless the method has thrown, the member is probed.
+   *
+   * It may be killed only if the caller has given up. After other failures it may be restarting,
+   * or busy with a tell. The error alone does not show which, since a signal can have any reason.
+   */
+  callFailed(member: PoolMember, error: unknown, { signal, from }: Sender): void {
     member.callers--;
-    if (isPulsingError(error, "actor-error") || isPulsingError(error, "business")) return;
-    // Nobody has given up on a member that restarts, which may take long.
-    if (isLossOf(member, error)) this.#stuck.probe(member);
-    else this.#stuck.suspect(member);
+    const isAnswer = isPulsingError(error, "actor-error") || isPulsingError(error, "business");
+    const isGivenUp = signal?.aborted || from?.isCancelled || isPulsingError(error, "timeout");
+    if (isGivenUp) this.#stuck.suspect(member);
+    else if (!isAnswer) this.#stuck.probe(member);
   }
 
   /**
@@ -135,21 +137,4 @@ export class RunningPool {
     this.queue.close(error);
     return this.roster.close(mode, error);
   }
-}
-
-/**
- * Whether an error, or a cause of it, says that a member has ended or its node is lost.
- *
- * The member's method may pass on such an error of a call of its own. That error names another actor
- * or another node.
- */
-export function isLossOf({ ref }: PoolMember, thrown: unknown): boolean {
-  let error = thrown;
-  for (let depth = 0; depth < MAX_CAUSES && error instanceof Error; depth++) {
-    if (isPulsingError(error) && effectOfFailedCall(error) !== undefined) {
-      return error.nodeId === ref.nodeId && (error.actor ?? ref.actorId) === ref.actorId;
-    }
-    error = error.cause;
-  }
-  return false;
 }
