@@ -81,6 +81,18 @@ test("what released programs pass for no options still works", async () => {
   assert.equal(await spawned!.ask("hi"), "heard");
 });
 
+test("bound forms of resolve and spawn still serve as the callback of map", async () => {
+  await using system = await pul.init();
+  await Counter.spawn({ name: "counter" });
+  const [proxy] = await Promise.all<pul.AnyProxy>(
+    ["counter"].map(Counter.resolve as never, Counter),
+  );
+  const [ref] = await Promise.all<pul.ActorRef>(["counter"].map(system.resolve as never, system));
+  assert.equal(ref!.actorId, proxy!.$ref.actorId);
+  const [spawned] = await Promise.all<pul.ActorRef>([receiver].map(system.spawn as never, system));
+  assert.equal(await spawned!.ask("hi"), "heard");
+});
+
 test("pul.spawn of a class says how to spawn it", async () => {
   await using _system = await pul.init();
   await assert.rejects(pul.spawn(Counter as never), /, call Counter\.spawn\(\) instead$/);
@@ -96,7 +108,7 @@ test("pul.stop warns if its reason is the name of another actor, which lives on"
   const once = await pul.spawn(pul.stateless(() => pul.stop("once")), { name: "once" });
   await once.ask("go");
   assert.deepEqual(pul.stop("no name"), pul.BehaviorAction.stop("no name"));
-  assert.deepEqual(warnings, []);
+  assert.deepEqual([...warnings], []);
   for (const name of ["counter", "actors/counter", "hidden"]) {
     assert.ok(!("then" in pul.stop(name)));
   }
@@ -132,7 +144,7 @@ for (const [what, give] of Object.entries(NAMINGS)) {
     await Counter.spawn({ system, name: "own", public: false });
     await Writer.spawn({ system, name: "placed", placement: "remote" });
     await (await system.topic.write("news")).publish("the runtime's actors are no reason");
-    assert.deepEqual(warnings, []);
+    assert.deepEqual([...warnings], []);
     await give(system, "one");
     await give(system, "two");
     assert.deepEqual(warnings.map(([, fields]) => fields?.actor), ["actors/one"]);

@@ -39,6 +39,7 @@ import type { Resolver } from "./resolving/resolver.ts";
 import { backup, restore } from "./services/lazy_backups.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 import { addNode } from "./services/service_host.ts";
+import { unlessIndex } from "../../base/options_argument.ts";
 import { checkIsSpawnOptions, ownerOf } from "./spawning.ts";
 import { uniqueSpawnsOf } from "./unique/unique_spawns.ts";
 import { Workers } from "./workers/workers.ts";
@@ -242,11 +243,13 @@ export class ActorSystem implements AsyncDisposable {
    * @throws {PulsingRuntimeError} Kind `"actor-exists"`: this node has an actor of that name.
    * @throws {PulsingActorError} `onStart` threw.
    */
+  spawn(actor: Receiver | (() => Receiver), options?: SpawnOptions): Promise<ActorRef>;
   spawn(
     actor: Receiver | (() => Receiver),
-    options: SpawnOptions = NO_OPTIONS,
+    options?: SpawnOptions,
+    list?: unknown,
   ): Promise<ActorRef> {
-    return this.#spawn(actor, options);
+    return this.#spawn(actor, unlessIndex(options, list) ?? NO_OPTIONS);
   }
 
   /** @param named Overrides the name in the options. */
@@ -395,7 +398,9 @@ export class ActorSystem implements AsyncDisposable {
    * @throws {PulsingRuntimeError} Kind `"actor-not-found"`: no actor of the name appeared in time.
    * Kind `"shutdown"`: the system is shut down.
    */
-  async resolve(name: string, options: ResolveOptions = {}): Promise<ActorRef> {
+  resolve(name: string, options?: ResolveOptions): Promise<ActorRef>;
+  async resolve(name: string, given?: ResolveOptions, list?: unknown): Promise<ActorRef> {
+    const options = unlessIndex(given, list) ?? {};
     checkResolveOptions(options);
     this.#checkRunning();
     return await this.#resolver.resolve(name, options);

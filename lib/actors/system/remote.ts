@@ -233,8 +233,13 @@ const STATICS = {
       return Promise.reject(error);
     }
   },
-  async resolve(this: ActorClass, name: string, options?: RemoteResolveOptions): Promise<unknown> {
-    return (await resolveIn(name, options)).asType(this);
+  async resolve(
+    this: ActorClass,
+    name: string,
+    options?: RemoteResolveOptions,
+    list?: unknown,
+  ): Promise<unknown> {
+    return (await resolveIn(name, unlessIndex(options, list))).asType(this);
   },
   pool(this: ActorClass, options: GivenPoolOptions = {}): Promise<unknown> {
     return startPool(definitionOf(this), options);
