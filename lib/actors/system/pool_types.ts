@@ -45,7 +45,8 @@ export interface PoolOptions<A extends readonly unknown[]>
    *
    * They begin when a caller gives up, by a timeout, a signal or cancelling a stream, and the member
    * gets no calls until it answers again. It is not killed while another caller waits for it, or for
-   * a member that may share its thread. With `Infinity` it never is.
+   * a member that may share its thread. If such a member stays silent for another `stuckMs`, it is
+   * replaced too. Nobody waits for a tell, so that protects no member. `Infinity` kills none.
    *
    * @default 30 000
    */
