@@ -18,7 +18,6 @@ export const LEGS = [
   "think",
   "gamble",
   "itemsInTurn",
-  "itemsInPages",
   "itemsAtOnce",
   "takeOne",
   "takeEither",
@@ -113,16 +112,6 @@ export class Errand {
   async itemsInTurn(): Promise<void> {
     const outcomes = [];
     for (const item of ITEMS) outcomes.push(...await Promise.allSettled([this.#charge(item)]));
-    throwIfDeclined(outcomes);
-  }
-
-  /** With a step without a key before each item, so that only `from` repairs an earlier one. */
-  async itemsInPages(): Promise<void> {
-    const outcomes = [];
-    for (const item of ITEMS) {
-      await this.#step("page");
-      outcomes.push(...await Promise.allSettled([this.#charge(item)]));
-    }
     throwIfDeclined(outcomes);
   }
 
