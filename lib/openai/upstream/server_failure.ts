@@ -22,11 +22,13 @@ export const KEY_ADVICE =
  * Mistakes of a request that llama.cpp or Ollama answer with 500.
  *
  * llama.cpp does so for an image or audio that its model cannot read, a text that is too long to
- * embed, and messages or tools that it cannot parse. Ollama does so for a JSON schema or an image.
+ * embed, and messages or tools that it cannot parse. Its older builds also do for a prompt that is
+ * too long. Ollama does so for a JSON schema or an image.
  */
 const WRONG_REQUEST = [
   /^\w+ input is not supported/,
   /^input .*is too large to process/,
+  /^(the )?request .*exceeds the available context size/,
   /^Failed to parse (messages|tools|tool call arguments)/,
   /^Cannot use both json_schema and grammar/,
   /\bJinja Exception: /,

@@ -126,8 +126,6 @@ test("a refusal is recognized behind the model router", async () => {
   for (const api of ["compatible", "openai"] as const) {
     const model = connect(api, "http://router.invalid/v1", send);
     for (const { refusal, answer } of CASES.filter(({ answer }) => answer.api === "compatible")) {
-      // The router takes this answer of an older llama.cpp for a failure, and hides its text.
-      if (answer.status === 500 && refusal === "too-long") continue;
       server.answering(answer);
       assert.equal(refusalOf(await errorOf({ model })), refusal, JSON.stringify([api, answer]));
     }
