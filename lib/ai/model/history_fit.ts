@@ -52,6 +52,11 @@ export class HistoryFit {
     this.#cutCount = Math.max(this.#cutCount, cutCount);
   }
 
+  /** Undoes the cut after the answer's model has failed, since a fallback may have more room. */
+  undoCut(): void {
+    this.#cutCount = 0;
+  }
+
   /**
    * Calls the model until it accepts the history.
    *

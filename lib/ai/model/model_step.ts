@@ -194,6 +194,7 @@ async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Pr
       return { ...answer, calls: await verdicts.judge(contentOf(answer), activeTools(request)) };
     }, withSignal(options, request.abortSignal));
   } catch (error) {
+    if (steps.isEmitting) fit?.undoCut();
     throw restoreError(error);
   }
 }

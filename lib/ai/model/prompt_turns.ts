@@ -23,18 +23,14 @@ export interface TurnStart {
  * @param history The earlier messages, and then the question.
  */
 export function turnStartsOf(history: readonly UIMessage[], prompt: Prompt): TurnStart[] {
-  const starts: TurnStart[] = [];
-  for (const [inHistory, message] of [...history.entries()].reverse()) {
-    if (message.role !== "user" && inHistory > 0) continue;
-    const before = prompt.slice(0, starts[0]?.inPrompt);
-    let inPrompt = before.findLastIndex((one) => contains(one, message));
-    // The app may have rewritten the question, as for a search.
-    if (inPrompt < 0 && inHistory === history.length - 1) {
-      inPrompt = prompt.findLastIndex(({ role }) => role === "user");
-    }
-    if (inPrompt >= 0) starts.unshift({ inHistory, inPrompt });
-  }
-  return starts;
+  const question = history.at(-1);
+  if (question === undefined) return [];
+  const withText = prompt.findLastIndex((one) => contains(one, question));
+  const byText = startsUpTo(history, prompt, withText);
+  // The app may have rewritten the question, as for a search. Its text is then missing, or is found
+  // in an earlier turn, which hides the turns after that one.
+  const byPlace = startsUpTo(history, prompt, prompt.findLastIndex(({ role }) => role === "user"));
+  return byPlace.length > byText.length ? byPlace : byText;
 }
 
 /** Removes the turns that begin within the history's first `cutCount` messages. */
@@ -54,9 +50,23 @@ export function nextCutCount(starts: readonly TurnStart[], cutCount: number): nu
   return kept.length > 1 ? kept[Math.floor(kept.length / 2)]?.inHistory : undefined;
 }
 
+/** Returns the starts of the turns, given the question's index in the prompt, or none for -1. */
+function startsUpTo(history: readonly UIMessage[], prompt: Prompt, last: number): TurnStart[] {
+  if (last < 0) return [];
+  const starts = [{ inHistory: history.length - 1, inPrompt: last }];
+  for (const [inHistory, message] of [...history.slice(0, -1).entries()].reverse()) {
+    if (message.role !== "user" && inHistory > 0) continue;
+    const before = prompt.slice(0, starts[0]?.inPrompt);
+    const inPrompt = before.findLastIndex((one) => contains(one, message));
+    if (inPrompt >= 0) starts.unshift({ inHistory, inPrompt });
+  }
+  return starts;
+}
+
 function contains(sent: Prompt[number], { role, parts }: UIMessage): boolean {
   if (sent.role === "system" || sent.role !== role) return false;
-  const text = parts.find(isTextUIPart)?.text;
+  // The SDK leaves out an empty text, as beside a file.
+  const text = parts.filter(isTextUIPart).find(({ text }) => text !== "")?.text;
   return sent.content.some((part) =>
     text === undefined ? part.type === "file" : part.type === "text" && part.text.includes(text)
   );

@@ -29,7 +29,10 @@ const FIELD = "historyRefusal";
  */
 const REFUSALS: readonly (readonly [Refusal, RegExp])[] = [
   // vLLM: vllm-project/vllm#20409 and vllm-project/vllm#42474
-  ["too-long", /length is (?<limit>\d+) .{0,99}?(?<output>\d+) (in the completion|output tokens)/s],
+  [
+    "too-long",
+    /length is (?<limit>\d+) .{0,99}?\b(?<output>\d+) (in the completion|output tokens)/s,
+  ],
   // vLLM: stepfun-ai/Step-Audio-R1#3
   ["too-long", /is too large: (?<output>\d+)\. .{0,30}context length is (?<limit>\d+)/],
   // Anthropic: anthropics/claude-code#408

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import * as ai from "ai";
 import { type ChatAnswer, type ChatOptions, durable } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
-import { never } from "../../workflow/rig.ts";
+import { never, Rig } from "../../workflow/rig.ts";
 import type { Line } from "../script.ts";
-import { agent, inputSchema, linesOf, promptOf, question, reply, Site } from "./site.ts";
+import { agent, inputSchema, linesOf, photo, promptOf, question, reply, Site } from "./site.ts";
 import { limited, type Limits, TOO_LONG } from "./small_model.ts";
 
 const PASTE = "x".repeat(30_000);
@@ -171,6 +171,74 @@ test("a cut keeps what the app puts before the history, and finds questions that
   assert.equal(await site.ask("e"), "?,!,>c,re c,>d,re d,Q");
 });
 
+test("a rewritten question is not mistaken for an earlier one with the same text", async () => {
+  const change = (all: ai.ModelMessage[]) => all.with(-1, { role: "user", content: "Q" });
+  await using site = await start({ change });
+  await site.handle.append([..."abcdef"].flatMap((id) => [question(id), reply(`re ${id}`)]));
+  await site.handle.send("a");
+  assert.equal(promptOf(site.requests.at(-1)!).join(), "d,re d,e,re e,f,re f,Q");
+});
+
+test("a cut keeps the question if the app adds messages after it", async () => {
+  const change = (all: ai.ModelMessage[]): ai.ModelMessage[] => [
+    ...all,
+    { role: "assistant", content: "draft" },
+    { role: "user", content: "!" },
+  ];
+  await using site = await start({ change, window: 9 });
+  await site.handle.append([question("a"), reply("re a")]);
+  assert.equal(await site.ask("b"), "b,draft,!");
+});
+
+test("equal questions are cut like any others", async () => {
+  await using site = await start();
+  for (const text of "aaaaaaa") await site.handle.send(text);
+  assert.deepEqual([promptOf(site.requests.at(-1)!).length, site.refused.length], [7, 1]);
+});
+
+test("a question with a file and an empty text is cut like any other", async () => {
+  await using site = await start({ window: 11 });
+  const parts = [photo(), { type: "text", text: "" } as const];
+  const imported = [question("a"), reply("re a"), { ...question("b"), parts }, reply("0123456789")];
+  await site.handle.append(imported);
+  assert.equal(await site.ask("c"), "file,0123456789,c");
+  await site.handle.send("", { files: [photo()] });
+  assert.equal(promptOf(site.requests.at(-1)!).join(), "c,re c,file");
+});
+
+test("a fallback gets the whole history, whatever was cut for the model that has failed", async () => {
+  const tools = { dump: ai.tool({ inputSchema, execute: () => PASTE }) };
+  const { model } = limited(agent({ f: [["dump"]] }).model, { window: 24 });
+  const large = agent();
+  await using site = await Site.start(async (run, asked) => {
+    const settings = { ...durable(run, { model, tools }), stopWhen: ai.isStepCount(2) };
+    return await ai.generateText({ ...settings, messages: asked.messages })
+      .then(({ text }) => text, () => large(run, asked));
+  });
+  for (const text of "abcdef") await site.handle.send(text);
+  assert.equal(promptOf(large.requests[0]!)[0], "a");
+});
+
+test("a question that was too long can be edited, or regenerated with a larger model", async () => {
+  const limits = { window: 9 };
+  const { model: inner, requests } = agent();
+  const { model } = limited(inner, limits);
+  await using site = await Site.start((run, { messages }) =>
+    ai.streamText({ ...durable(run, { model }), messages })
+  );
+  const post = async (message: ai.UIMessage, fields = {}) =>
+    await (await site.post(message, fields)).text();
+  const long = question("0123456789");
+  await post(question("a"));
+  assert.match(await post(long), /too long/);
+  limits.window = 99;
+  await post(long, { trigger: "regenerate-message" });
+  assert.match(await post(question("b", PASTE)), /too long/);
+  await post(question("b"), { messageId: "b" });
+  await post(question("c"));
+  assert.equal(promptOf(requests.at(-1)!).join(), "a,re a,0123456789,re 0123456789,b,re b,c");
+});
+
 test("a cut takes a greeting with it", async () => {
   await using site = await start();
   await site.handle.append([reply("hello", "Welcome to our shop")]);
@@ -249,4 +317,16 @@ test("a history is both joined and cut if the model needs that", async () => {
   await site.ask("abcde");
   await site.handle.append([question("f")]);
   assert.equal(await site.ask("g"), "d,re d,e,re e,f\n\ng");
+});
+
+test("an agent outside of a chat gets the model's refusal at once, and nothing is cut", async () => {
+  const messages = await ai.convertToModelMessages([question("a"), question("b")]);
+  for (const limits of [{ window: 1 }, { mustAlternate: true }]) {
+    const { model, refused } = limited(agent().model, limits);
+    await using rig = await Rig.start((run) =>
+      ai.generateText({ ...durable(run, { model }), messages })
+        .then(() => false, (error) => ai.APICallError.isInstance(error))
+    );
+    assert.deepEqual([await (await rig.started()).result(), refused.length], [true, 1]);
+  }
 });
