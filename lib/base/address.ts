@@ -135,6 +135,11 @@ export function pathOfName(name: string): ActorPath {
  * @throws {TypeError} The name is malformed or not a string.
  */
 export function lookupPath(name: string): ActorPath {
+  if (typeof name === "function") {
+    throw new TypeError(
+      'Cannot use a class as "name": expected a text, as in Class.resolve("shop")',
+    );
+  }
   if (typeof name !== "string") {
     throw new TypeError(`Cannot use "${String(name)}" as "name": expected a text`);
   }

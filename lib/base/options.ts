@@ -105,6 +105,11 @@ export function checkOptions(
     const check = table[name];
     if (check?.accepts === undefined) {
       const known = Object.keys(table).join(", ");
+      if (name === "0") { // the first index of a text or a list
+        throw new TypeError(
+          `Cannot set options${of(what)}: expected an object with any of ${known}`,
+        );
+      }
       throw new TypeError(`Cannot set option "${name}"${of(what)}: expected one of ${known}`);
     }
     const value = (given as Record<string, unknown>)[name]; // `name` is one of its keys

@@ -194,7 +194,17 @@ test("a mistyped limit gets the nearest name, and any other word all names", asy
   await assert.rejects(start("maxPendingCall"), /: did you mean "maxPendingCalls"\?$/);
   await assert.rejects(start("MAILBOX_CAPACITY"), /: did you mean "mailboxCapacity"\?$/);
   await assert.rejects(start("shutdownTimeout"), /: did you mean "shutdownTimeoutMs"\?$/);
+  await assert.rejects(start("callTimeoutMs"), /: move it out of "limits"$/);
   await assert.rejects(start("colour"), /expected one of .*maxPendingCalls/);
+});
+
+test("a text in place of other options, and a class in place of a name, say what is expected", async () => {
+  const expected = /: expected an object with any of /;
+  await assert.rejects(async () => await pul.init("127.0.0.1:0" as never), expected);
+  await using system = await pul.actorSystem();
+  const counter = await Counter.spawn({ system });
+  await assert.rejects(counter.$stop("counter" as never), expected);
+  await assert.rejects(system.resolve(Counter as never), /as in Class\.resolve\("shop"\)$/);
 });
 
 test("transfer without its list shows the right call", () => {

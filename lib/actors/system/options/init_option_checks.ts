@@ -10,7 +10,7 @@ import {
   settingOf,
   systemEnvironment,
 } from "../../../base/platform/environment.ts";
-import { type Limits, resolveLimits } from "../../../base/limits.ts";
+import { DEFAULT_LIMITS, type Limits, resolveLimits } from "../../../base/limits.ts";
 import { completeLogger } from "../../../base/platform/logger.ts";
 import {
   anything,
@@ -229,6 +229,10 @@ function checkToken(token: unknown): string | undefined {
  * blames an environment variable.
  */
 function overridesOf(limits: Partial<Limits> = {}): Partial<Limits> {
+  for (const name in limits) {
+    if (Object.hasOwn(DEFAULT_LIMITS, name) || !Object.hasOwn(INIT_OPTIONS, name)) continue;
+    throw new TypeError(`Cannot set option "${name}" of the limits: move it out of "limits"`);
+  }
   resolveLimits(limits);
   return Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined));
 }
