@@ -103,3 +103,25 @@ test("unchanged code may use one name with and without a key", async () => {
   }
   assert.equal((await rig.until("done")).stepCount, 8);
 });
+
+test("force continues a retry whose unchanged code calls a name in the other form", async () => {
+  const done: string[] = [];
+  let isDown = true;
+  await using rig = await Rig.start(async (run) => {
+    try {
+      await run.step("charge", () => assert.ok(!isDown), { ...ONCE, key: "ann" });
+    } catch (error) {
+      await run.step("mail", () => done.push("alert"), { key: "admin" });
+      throw error;
+    }
+    await run.step("mail", () => done.push("summary"));
+  });
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  isDown = false;
+  await run.retry();
+  assert.match(`${(await rig.until("waiting")).paused?.error}`, /force: true.*different steps/);
+  await run.retry({ force: true });
+  await run.result();
+  assert.deepEqual(done, ["alert", "summary"]);
+});

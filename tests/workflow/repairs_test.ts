@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { type Body, ONCE, Rig } from "./rig.ts";
+import { type Body, ONCE, pause, Rig } from "./rig.ts";
 
 const PAGES = [["ann", "bob"], ["cy", "di"], ["ed"]];
 
@@ -14,7 +14,7 @@ class Billing {
   hasKeys = true;
   throws = true;
   onCharged: (run: pul.WorkflowContext, key: string) => unknown = () => {};
-  onDeclined: (run: pul.WorkflowContext, key: string) => unknown = () => {};
+  onDeclined: (run: pul.WorkflowContext, key: string, error: unknown) => unknown = () => {};
 
   step(run: pul.WorkflowContext, name: string, customer: string, key?: string): Promise<void> {
     return run.step(name, () => {
@@ -31,9 +31,9 @@ class Billing {
         try {
           await this.step(run, "charge", key, key);
           await this.onCharged(run, key);
-        } catch {
+        } catch (error) {
           failures++;
-          await this.onDeclined(run, key);
+          await this.onDeclined(run, key, error);
         }
       }
     }
@@ -146,4 +146,96 @@ test("a retry that runs nothing says so and names from, and keeps the run's own 
   billing.throws = false; // so the retry could not have been refused
   await run.retry();
   assert.equal(await run.result(), 1);
+});
+
+test("a repair leaves the steps without a key of another branch alone, also in later replays", async () => {
+  const billing = new Billing();
+  billing.onCharged = (run, key) => run.step("ship", () => pause(100), { key });
+  await using rig = await Rig.start(async (run) => {
+    const sync = async () => {
+      for (let page = 0; page < 8; page++) await run.step("sync", () => pause(70));
+    };
+    await Promise.all([sync(), billing.body(run)]);
+    await run.waitFor("go");
+  }, { version: 1 });
+  const run = await billing.end(rig);
+  await run.retry({ from: "charge#=bob" });
+  await rig.cluster.advance(1_000);
+  await rig.crash();
+  await run.send("go");
+  await run.result();
+  assert.deepEqual(billing.done, ["charge bob"]);
+});
+
+test("a repaired item does not count as the clean-up of a step that had failed before the repair", async () => {
+  for (const force of [false, true]) {
+    const billing = new Billing();
+    let isDown = true;
+    billing.onCharged = (run, key) =>
+      key === "ed" && run.step("report", () => assert.ok(!isDown, "down"), ONCE);
+    billing.onDeclined = (_, key, error) => key === "ed" && Promise.reject(error);
+    await using rig = await Rig.start(billing.body, { version: 1 });
+    const run = await billing.end(rig);
+    await run.retry({ from: "charge#=bob" });
+    await assert.rejects(run.result(), /down/);
+    isDown = false;
+    await run.retry({ force });
+    await run.result();
+    assert.deepEqual(billing.done, ["charge bob"]);
+  }
+});
+
+test("a repaired item does not take the event of a later item", async () => {
+  const billing = new Billing();
+  billing.onCharged = (run) => run.waitFor("approval");
+  await using rig = await Rig.start(billing.body, { version: 1 });
+  const run = await rig.started();
+  for (const customer of ["ann", "cy", "di", "ed"]) await run.send("approval", customer);
+  await rig.until("failed");
+  billing.declined.clear();
+  await run.retry({ from: "charge#=bob" });
+  await rig.cluster.advance(1_000);
+  assert.match(`${(await run.status()).error}`, /asks for "approval#2" before "charge#=cy"/);
+});
+
+test("a repair that has met the step of a later item goes on once its own has another name", async () => {
+  const billing = new Billing();
+  billing.onCharged = async (run, key) => {
+    await run.sleep("pace", { afterMs: 10 });
+    await billing.step(run, "mail", key);
+  };
+  await using rig = await Rig.start(billing.body, { version: 1 });
+  const run = await billing.end(rig);
+  await run.retry({ from: "charge#=bob" });
+  await assert.rejects(run.result(), /asks for "mail#2".*another name/);
+  billing.onCharged = async (run, key) => {
+    await run.sleep("pace", { afterMs: 10 });
+    await billing.step(run, key === "bob" ? "late mail" : "mail", key);
+  };
+  await run.retry();
+  await run.result();
+  assert.deepEqual(billing.done, ["charge bob", "late mail bob"]);
+});
+
+test("items that overtake a repaired one do not swap the results of steps without a key", async () => {
+  const billing = new Billing();
+  await using rig = await Rig.start(async (run) => {
+    const queue = [["bob", 10], ["ann", 100], ["cy", 500], ["di", 10]] as [string, number][];
+    const lane = async () => {
+      for (let item = queue.shift(); item; item = queue.shift()) {
+        const [key, ms] = item;
+        const charge = () => pause(ms).then(() => assert.ok(!billing.declined.has(key)));
+        const isPaid = await run.step("charge", charge, { ...ONCE, key }).then(
+          () => true,
+          () => false,
+        );
+        if (isPaid) assert.equal(await run.step("label", () => key), key);
+      }
+    };
+    await Promise.all([lane(), lane()]);
+  }, { version: 1 });
+  billing.throws = false;
+  const run = await billing.end(rig);
+  await run.retry({ from: "charge#=bob" });
+  await assert.rejects(run.result(), /asks for "label#2" before "charge#=di"/);
 });

@@ -133,11 +133,10 @@ export function leftOut(label: string, step: string): Error {
 }
 
 /** The error that fails a run whose repaired item asks for a step of a later item. */
-export function takesLaterStep(label: string, { step, follows }: Entry): Error {
-  const why = `it asks for "${step}" before "${follows}", after which that step had run; a step ` +
-    "without a key goes by its count, so an item would get the result of another, and the last " +
-    "would run again; give all steps of an item its key in new runs, and finish this one by hand " +
-    `or repeat the later items with retry({ from: ${JSON.stringify(step)}, force: true })`;
+export function takesLaterStep(label: string, { step, kind, follows }: Entry): Error {
+  const why = `it asks for "${step}" before "${follows}", so the repaired item would get the ` +
+    `result of a later one; deploy code that gives this ${kind} another name for the repaired ` +
+    "item only, and call retry()";
   return wrongState("retry", label, why);
 }
 

@@ -55,7 +55,8 @@ export function changedKey(label: string, change: { stored: string; asked: strin
   const message =
     `Cannot replay ${label}: its code calls "${change.asked}" in place of the stored ` +
     `"${change.stored}", and adding or removing "key" would run finished steps again; roll the ` +
-    "change back or put it behind run.version";
+    "change back or put it behind run.version, or use retry({ force: true }) if these are " +
+    "different steps of one name";
   return { kind: "unasked", cause: nameOf(change.asked), message };
 }
 

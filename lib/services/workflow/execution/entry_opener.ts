@@ -127,7 +127,8 @@ export class EntryOpener {
     const mismatch = gate.checkAsk(pending.id, kind);
     if (mismatch !== undefined) return this.#target.pause(mismatch);
     const entry = this.#entry(pending.id);
-    const refusal = entry ? replay.checkRecorded(entry, kind) : this.#checkNewEntry(kind);
+    const point = { lastSettled: gate.lastSettled, pending: entries.byId };
+    const refusal = entry ? replay.checkRecorded(entry, kind, point) : this.#checkNewEntry(kind);
     if (refusal !== undefined) return this.#target.fail(refusal);
     const isNewKey = entry === undefined && keyOf(pending.id) !== undefined;
     if (isNewKey && !this.admits('the option "key"')) return;

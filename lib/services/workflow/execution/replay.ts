@@ -19,6 +19,14 @@ import {
   type ReplayProgress,
 } from "./replay_rules.ts";
 
+/** Where an execution stands when its workflow asks for an entry. */
+export interface AskingPoint {
+  /** The entry whose end has resumed the workflow. */
+  readonly lastSettled: Entry | undefined;
+  /** The entries that the workflow still waits for, by id. */
+  readonly pending: ReadonlyMap<string, unknown>;
+}
+
 /**
  * Compares one execution with the journal. If a method returns an error, the caller has to end the
  * run with it.
@@ -69,14 +77,19 @@ export class Replay {
   /**
    * Returns an error if the workflow now asks for a recorded entry as another kind, or before the
    * item that it belongs to.
+   *
+   * While a repaired item is pending, only other branches go on. They overtake the items behind it
+   * with their own steps, so they are checked only where they have just finished an item.
    */
-  checkRecorded(entry: Entry, kind: Entry["kind"]): Error | undefined {
+  checkRecorded(entry: Entry, kind: Entry["kind"], point: AskingPoint): Error | undefined {
     const { env: { label }, journal: { history } } = this.#home;
     if (entry.kind !== kind) return changedKind(label, entry, kind);
     if (entry.follows === undefined || this.hasAsked(entry.follows)) return undefined;
-    return history.repaired.some((item) => this.hasAsked(item))
-      ? takesLaterStep(label, entry)
-      : undefined;
+    const repairs = history.repairs.filter(({ step }) => this.hasAsked(step));
+    const isOtherBranch = repairs.some(({ step }) => point.pending.has(step));
+    const isAfterItem = keyOf(point.lastSettled?.step ?? "") !== undefined;
+    if (repairs.length === 0 || (isOtherBranch && !isAfterItem)) return undefined;
+    return takesLaterStep(label, entry);
   }
 
   /**

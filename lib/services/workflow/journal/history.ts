@@ -76,8 +76,8 @@ export interface Entry {
    */
   isAhead: boolean;
   /**
-   * For a step or child without a key that a repair has kept: the item after whose end it began. If a
-   * repaired item asks for the entry before that item, it means another call of the same name.
+   * For a step, child or wait without a key that a repair has kept: the item after whose end it
+   * began. A repaired item that asks for it before that item means another call of the same name.
    */
   follows: string | undefined;
   error: StoredError | undefined;
@@ -131,8 +131,8 @@ export class History {
   retry: "usual" | "forced" | undefined = undefined;
   /** The index of the record of the last retry; 0 if there was none. */
   retryIndex = 0;
-  /** The items that retries have repaired. */
-  readonly repaired: string[] = [];
+  /** The items that retries have repaired, each with the index of its retry's record. */
+  readonly repairs: { readonly step: string; readonly index: number }[] = [];
   /** How often each step was forgotten. */
   readonly generations: Map<string, number> = new Map();
   /** The run's children; `undefined` until it has asked for one. */
@@ -462,7 +462,7 @@ export class History {
     this.end = undefined;
     this.retry = isForced ? "forced" : "usual";
     this.retryIndex = this.length;
-    if (repaired !== undefined) this.repaired.push(repaired);
+    if (repaired !== undefined) this.repairs.push({ step: repaired, index: this.length });
     const kept = repaired === undefined ? undefined : this.#keepAfter(abortIndex);
     for (const entry of this.entries.values()) {
       const { step, end } = entry;
@@ -498,7 +498,7 @@ export class History {
     let last: string | undefined;
     for (const entry of kept) {
       entry.isAhead = true;
-      if (!hasEffects(entry) || keyOf(entry.step) !== undefined) continue;
+      if (entry.kind === "sleep" || keyOf(entry.step) !== undefined) continue;
       while ((items.at(-1)?.index ?? Infinity) < entry.begunIndex) last = items.pop()?.step;
       entry.follows ??= last;
     }

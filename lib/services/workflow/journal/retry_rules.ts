@@ -29,16 +29,19 @@ export function mayUndo(entry: Entry): boolean {
 
 /**
  * The steps and children that began after the failure that has ended a run, except those of other
- * items. A forced retry forgets them.
+ * items and of items that were repaired since. A forced retry forgets them.
  */
-export function cleanUpsOf({ entries, end }: History): Entry[] {
+export function cleanUpsOf({ entries, end, repairs }: History): Entry[] {
   const failed = entries.get(end?.culprit ?? "");
   if (failed?.end === undefined) return [];
   const { index } = failed.end;
   const key = keyOf(failed.step);
   const isOfOtherItem = ({ step }: Entry) => key !== undefined && (keyOf(step) ?? key) !== key;
   const later = entries.values().filter((one) => one.begunIndex > index && hasBegun(one));
-  return [...later.filter((one) => !isOfOtherItem(one))];
+  const repaired = new Set(
+    repairs.filter((one) => one.index > index).map(({ step }) => keyOf(step)),
+  );
+  return [...later.filter((one) => !isOfOtherItem(one) && !repaired.has(keyOf(one.step)))];
 }
 
 /**

@@ -29,7 +29,7 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
   ],
   "a repaired item that takes the step of a later one": [
     /^each item gets its own result/,
-    () => afterApplied(({ repaired }) => repaired.splice(0)),
+    () => afterApplied(({ repairs }) => repairs.splice(0)),
   ],
 };
 

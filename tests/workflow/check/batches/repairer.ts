@@ -18,8 +18,8 @@ export const BATCH_CASES = [
 
 /** How often the operator looks at a run after the last deploy, before it gives up. */
 const MAX_LOOKS = 150;
-/** The error of a run that only `force` could finish, by mixing up its items. */
-const MIXES_UP = /goes by its count/;
+/** The error of a run that cannot finish without a change of its code. */
+const MIXES_UP = /would get the result of a later one/;
 
 export class Repairer {
   /** Whether the deploys are over. Under broken code, `force` may repeat anything. */
