@@ -191,3 +191,14 @@ test("a pool refuses malformed options, and a name", async () => {
   await assert.rejects(start({ sise: 2 }), /"sise"/);
   await assert.rejects(start({ placement: "remote", restartOn: () => true }), /"restartOn"/);
 });
+
+test("the error for an unknown option lists those of a pool, and names the nearest", async () => {
+  await using system = await pul.actorSystem();
+  const options: object = { stuckMS: 5 };
+  await assert.rejects(Scorer.pool({ system, ...options }), (error: Error) => {
+    assert.match(error.message, /^Cannot set option "stuckMS" of a pool \(did you mean "stuckMs"/);
+    assert.match(error.message, /size, .*callsPerMember, .*restartPolicy/);
+    assert.doesNotMatch(error.message, /name|unique/);
+    return error instanceof TypeError;
+  });
+});

@@ -248,3 +248,52 @@ test("$map checks its arguments at once", async () => {
   assert.throws(() => pool.$map([], "score" as never), TypeError);
   assert.throws(() => pool.$map([], () => 0, { attempts: 0 }), RangeError);
 });
+
+test("only the item that ends its member uses up its attempts", async () => {
+  for (const size of [1, 2]) {
+    for (const attempts of [2, 3]) {
+      for (const culprit of [1, 6]) {
+        await using cluster = await quietCluster(2);
+        const options = { size, callsPerMember: 4, placement: "remote" };
+        await using pool = await Scorer.pool({ system: cluster.systems[0], ...options });
+        const work = async (scorer: ScorerProxy, n: number) => {
+          await Promise.all([scorer.after(1_000, n), n === culprit && scorer.$kill()]);
+        };
+        await assert.rejects(Array.fromAsync(pool.$map(range(12), work, { attempts })), {
+          message: new RegExp(`^Cannot map the item at index ${culprit}:`),
+        });
+        const began = cluster.now();
+        await Promise.all([...range(4)].map((n) => pool.after(60_000, n)));
+        assert.ok(cluster.now() - began < 120_000, "no member stays reserved");
+      }
+    }
+  }
+});
+
+test("a last attempt waits for the items on its member, and goes before later ones", async () => {
+  await using cluster = await quietCluster(1);
+  await using pool = await Scorer.pool({ system: cluster.systems[0], callsPerMember: 3 });
+  const running = new Set<number>();
+  const company: number[][] = [];
+  let losses = 0;
+  const work = async (scorer: ScorerProxy, n: number) => {
+    running.add(n);
+    try {
+      if (n === 0 && losses++ < 2) {
+        // Only this item fails, so that the others stay on the member.
+        const { nodeId } = scorer.$ref;
+        await scorer.after(10, n);
+        throw new pul.PulsingRuntimeError("lost", { kind: "node-lost", nodeId });
+      }
+      await pool.after(1_000, n);
+      if (n === 0) company.push([...running]);
+      return n;
+    } finally {
+      running.delete(n);
+    }
+  };
+  const results = await Array.fromAsync(pool.$map(range(30), work, { ordered: false }));
+  assert.deepEqual(company, [[0]]);
+  assert.ok(results.indexOf(0) < 6);
+  assert.equal(results.length, 30);
+});

@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { rmSync, writeFileSync } from "node:fs";
 import { sleep } from "../../lib/base/platform/clock.ts";
+import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
-import { eventually, test } from "../harness.ts";
+import { eventually, skip, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { mapHangingItems } from "./hanging_items.ts";
 import { Blocker, idsOf } from "./pool_actors.ts";
@@ -12,11 +13,11 @@ import { Blocker, idsOf } from "./pool_actors.ts";
 const slow = { tier: "slow" } as const;
 
 /** A pool of two whose members hang while a file exists. Deno could not end them otherwise. */
-async function blockers(workers: number) {
+async function blockers(workers: number, maxStuckWorkers = 8) {
   const stack = new AsyncDisposableStack();
   const file = `${stack.use(await temporaryFolder()).path}/hang`;
   writeFileSync(file, "");
-  const limits = { workerProbeMs: 20, workerSilentProbes: 5 };
+  const limits = { workerProbeMs: 20, workerSilentProbes: 5, maxStuckWorkers };
   const system = stack.use(await pul.actorSystem({ workers, limits, logger: pul.silentLogger }));
   const options = { system, size: 2, placement: "worker", stuckMs: 200 } as const;
   const pool = stack.use(await Blocker.pool({ ...options, args: [file] }));
@@ -66,3 +67,27 @@ test(
   },
   slow,
 );
+
+const STRANDED = "calls and $map fail while all threads are stuck, and work again when one ends";
+
+if (ownRuntime !== "deno") skip(STRANDED, "this runtime ends a blocked thread", slow);
+else {
+  test(STRANDED, async () => {
+    await using rig = await blockers(1, 1);
+    const { pool } = rig;
+    const before = idsOf(pool);
+    const hang = () =>
+      assert.rejects(pool.$with({ timeoutMs: 500 }).parse(0, true), { kind: "timeout" });
+    const patient = { timeoutMs: 60_000 };
+    await hang();
+    await eventually(() => idsOf(pool).filter((id) => !before.includes(id)).length === 2, patient);
+    await hang();
+    await eventually(() => pool.$members().length === 0, patient);
+    const stuck = { kind: "limit-exceeded", retryable: true, message: /maxStuckWorkers/ };
+    await assert.rejects(pool.parse(1, false), stuck);
+    await assert.rejects(Array.fromAsync(pool.$map([1], (one, n) => one.parse(n, false))), stuck);
+    rig.unblock();
+    await eventually(() => pool.$members().length > 0, patient);
+    assert.equal(await pool.parse(1, false), 1);
+  }, slow);
+}

@@ -194,6 +194,11 @@ const CLASS_SPAWN_OPTIONS = {
   placement: anything,
 } satisfies OptionTable<ClassSpawnOptions<[]>>;
 
+/** The names of the options with which a class is spawned. */
+export function classSpawnOptionNames(): string[] {
+  return Object.keys(CLASS_SPAWN_OPTIONS);
+}
+
 /**
  * Checks the options of a new actor and fills in those of its class.
  *

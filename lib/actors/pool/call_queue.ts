@@ -22,6 +22,8 @@ export interface PoolMember {
   streams: number;
   /** How many probes it has yet to answer. Meanwhile it gets no calls. */
   probes: number;
+  /** Whether the last attempt of an item has it. Meanwhile it gets only the calls of its items. */
+  isReserved: boolean;
   /** Set when the member is retired, and called when its last call has ended. */
   onIdle: (() => void) | undefined;
 }
@@ -152,6 +154,11 @@ export class CallQueue {
   /** Fails the calls that wait, and all later ones. */
   close(error: Error): void {
     this.#end ??= error;
+    this.failWaiting(error);
+  }
+
+  /** Fails the calls that wait now. */
+  failWaiting(error: Error): void {
     while (this.waiting > 0) this.#next().fail(error);
     this.#reportIdle();
   }
@@ -222,7 +229,7 @@ export class CallQueue {
     for (let step = 0; step < members.length && best?.calls !== 0; step++) {
       const position = (first + step) % members.length;
       const member = members[position];
-      if (member === undefined || member.probes > 0) continue;
+      if (member === undefined || member.probes > 0 || member.isReserved) continue;
       if (member.calls >= (best?.calls ?? this.#callsPerMember)) continue;
       best = member;
       this.#position = position + 1;

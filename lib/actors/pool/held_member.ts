@@ -23,6 +23,8 @@ export class HeldMember {
   readonly waiting: Set<WaitingCall> = new Set();
   /** How many items run on the member now. */
   items = 0;
+  /** Set by an item that waits for the others to leave the member, and called when they have. */
+  onAlone: (() => void) | undefined = undefined;
   /** The same member as the loops around this one hold it. */
   readonly #outer: readonly HeldMember[];
 

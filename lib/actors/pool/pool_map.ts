@@ -1,7 +1,8 @@
 /**
  * Implements `$map` of an actor pool: it reads items, runs the user's `work` for each on a free
  * member, and yields the results. An item whose member is lost is repeated on another one,
- * until it has used up its `attempts`.
+ * until it has used up its `attempts`. The last of them shares its member with no other item of the
+ * loop, so that an item which crashes its member does not use up the attempts of others.
  *
  * ```text
  * items ──► read, when none waits ──► wait for a member ──► work ──► results ──► the loop
@@ -201,18 +202,38 @@ class MapRun<I, R> {
     const proxy = this.#pool.proxyOf(new ActorRef(target), this.#callOptions);
     const held = this.#held.get(member) ?? this.#hold(member);
     held.items++;
+    const isLastRepeat = task.attempts > 0 && task.attempts === this.#plan.attempts - 1;
+    // A nested loop may be lent a reserved member. Two items must not wait for each other there.
+    const reserves = isLastRepeat && !member.isReserved;
+    if (reserves) member.isReserved = true;
     try {
-      const result = await resumeCall(held.values, () => this.#plan.work(proxy, task.item));
-      this.#finish(task, result);
+      if (reserves && held.items > 1 && !await this.#awaitOthers(held)) {
+        this.#wait(task, "repeated");
+      } else {
+        this.#finish(task, await resumeCall(held.values, () => this.#plan.work(proxy, task.item)));
+      }
     } catch (error) {
       if (!target.isRefused) task.attempts++;
       if (!target.isLost(error)) this.#fail(error);
       else if (task.attempts < this.#plan.attempts) this.#wait(task, "repeated");
       else this.#fail(usedUp(task, member, error));
     }
+    if (reserves) member.isReserved = false;
     held.items--;
+    if (held.items === 1) held.onAlone?.();
     this.#pool.queue.release(member);
     this.progress.wake(); // last, so that the member's next call leaves before the loop's body runs
+  }
+
+  /**
+   * Waits until the loop's other items have left a member; returns whether the item can run there.
+   *
+   * It does not wait for other calls of the pool, since they may be waiting for this loop.
+   */
+  async #awaitOthers(held: HeldMember): Promise<boolean> {
+    await new Promise<void>((resolve) => held.onAlone = resolve);
+    held.onAlone = undefined;
+    return this.#failure === undefined && held.isHeld && held.member.probes === 0;
   }
 
   #hold(member: PoolMember): HeldMember {

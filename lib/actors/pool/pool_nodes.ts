@@ -77,6 +77,12 @@ export class PoolNodes {
     return [...this.#candidates.values()].some(({ state, error }) => state === "asked" && !error);
   }
 
+  /** Whether the placement names one node, so that no other can ever take a member. */
+  get isPinned(): boolean {
+    const query = this.#query();
+    return query !== "remote" && query.nodeId !== undefined;
+  }
+
   /** Begins to follow the nodes, until the signal aborts. */
   open(): void {
     const stopListening = this.#parts.cluster.onChange((paths) => {

@@ -1,7 +1,12 @@
 /** Checks the options of `Class.pool`, and turns them into the settings of an actor pool. */
 
-import { checkPlacement, type PlacementOption } from "../actor/spawn_options.ts";
+import {
+  checkPlacement,
+  classSpawnOptionNames,
+  type PlacementOption,
+} from "../actor/spawn_options.ts";
 import { MAX_POOL_SIZE } from "../../base/fixed_limits.ts";
+import { nearestName } from "../../base/nearest_name.ts";
 import {
   abortSignal,
   check,
@@ -14,6 +19,7 @@ import { randomId } from "../../base/platform/random.ts";
 import { keepArguments } from "../system/node/kept_arguments.ts";
 import {
   checkForOtherNode,
+  isPython,
   nameOf,
   type PlacedClass,
   type PlacedOptions,
@@ -36,6 +42,9 @@ const OWN_OPTIONS = {
   timeoutMs: duration,
   signal: abortSignal,
 };
+
+/** The options of `spawn` that are about an actor's name. */
+const NAMING_OPTIONS = ["name", "unique", "public"];
 
 /** What a pool is made from. */
 export interface PoolSettings {
@@ -66,6 +75,7 @@ export function poolSettings(
   cls: PlacedClass,
   options: AnyPoolOptions,
 ): PoolSettings {
+  checkOptionNames(cls, options);
   const usual = cluster.isVisitor ? "remote" : "local";
   const { size, args = [], callsPerMember, stuckMs, signal, placement = usual, ...spawnOptions } =
     options;
@@ -91,4 +101,18 @@ export function poolSettings(
     spawnOptions,
     argsOf: typeof args === "function" ? args : fixedArgs(args),
   };
+}
+
+/** Refuses an unknown option here, since the error of `spawn` would list the wrong ones. */
+function checkOptionNames(cls: PlacedClass, options: AnyPoolOptions): void {
+  const all = new Set([...Object.keys(OWN_OPTIONS), ...classSpawnOptionNames(), "system"]);
+  if (isPython(cls)) all.add("env");
+  const unknown = Object.keys(options).find((name) => !all.has(name));
+  if (unknown === undefined) return;
+  const known = [...all].filter((name) => !NAMING_OPTIONS.includes(name));
+  const nearest = nearestName(unknown, known);
+  const hint = nearest === undefined ? "" : ` (did you mean "${nearest}"?)`;
+  throw new TypeError(
+    `Cannot set option "${unknown}" of a pool${hint}: expected one of ${known.join(", ")}`,
+  );
 }

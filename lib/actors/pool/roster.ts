@@ -70,6 +70,8 @@ export class Roster {
   readonly #tenures = new Map<PoolMember, Tenure>();
   /** Settles {@link Roster.open}. It is set until all members have started. */
   #opening: PromiseWithResolvers<void> | undefined = undefined;
+  /** When a member last stopped taking calls. */
+  #retiredAt = 0;
   #hasWaitedEnough = false;
   #isAdjustmentDue = false;
 
@@ -257,8 +259,8 @@ export class Roster {
       const pool = { id, index, anchor, membersOnNode };
       const ref = await this.#placement.spawnOn(nodeId, cls, options, { pool, onRefused });
       signal.throwIfAborted();
-      const idle = { calls: 0, callers: 0, streams: 0, probes: 0, onIdle: undefined };
-      this.#enlist({ index, indexOnNode, ref, ...idle }, anchor);
+      const idle = { calls: 0, callers: 0, streams: 0, probes: 0, isReserved: false };
+      this.#enlist({ index, indexOnNode, ref, ...idle, onIdle: undefined }, anchor);
     } catch (error) {
       if (anchor !== undefined) this.#drop(anchor);
       this.#nodes.setAside(nodeId, asError(error));
@@ -289,11 +291,27 @@ export class Roster {
     if (this.#opening !== undefined) return this.#opening.reject(error);
     const fields = { ...this.#fields(index, nodeId), error };
     this.#placement.parts.node.logger.warn("a member of a pool did not start", fields);
+    if (isPulsingError(error, "limit-exceeded") && this.#isStranded()) {
+      this.#queue.failWaiting(error);
+    }
+  }
+
+  /**
+   * Whether a pool in the threads of one node has had no member for `stuckMs`.
+   *
+   * If these threads are all stuck, calls might wait for ever. But a thread may still end, so the
+   * pool stays open and keeps trying to start members.
+   */
+  #isStranded(): boolean {
+    const { placement, stuckMs } = this.#settings;
+    if (!isInWorker(placement) || !this.#nodes.isPinned || this.members.length > 0) return false;
+    return this.#placement.parts.node.clock.now() - this.#retiredAt >= stuckMs;
   }
 
   /** Gives a member no more calls, and ends it after those that it has. */
   #retire(member: PoolMember): void {
     this.#change(member.index, { member: undefined, isReplaced: true });
+    this.#retiredAt = this.#placement.parts.node.clock.now();
     this.#queue.remove(member);
     member.onIdle = () => this.#dismiss(member);
     if (member.calls === 0) member.onIdle();

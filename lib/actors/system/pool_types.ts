@@ -93,6 +93,9 @@ export interface MapOptions {
   /**
    * How often an item runs at most, if its member is lost each time.
    *
+   * The last of several attempts waits for the loop's other items on its member, which takes no new
+   * calls until that attempt has ended. So an item that crashes a member does not get them blamed.
+   *
    * @default 3
    */
   readonly attempts?: number | undefined;
@@ -151,7 +154,9 @@ export interface PoolOperations<T> extends AsyncDisposable {
  *
  * A call is sent to another member only if it certainly did not run. A stream holds its member until
  * it ends. While there is no member, calls wait, up to `limits.maxPendingCalls` of them. A lost
- * member is replaced, with its index and arguments.
+ * member is replaced, with its index and arguments. If a pool in the threads of one node has had no
+ * member for `stuckMs` and a limit keeps it from starting one, waiting calls fail with
+ * `"limit-exceeded"`.
  *
  * The members end with the pool, and when its process is gone. A pool cannot be sent to an actor.
  *
