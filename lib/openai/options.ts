@@ -307,6 +307,11 @@ export function settingsOf<User>(options: OpenaiOptions<User>): Settings {
       'Cannot set option "models" of openai: expected an object with at least one model, or the option "discover"',
     );
   }
+  if (isFields(limits) && "maxRequestsPerInstance" in limits) {
+    throw new TypeError(
+      'Cannot set option "maxRequestsPerInstance" in "limits": set it on a model, as in models: { llm: { actor, maxRequestsPerInstance } }, or in "discover"',
+    );
+  }
   const usual = readLimits(OPENAI_LIMITS, limits);
   const balancing = discover === true ? {} : discover || undefined;
   return {

@@ -159,3 +159,54 @@ test("router: a replica stays aside despite a bad request, but not if the other 
   await breakOnly(1);
   assert.deepEqual(await rig.spread(4, ["a"]), [4, 0]);
 });
+
+test("router: a steady flow of bad requests keeps no broken replica in service", async () => {
+  for (const [count, broken] of [[2, 1], [3, 1], [3, 2]] as const) {
+    await using rig = await start(count);
+    for (const replica of rig.replicas.slice(0, broken)) replica.steps = BUG;
+    const mix = async (turns: number) => {
+      let failed = 0;
+      for (let n = 0; n < turns; n++) {
+        const got = await rig.spread(3, ["a"]);
+        failed += got.slice(0, broken).reduce((sum, one) => sum + one);
+        await rig.spread(1, BUG);
+        await rig.cluster.advance(100);
+      }
+      return failed;
+    };
+    await mix(20 + 30 * broken);
+    assert.ok(await mix(20) <= broken, "a broken replica gets only a trial after its pause");
+    assert.match(rig.log(), /a failing actor is set aside/);
+    for (const replica of rig.replicas) replica.steps = undefined;
+    await rig.cluster.advance(30_000);
+    assert.deepEqual(await rig.spread(2 * count, ["a"]), Array(count).fill(2));
+  }
+});
+
+test("router: a regular mix of good and bad requests sets no healthy replica aside", async () => {
+  for (const [count, mix] of [[2, "-+-"], [2, "---+"], [2, "-++-"], [3, "----+"]] as const) {
+    await using rig = await start(count);
+    for (let n = 0; n < 40; n++) {
+      for (const sign of mix) await rig.spread(1, sign === "+" ? ["a"] : BUG);
+      await rig.cluster.advance(250);
+    }
+    assert.doesNotMatch(rig.log(), /set aside/, `${count} replicas, ${mix}`);
+  }
+});
+
+test("router: a replica that has thrown for long is back within 30 s of its recovery", async () => {
+  await using rig = await start(2);
+  rig.replicas[0]!.steps = BUG;
+  for (const pauseMs of [1_000, 1_000, 5_000, 10_000, 20_000, 30_000]) {
+    assert.deepEqual(await rig.spread(2, ["a"]), [1, 1]);
+    await rig.cluster.advance(pauseMs);
+  }
+  rig.replicas[0]!.steps = undefined;
+  assert.deepEqual(await rig.spread(4, ["a"]), [2, 2]);
+  assert.match(rig.log(), /an actor answers again/);
+});
+
+test("router: maxRequestsPerInstance among the limits is refused with its right place", () => {
+  const limits = { maxAttempts: 1, maxRequestsPerInstance: 1 };
+  assert.throws(() => openai({ models: { llm: "llm" }, limits }), /TypeError.*set it on a model/);
+});
