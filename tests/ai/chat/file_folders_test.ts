@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
 import { posix } from "node:path";
 import { unescape } from "node:querystring";
 import * as pul from "../../../mod.ts";
@@ -56,14 +55,15 @@ async function start() {
   const system = stack.use(await pul.actorSystem({ storage: "memory", logger: pul.silentLogger }));
   const support = stack.use(chat("support", agent({}, {}, { onError() {} }), {
     system,
-    allowFileUrl: (url, { user }) => url.origin === origin && url.pathname.startsWith(`/${user}/`),
+    allowFileUrl: (url, { user }) =>
+      url.origin === origin && decodeURIComponent(url.pathname.split("/")[1] ?? "") === user,
   }));
   let chats = 0;
-  function send(path: string): Promise<unknown> {
+  function send(path: string, user = "ann", folder = user): Promise<unknown> {
     const files = [
-      { type: "file", mediaType: "text/plain", url: `${origin}/ann/${path}` } as const,
+      { type: "file", mediaType: "text/plain", url: `${origin}/${folder}/${path}` } as const,
     ];
-    return support.at("ann", `${++chats}`).send("Read it", { files });
+    return support.at(user, `${++chats}`).send("Read it", { files });
   }
   return Object.assign(stack, { served, send });
 }
@@ -98,4 +98,14 @@ test("a link may have encoded slashes, dots in a name, and any query", async () 
   };
   for (const path of Object.keys(files)) await site.send(path);
   assert.deepEqual(site.served, Object.values(files));
+});
+
+test("the manual's rule gives each user their own folder, however the id is spelled", async () => {
+  await using site = await start();
+  await assert.rejects(site.send("a", "%62ob"), /allowFileUrl/);
+  for (const user of ["josé", "auth0|1", "ann@x.org"]) {
+    await site.send("a", user);
+    await site.send("b", user, encodeURIComponent(user));
+    assert.deepEqual(site.served.splice(0), [`/${user}/a`, `/${user}/b`]);
+  }
 });
