@@ -193,6 +193,7 @@ test("a malformed schedule is refused at once, and a date that never comes is lo
     name: "RangeError",
     message: /^Cannot use cron "0 25 \* \* \*" for workflow "w": its hour is "25", expected/,
   });
+  assert.throws(declare({ cron: "0 18 ? * MON-FRI *" }), /six fields begin with the second/);
   assert.throws(declare({ ...AT_3, timeZone: "Berlin" }), /IANA time zone/);
   assert.throws(declare({ ...AT_3, overlap: "queue" }), /"overlap".*"skip"/);
   assert.throws(declare({ ...AT_3, everyMs: 1 }), /"everyMs"/);

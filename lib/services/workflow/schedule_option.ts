@@ -69,13 +69,14 @@ export function readSchedule(what: string, given: WorkflowSchedule): Required<Wo
 export function faultOfCron(cron: string): string | undefined {
   if (NICKNAME.test(cron.trim())) return undefined;
   const texts = cron.trim().split(/\s+/);
+  const hint = texts.length === 6 ? "; six fields begin with the second, unlike those of AWS" : "";
   if (texts.length === 5) texts.unshift("0");
   if (texts.length !== 6) return 'expected 5 or 6 fields, as in "0 3 * * *"';
   for (const [index, field] of FIELDS.entries()) {
     const wrong = texts[index]?.split(",").find((item) => !isItemOf(field, item.toUpperCase()));
     if (wrong === undefined) continue;
     return `its ${field.name} is "${wrong}", expected a value from ${field.least} to ` +
-      `${field.most}, a rising range such as "1-5", or a step such as "*/2"`;
+      `${field.most}, a rising range such as "1-5", or a step such as "*/2"${hint}`;
   }
   return undefined;
 }
