@@ -62,7 +62,7 @@ test("each step of an ended run has a button to retry from it, which names what 
   const run = await rig.started();
   await assert.rejects(run.result());
   assert.deepEqual(await questions(), [
-    'That would run the finished step "mail#1" again.',
+    'That would run the finished step "mail#1" again. Work under a new name or key runs anew.',
     'That would also run the finished step "mail#1" again.',
     "",
   ]);

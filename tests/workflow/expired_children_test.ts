@@ -1,4 +1,4 @@
-/** The retry of a parent whose children have been deleted after their `keepMs`. */
+/** The retry of a parent whose children have failed, and may be gone after their `keepMs`. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -9,6 +9,7 @@ import { type Body, DAY, ONCE, pause } from "./rig.ts";
 /** A parent that is kept for ever, and orders that are kept for a day. */
 class Shop implements AsyncDisposable {
   readonly charged: string[] = [];
+  readonly logged: string[] = [];
   isDown = true;
   cluster!: TestCluster;
 
@@ -21,7 +22,7 @@ class Shop implements AsyncDisposable {
   async fail(parent: Body, order: Body = this.order): Promise<pul.WorkflowRun> {
     this.cluster = await TestCluster.start(1, {
       storage: "memory",
-      logger: pul.silentLogger,
+      logger: { ...pul.silentLogger, warn: (...entry) => this.logged.push(JSON.stringify(entry)) },
       onStart({ system }) {
         pul.workflow("order", order, { system, keepMs: DAY });
         pul.workflow("batch", parent, { system });
@@ -93,4 +94,71 @@ test("a cancelled child that has cleaned up starts anew, however long it had run
   await run.retry();
   await run.result();
   assert.deepEqual(shop.charged, ["ann", "ann"]);
+});
+
+/** A loop that goes on past failed orders, and may read a page after each. */
+function loopOver(customers: readonly string[], { hasPages }: { hasPages: boolean }): Body {
+  return async (run) => {
+    const errors: unknown[] = [];
+    for (const key of customers) {
+      await orderFor(run, key).catch((error) => errors.push(error));
+      if (hasPages) await run.step("page", () => {});
+    }
+    if (errors.length > 0) throw new AggregateError(errors, "declined");
+  };
+}
+
+test("a retry from a failed child with a key lets it go on, wherever it is in the loop", async () => {
+  for (const hasPages of [false, true]) {
+    for (const order of [["ann", "bob"], ["bob", "ann"]]) {
+      await using shop = new Shop();
+      const run = await shop.fail(loopOver(["ann", "bob"], { hasPages }));
+      await run.retry({ from: `order#=${order[0]}` });
+      await assert.rejects(run.result(), /declined/);
+      await run.retry({ from: `order#=${order[1]}` });
+      await run.result();
+      assert.deepEqual(shop.charged, ["ann", "bob"]);
+    }
+  }
+});
+
+test("a failed child starts anew in a retry from it with force, or if it has no key", async () => {
+  for (const hasKey of [true, false]) {
+    await using shop = new Shop();
+    const options = { args: ["ann", 0], ...(hasKey && { key: "ann" }) };
+    const run = await shop.fail((run) => run.child("order", pul.workflow("order"), options));
+    await run.retry({ from: hasKey ? "order#=ann" : "order#1", force: hasKey });
+    await run.result();
+    assert.deepEqual(shop.charged, ["ann", "ann"]);
+  }
+});
+
+test("a retry from a child with a clean-up is refused, and says that force repeats the child", async () => {
+  await using shop = new Shop();
+  const run = await shop.fail((run) =>
+    orderFor(run, "ann").finally(() => run.step("refund", () => {}))
+  );
+  await assert.rejects(run.retry({ from: "order#=ann" }), /"refund#1".*steps of that child again$/);
+});
+
+test("an expired child in a loop is reported, and the advised retry repeats only that child", async () => {
+  for (const hasPages of [false, true]) {
+    await using shop = new Shop();
+    const run = await shop.fail(loopOver(["ann", "bob"], { hasPages }));
+    await shop.cluster.skip(2 * DAY);
+    for (const from of ["order#=ann", "order#=bob"]) {
+      await run.retry(hasPages ? { from } : {});
+      await assert.rejects(run.result(), { message: "declined" });
+    }
+    const advice = /"keepMs".*from: "order#=ann", force: true.*its finished steps again/;
+    assert.match(`${(await run.status()).error}`, advice);
+    assert.match(shop.logged.join(), /refused the retry.*order#=ann.*keepMs/);
+    await assert.rejects(run.retry({ from: "order#=ann" }), advice);
+    assert.deepEqual(shop.charged, ["ann", "bob"]);
+    await run.retry({ from: "order#=ann", force: true });
+    await assert.rejects(run.result(), { message: "declined" });
+    await run.retry({ from: "order#=bob", force: true });
+    await run.result();
+    assert.deepEqual(shop.charged, ["ann", "bob", "ann", "bob"]);
+  }
 });

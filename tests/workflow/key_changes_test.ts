@@ -47,6 +47,17 @@ test("adding or removing a key pauses a run without a version, until a rollback"
   }
 });
 
+test("the pause for an added or removed key names that option also with a version", async () => {
+  for (const hasKeys of [false, true]) {
+    const billing = new Billing();
+    await using rig = await Rig.start(billing.body(hasKeys), { version: 1 });
+    await rig.started();
+    await rig.until("waiting");
+    await rig.deploy(billing.body(!hasKeys));
+    await billing.expectPause(rig);
+  }
+});
+
 test("a new key pauses the run also behind a new step, and force then goes on", async () => {
   const billing = new Billing();
   await using rig = await Rig.start(billing.body(false));

@@ -127,7 +127,10 @@ test("the repair of an item pauses if a deploy has given a key to a step of late
   const run = await billing.end(rig);
   billing.onCharged = (run, key) => billing.step(run, "ship", key, key);
   await run.retry({ from: "charge#=ann" });
-  assert.match(`${(await rig.until("waiting")).paused?.error}`, /calls "ship#=ann" in place of/);
+  assert.match(
+    `${(await rig.until("waiting")).paused?.error}`,
+    /calls "ship#=ann" without reaching/,
+  );
   assert.deepEqual(billing.done, ["charge ann"]);
 });
 

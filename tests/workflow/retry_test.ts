@@ -95,7 +95,10 @@ test("after a fix of the workflow's own code, force runs no finished step again"
   await assert.rejects(run.result(), /bug/);
   await rig.deploy((run) => shop.step(run, "load").then(() => pay(run)));
   await run.retry();
-  await assert.rejects(run.result(), /force: true \}\), which would run no finished step again$/);
+  await assert.rejects(
+    run.result(),
+    /force: true \}\), which runs work under a new name or key anew/,
+  );
   await run.retry({ force: true });
   await run.result();
   assert.deepEqual(shop.calls, ["pay", "load"]);

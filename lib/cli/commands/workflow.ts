@@ -103,7 +103,7 @@ export const workflow: Command = {
     },
     force: {
       help:
-        "With --cancel: skip the clean-up. With --retry: go on without the recorded steps that prevent the retry or keep the run paused; a retry without it lists the finished steps that would run again",
+        "With --cancel: skip the clean-up. With --retry: go on without the recorded steps that prevent the retry or keep the run paused; a retry without it lists the finished steps that would run again, and work under a new name or key runs anew too",
     },
     delete: { help: "Delete the run; its catch and finally blocks do not run" },
     yes: { help: "Retry, cancel or delete all runs that match without asking" },

@@ -21,7 +21,7 @@ export function retryButtons({ place }: Scene, { state, paused, forcedRetry }: O
     ? "Continue without the recorded steps that the code does not ask for? A renamed step runs again, and code that throws fails the run."
     : `Retry, and forget the steps that ran after the failure? ${
       forcedRetry ? `That would run ${forcedRetry.text}.` : "They may run again."
-    }`;
+    } Work under a new name or key runs anew.`;
   return [
     button("Retry", { kind: "retryRun", ...run, force: false }),
     button("Force retry", { kind: "retryRun", ...run, force: true }, question),

@@ -8,6 +8,7 @@
 import { PulsingRuntimeError, PulsingTimeoutError } from "../../base/errors.ts";
 import { needsRelease } from "../../base/releases.ts";
 import { type Entry, nameOf } from "./journal/history.ts";
+import { keyOf } from "./journal/step_keys.ts";
 
 /** The most steps, sleeps and waits of a run until a `continueWith`. A replay reads them all. */
 export const MAX_STEPS = 100_000;
@@ -118,8 +119,8 @@ export function mayBeUndone(
     ? `, and is forced for the child "${failed.step}" too`
     : "";
   const why = `step "${later}" has begun after "${failed.step}" failed; it may have undone ` +
-    "earlier steps, so check that and use retry({ force: true }), which would run " +
-    runAgain(repeated) + inChild;
+    "earlier steps, so check that and use retry({ force: true }), which runs work under a new " +
+    `name or key anew, and otherwise would run ${runAgain(repeated)}${inChild}`;
   return wrongState("retry", label, why);
 }
 
@@ -127,8 +128,8 @@ export function mayBeUndone(
 export function leftOut(label: string, step: string): Error {
   const why = `step "${step}" has run, and the workflow no longer asks for it before it goes on ` +
     "(if a deploy has changed the steps, put that behind run.version and retry without force); " +
-    "it may have undone earlier steps, so check that and use retry({ force: true }), which would " +
-    `run ${runAgain([])}`;
+    "it may have undone earlier steps, so check that and use retry({ force: true }), which runs " +
+    "work under a new name or key anew, even if it has finished under the old one";
   return wrongState("retry", label, why);
 }
 
@@ -141,10 +142,9 @@ export function takesLaterStep(label: string, { step, kind, follows }: Entry): E
 }
 
 /** What is added to the error of a run that has failed again, although its retry ran nothing. */
-export function idleRetryAdvice({ step, kind }: Entry): string {
-  const ofChild = kind === "child" ? ", which runs all steps of that child again" : "";
+export function idleRetryAdvice({ step }: Entry): string {
   return "the retry ran no step, since a later step may be the clean-up of a failed item; repeat " +
-    `one with retry({ from: ${JSON.stringify(step)} })${ofChild}`;
+    `one with retry({ from: ${JSON.stringify(step)} })`;
 }
 
 /**
@@ -212,9 +212,20 @@ export function childNeedsUpgrade(workflow: string): Error {
   return needsRelease("0.3.0", `start a child of workflow "${workflow}"`);
 }
 
-export function childIsGone(label: string): Error {
-  const why = 'it was deleted, or its "keepMs" has passed; retry({ force: true }) of its parent ' +
-    "starts it anew, and runs its finished steps again";
+/**
+ * The refusal of a child that was deleted. Starting one child anew is no way out for a parent that
+ * fails with the error of the next one, since that failure cancels the first.
+ *
+ * @param step The child's id in its parent.
+ */
+export function childIsGone(label: string, step: string): Error {
+  const gone = 'it was deleted, or its "keepMs" has passed';
+  const forAll = "retry({ force: true }) of its parent starts each such child anew, and runs its " +
+    "finished steps again";
+  const forItem = `if its parent catches this error, retry({ from: ${JSON.stringify(step)}, ` +
+    "force: true }) starts only this item anew, and runs its finished steps again; otherwise " +
+    "retry({ force: true }) does that for each such child";
+  const why = `${gone}; ${keyOf(step) === undefined ? forAll : forItem}`;
   return wrongState("retry the child", label, why);
 }
 

@@ -53,7 +53,7 @@ export function leftUnasked(label: string, entry: Entry, instead: string | undef
 /** @param change The id of a stored step or child, and the one that the code has in its place. */
 export function changedKey(label: string, change: { stored: string; asked: string }): Mismatch {
   const message =
-    `Cannot replay ${label}: its code calls "${change.asked}" in place of the stored ` +
+    `Cannot replay ${label}: its code calls "${change.asked}" without reaching the stored ` +
     `"${change.stored}", and adding or removing "key" would run finished steps again; roll the ` +
     "change back or put it behind run.version, or use retry({ force: true }) if these are " +
     "different steps of one name";

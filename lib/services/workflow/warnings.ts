@@ -14,6 +14,7 @@ type Mistake =
   | "cancelIgnored"
   | "continueIgnored"
   | "idleRetry"
+  | "childRefused"
   | "untaken";
 
 /** The text of each warning. The run and the step are fields of the log entry. */
@@ -34,5 +35,6 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
   continueIgnored: "a workflow goes on after run.continueWith(): return its result",
   idleRetry: "a retry has run no step, and its run has failed again: name the failed item with " +
     "retry({ from })",
+  childRefused: "a child has refused the retry of its parent, and stays failed",
   untaken: "a run has ended with events that no waitFor() has taken",
 };

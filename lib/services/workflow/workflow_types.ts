@@ -426,7 +426,9 @@ export interface RetryOptions extends ForceOptions {
    * The waits among them take their events again, but approvals are asked for anew.
    *
    * Without `force`, a retry from a failed step with a `key` keeps the steps that followed it if
-   * other items are among them. That needs version 0.6.0 on all hosts of the workflow.
+   * other items are among them, and a failed child with a `key` goes on at its own failed step. That
+   * needs version 0.6.0 on all hosts of the workflow. Once a retry has found that such a child is
+   * gone, `force` starts only that item anew.
    *
    * A child refuses, since its parent has its outcome. So does the done run of a chat's answer.
    *
@@ -719,8 +721,8 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * failed steps that have a `key`. If a child is gone because of its `keepMs`, the run fails again.
    *
    * @param options With `force`, the run forgets the steps that began after the failure. It also
-   * continues without the stored steps that its code leaves out, which keep their results. With
-   * `from`, it goes back to an earlier step.
+   * continues without the stored steps that its code leaves out, which keep their results. Work
+   * under a new name or key runs anew. With `from`, it goes back to an earlier step.
    * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has not failed, or has begun other
    * steps after that failure. The message names the finished steps that `force` would run again.
    */

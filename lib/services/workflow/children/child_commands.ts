@@ -61,6 +61,8 @@ export interface ChildCommand extends ChildId {
  */
 export type CommandAnswer = "accepted" | "later" | "replaceable" | {
   readonly refusal: StoredError;
+  /** Whether the reason is that the child was deleted with its finished steps. */
+  readonly isGone?: true;
 };
 
 /** A child's report to its parent of how it has ended. */

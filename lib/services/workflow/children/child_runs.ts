@@ -17,6 +17,7 @@ import { type Child, isCancel } from "../journal/child_table.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callRun } from "../messages/run_calls.ts";
 import type { RunHome } from "../run_home.ts";
+import { WARNINGS } from "../warnings.ts";
 import {
   type ChildCommand,
   type ChildEnd,
@@ -120,7 +121,7 @@ export class ChildRuns {
     const child = this.#openChild(command);
     if (child === undefined || this.#home.journal.history.end !== undefined) return "delivered";
     if (answer === "accepted") this.#markStarted(child);
-    else this.#recordEnd({ ...command, state: "failed", error: answer.refusal });
+    else this.#takeRefusal(command, answer);
     this.#home.writeSoon();
     return "delivered";
   }
@@ -171,10 +172,25 @@ export class ChildRuns {
     }
   }
 
-  #recordEnd({ step, state, value, error, tokens }: ChildEnd): void {
+  /** A refused retry is logged, since a loop over items catches the errors of its children. */
+  #takeRefusal(command: ChildCommand, { refusal, isGone }: Exclude<CommandAnswer, string>): void {
+    const { step, birth, round, wish } = command;
+    if (round !== birth && !isCancel(wish)) {
+      this.#home.env.entity.warn(WARNINGS.childRefused, { step, reason: refusal.message });
+    }
+    this.#recordEnd({ ...command, state: "failed", error: refusal, ...(isGone && { isGone }) });
+  }
+
+  #recordEnd({ step, state, value, error, tokens, isGone }: ChildEnd & { isGone?: true }): void {
     const { journal } = this.#home;
     const entry = journal.history.entries.get(step);
-    journal.add({ kind: "childState", step, state, ...(tokens && { tokens }) });
+    journal.add({
+      kind: "childState",
+      step,
+      state,
+      ...(tokens && { tokens }),
+      ...(isGone && { isGone }),
+    });
     // The workflow may no longer wait for the child, after a retry, an abort or a cancel.
     if (entry?.kind !== "child" || entry.end !== undefined) return;
     if (error !== undefined) journal.add({ kind: "failed", step, error });

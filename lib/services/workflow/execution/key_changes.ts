@@ -52,6 +52,11 @@ function expectedOf(unasked: readonly Entry[], history: History): Entry[] {
   });
 }
 
+/** Whether two ids have the same name, and only one of them has a key. */
+export function differInKeyUse(one: string, other: string): boolean {
+  return formOf(one) === otherFormOf(other);
+}
+
 /** The name in an id, and whether it has a key. */
 function formOf(id: string): string {
   return nameOf(id) + (keyOf(id) === undefined ? "#" : "#=");

@@ -25,7 +25,7 @@ import {
   threwEarly,
 } from "../mismatches.ts";
 import type { ExecutionHome } from "../run_home.ts";
-import { KeyChanges } from "./key_changes.ts";
+import { differInKeyUse, KeyChanges } from "./key_changes.ts";
 import type { Replay } from "./replay.ts";
 import { firstMissed, isBinding } from "./replay_rules.ts";
 import type { Outcome } from "./run_end.ts";
@@ -179,6 +179,10 @@ export class ReplayGate {
     });
     if (missed === undefined) return undefined;
     if (failure !== undefined) return threwEarly(label, missed, failure.error);
+    const asked = this.#newSteps.find((id) =>
+      hasEffects(missed) && differInKeyUse(id, missed.step)
+    );
+    if (asked !== undefined) return changedKey(label, { stored: missed.step, asked });
     return leftUnasked(label, missed, this.#firstNew);
   }
 

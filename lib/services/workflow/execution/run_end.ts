@@ -12,7 +12,7 @@ import type { ErrorFields } from "../journal/error_fields.ts";
 import type { History } from "../journal/history.ts";
 import type { Journal } from "../journal/journal.ts";
 import type { RunRecord, StoredError } from "../journal/journal_records.ts";
-import { itemLeftByIdleRetry } from "../journal/retry_rules.ts";
+import { isGoneItem, itemLeftByIdleRetry } from "../journal/retry_rules.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import { TroubledRuns } from "../troubled_runs.ts";
 import { WARNINGS } from "../warnings.ts";
@@ -77,11 +77,15 @@ function lastRecord(
 
 /**
  * Encodes the error of a failed run. If a retry has run nothing, the log and the message that
- * `status` shows say so. `result` still rejects with the workflow's own error.
+ * `status` shows say so. That message also tells of a child that is gone. `result` still
+ * rejects with the workflow's own error.
  */
 function storedFailure(env: RunEnvironment, history: History, thrown: unknown): StoredError {
   const error = env.values.encodeError(thrown);
-  const item = isPulsingError(thrown, "wrong-state") ? undefined : itemLeftByIdleRetry(history);
+  if (isPulsingError(thrown, "wrong-state")) return error;
+  const refusal = history.entries.values().find(isGoneItem)?.error?.message;
+  if (refusal !== undefined) return { ...error, message: `${error.message} (${refusal})` };
+  const item = itemLeftByIdleRetry(history);
   if (item === undefined) return error;
   env.entity.warn(WARNINGS.idleRetry, { step: item.step });
   return { ...error, message: `${error.message} (${idleRetryAdvice(item)})` };

@@ -80,6 +80,8 @@ export interface Entry {
    * began. A repaired item that asks for it before that item means another call of the same name.
    */
   follows: string | undefined;
+  /** Whether a child has refused its last retry because it was deleted. */
+  isGone: boolean;
   error: StoredError | undefined;
   value: Uint8Array | undefined;
   /** The index of the record with the entry's value. For a wait, that is the event. */
@@ -254,6 +256,7 @@ export class History {
       isSkipped: false,
       isAhead: false,
       follows: undefined,
+      isGone: false,
       error: undefined,
       value: undefined,
       valueIndex: undefined,
@@ -393,8 +396,9 @@ export class History {
     this.children.update(child.step, child);
   }
 
-  #onChildState({ step, state, tokens }: ChildRecord): void {
+  #onChildState({ step, state, tokens, isGone }: ChildRecord): void {
     const entry = this.entries.get(step);
+    if (entry !== undefined) entry.isGone = isGone === true;
     if (entry !== undefined && tokens !== undefined) entry.tokens = tokens;
     const { birth, round } = this.children?.get(step) ?? {};
     if (birth !== undefined && birth < this.firstIndex) {
@@ -475,7 +479,7 @@ export class History {
         end.index >= lastBegunIndex;
       const isRenewed = hasEffects(entry) &&
         (entry.end === undefined || isBeside || items.has(entry));
-      if (step !== culprit && !isRenewed) continue;
+      if (step !== culprit && step !== repaired && !isRenewed) continue;
       entry.attempts = 0;
       entry.failures = 0;
       entry.firstFailedAt = undefined;

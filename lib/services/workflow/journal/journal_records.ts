@@ -97,6 +97,7 @@ export type RunRecord =
     /**
      * In format 4, with `rewound`: the failed step with a `key` that the retry repairs. The entries
      * of other items that began after `abortIndex` are not forgotten, and stay as they have ended.
+     * A child that is not forgotten either goes on at its failed step.
      */
     readonly repaired?: string;
   };
@@ -121,6 +122,8 @@ export interface ChildRecord {
   readonly state: ChildState;
   /** The tokens that an ended child has used, including its own children and earlier rounds. */
   readonly tokens?: Tokens;
+  /** Whether the child has refused a retry because it was deleted. Version 0.5.0 ignores this. */
+  readonly isGone?: true;
 }
 
 /** A record about one step, sleep, wait or child. */

@@ -9,7 +9,8 @@
  * failure has ended the run. A retry _forgets_ an entry by dropping it, so that it runs anew. A
  * step with `saves` only saves a result or a _draft_ (a partial result), and so undoes nothing.
  *
- * A _repair_ is a retry from a failed step with a `key` that keeps the later steps of the batch.
+ * A _repair_ is a retry from a failed step with a `key` that keeps the later steps of the batch. A
+ * repaired child goes on at its own failed step.
  *
  * @module
  */
@@ -86,18 +87,34 @@ export function forgottenFrom(from: Entry, history: History): Entry[] {
   return [...new Set(later.flatMap((one) => [askerOf(one, history) ?? one, one]))];
 }
 
+/** Whether an entry is a failed child with a `key`, which only a forced retry starts anew. */
+export function isFailedChildItem({ kind, step, end }: Entry): boolean {
+  return kind === "child" && end?.kind === "failed" && keyOf(step) !== undefined;
+}
+
+/** Whether an entry is a failed child with a `key` that cannot go on, since it was deleted. */
+export function isGoneItem(entry: Entry): boolean {
+  return entry.isGone && isFailedChildItem(entry);
+}
+
 /**
- * The entries that a repair of a failed item forgets: those with its key. Returns `undefined` if no
- * other item has finished work since the failure, so that an ordinary retry from the entry will do,
- * or if the item itself has, since that may be its clean-up.
+ * The entries that a repair of a failed item forgets: those with its key, except a child that goes
+ * on. Returns `undefined` if no other item has finished work since the failure, so that an ordinary
+ * retry from the entry will do, or if the item itself has, since that may be its clean-up.
+ *
+ * Steps without a key count as other items after a child whose failure has not ended the run. The
+ * ordinary retry would need `force` for them, and so repeat the child's finished steps.
  */
 export function forgottenByRepair(from: Entry, history: History): Entry[] | undefined {
   const key = keyOf(from.step);
   if (key === undefined || from.end?.kind !== "failed") return undefined;
-  const keyed = forgottenFrom(from, history).filter(({ step }) => keyOf(step) !== undefined);
-  const own = keyed.filter(({ step }) => keyOf(step) === key);
-  const finished = keyed.filter((one) => one !== from && hasFinishedWork(one));
-  return finished.length === 0 || finished.some((one) => own.includes(one)) ? undefined : own;
+  const later = forgottenFrom(from, history).filter((one) => one !== from);
+  const own = later.filter(({ step }) => keyOf(step) === key);
+  if (isGoneItem(from)) return [from, ...own];
+  const isCaughtChild = from.kind === "child" && from.step !== history.end?.culprit;
+  const others = isCaughtChild ? later : later.filter(({ step }) => keyOf(step) !== undefined);
+  if (!others.some(hasFinishedWork) || own.some(hasFinishedWork)) return undefined;
+  return from.kind === "child" ? own : [from, ...own];
 }
 
 /** The finished steps that a retry from an entry would run again, besides that entry. */

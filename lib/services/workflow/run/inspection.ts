@@ -15,6 +15,7 @@ import type { JournalRecord, StoredError } from "../journal/journal_records.ts";
 import {
   cleanUpsOf,
   forgottenByRepair,
+  isGoneItem,
   repeatedAfter,
   repeatedOf,
 } from "../journal/retry_rules.ts";
@@ -141,10 +142,9 @@ export async function detailsOf(
 }
 
 function repetitionFrom(entry: Entry, history: History): Repetition {
-  if (forgottenByRepair(entry, history) === undefined) {
-    return repetitionOf(repeatedAfter(entry, history));
-  }
-  return { ...repetitionOf([]), isRepair: true };
+  const ofItem = forgottenByRepair(entry, history);
+  if (ofItem === undefined) return repetitionOf(repeatedAfter(entry, history));
+  return { ...repetitionOf(isGoneItem(entry) ? repeatedOf(ofItem) : []), isRepair: true };
 }
 
 function repetitionOf(steps: readonly string[]): Repetition {

@@ -556,9 +556,11 @@ export class RunKeeper implements SideWork {
     const { state } = this.fields;
     const { values, label, services, definition: { keepMs } } = this.env;
     const now = services.clock.wallTime();
+    if (repeatsDeletedChild(command, { now, keepMs })) {
+      return { refusal: values.encodeError(childIsGone(label, command.step)), isGone: true };
+    }
     let slot: StoredRunSlot | undefined;
     try {
-      if (repeatsDeletedChild(command, { now, keepMs })) throw childIsGone(label);
       if (!this.env.entity.hosts.allHave("0.3.0")) throw childNeedsUpgrade(this.env.workflow);
       values.checkSize(command.args, `the arguments of ${label}`);
       if (!isCancel(command.wish)) slot = this.#firstSlot(() => values.decode(command.args));

@@ -14,7 +14,7 @@
  */
 
 import { needsRelease } from "../../../base/releases.ts";
-import { mayBeUndone, runAgain, wrongState } from "../errors.ts";
+import { childIsGone, mayBeUndone, runAgain, wrongState } from "../errors.ts";
 import type { Entry, History } from "../journal/history.ts";
 import {
   admitFormat3,
@@ -26,6 +26,8 @@ import {
   cleanUpsOf,
   forgottenByRepair,
   forgottenFrom,
+  isFailedChildItem,
+  isGoneItem,
   repeatedAfter,
   repeatedOf,
 } from "../journal/retry_rules.ts";
@@ -92,7 +94,7 @@ export function obstacleToRetryFrom(
 
 /**
  * Reopens a failed or done run at one of its entries. Throws if other finished steps would run
- * again, unless the retry is forced.
+ * again, unless the retry is forced. The repair of a child that is gone needs `force` too.
  */
 export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Change {
   const { journal, env: { label } } = run;
@@ -101,40 +103,52 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   if (from === undefined) {
     throw wrongState("retry", label, `it has no step "${step}", use an id that status() shows`);
   }
-  const ofItem = mode === "usual" ? forgottenByRepair(from, history) : undefined;
+  if (mode === "usual" && isGoneItem(from)) throw childIsGone(`"${step}" of ${label}`, step);
+  const ofItem = mode === "usual" || isGoneItem(from)
+    ? forgottenByRepair(from, history)
+    : undefined;
   if (ofItem !== undefined) return repairItem(run, from, ofItem);
   const repeated = repeatedAfter(from, history);
+  const childGoesOn = mode === "usual" && isFailedChildItem(from);
   if (mode === "usual" && repeated.length > 0) {
-    const advice = "check that and add force: true";
+    const ofChild = childGoesOn ? ", which also runs the finished steps of that child again" : "";
+    const advice = `check that and add force: true${ofChild}`;
     const why = `going on from "${step}" would run ${runAgain(repeated)}; ${advice}`;
     throw wrongState("retry", label, why);
   }
-  admitFormat3(run, RETRY_FROM);
+  if (childGoesOn) admitRepair(run, from);
+  else admitFormat3(run, RETRY_FROM);
   const culprit = culpritBeside(from, history);
   const abortIndex = from.end?.index ?? history.length;
   const drafts = history.lastDrafts.flatMap((draft) => history.entries.get(draft) ?? []);
   const forgotten = new Set([...forgottenFrom(from, history), ...drafts]);
   const rewound = culprit === undefined || forgotten.has(culprit) ? {} : { culprit: culprit.step };
+  if (childGoesOn) forgotten.delete(from);
   // Adding a record changes the history that `forgetting` reads, so all are made first.
   const records = [...forgotten].map((entry) => forgetting(entry, history));
   for (const record of records) journal.add(record);
-  journal.add({ kind: "retry", abortIndex, rewound });
+  journal.add({ kind: "retry", abortIndex, rewound, ...(childGoesOn && { repaired: step }) });
   return resumed(run);
 }
 
 /** Runs a failed item of a batch again. All other items stay as they have ended. */
 function repairItem(run: LoadedRun, from: Entry, ofItem: readonly Entry[]): Change {
-  const { journal, env: { entity, label } } = run;
+  const { journal } = run;
   const { lastDrafts, length } = journal.history;
-  if (!entity.hosts.allHave("0.6.0")) {
-    throw needsRelease("0.6.0", `retry only the item "${from.step}" of ${label}`);
-  }
-  entity.raiseVersion(RUN_VERSION_SINCE_0_6);
+  admitRepair(run, from);
   const abortIndex = from.end?.index ?? length;
   const forgotten = new Set([...ofItem.map(({ step }) => step), ...lastDrafts]);
   for (const step of forgotten) journal.add({ kind: "forgotten", step });
   journal.add({ kind: "retry", abortIndex, rewound: {}, repaired: from.step });
   return resumed(run);
+}
+
+/** Moves the run to journal format 4. Throws if a host of the workflow cannot read that. */
+function admitRepair({ env: { entity, label } }: LoadedRun, { step }: Entry): void {
+  if (!entity.hosts.allHave("0.6.0")) {
+    throw needsRelease("0.6.0", `retry only the item "${step}" of ${label}`);
+  }
+  entity.raiseVersion(RUN_VERSION_SINCE_0_6);
 }
 
 /**

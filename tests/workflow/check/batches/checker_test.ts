@@ -1,6 +1,7 @@
 /** The checker finds each double charge when the rule that prevents it is taken out. */
 
 import { KeyChanges } from "../../../../lib/services/workflow/execution/key_changes.ts";
+import { Journal } from "../../../../lib/services/workflow/journal/journal.ts";
 import { RunKeeper } from "../../../../lib/services/workflow/run/run_keeper.ts";
 import { findIn, replaced } from "../../../entity/check/planting.ts";
 import { simulatorTest } from "../../../harness.ts";
@@ -15,6 +16,14 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
     const { retryFrom } = RunKeeper.prototype;
     return replaced(RunKeeper.prototype, "retryFrom", function (this: RunKeeper, step) {
       return retryFrom.call(this, step, "forced");
+    });
+  }],
+  "a repair that starts a failed child anew": [CHARGED_TWICE, () => {
+    const { add } = Journal.prototype;
+    return replaced(Journal.prototype, "add", function (this: Journal, record) {
+      const step = record.kind === "retry" ? record.repaired : undefined;
+      if (step && this.history.entries.has(step)) add.call(this, { kind: "forgotten", step });
+      return add.call(this, record);
     });
   }],
   "a plain retry that starts an expired child anew": [CHARGED_TWICE, () => {

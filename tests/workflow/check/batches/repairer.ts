@@ -12,6 +12,8 @@ export const BATCH_CASES = [
   "a repair stops before it takes the step of another item",
   "a retry says that it ran nothing",
   "a retry is refused for an expired child",
+  "an expired child alone starts anew",
+  "a failed child is repaired",
   "a run pauses for an added key",
   "a run pauses for a removed key",
 ] as const;
@@ -76,9 +78,14 @@ export class Repairer {
       if (this.#trial.int(1, 2) === 1) this.#ledger.declined.delete(item);
     }
     const items = steps.filter(({ state, step }) => state === "failed" && step.includes("#="));
-    const isIdle = error.includes("retry({ from:");
+    const isIdle = error.includes("the retry ran no step");
     if (isIdle) this.#reach("a retry says that it ran nothing");
     if (error.includes('"keepMs"')) this.#reach("a retry is refused for an expired child");
+    const gone = /from: "([^"]+)", force: true/.exec(error)?.[1];
+    const isCaught = this.#loops.some(({ name, order }) =>
+      order !== "atOnce" && gone?.startsWith(`${name}#`)
+    );
+    if (gone !== undefined && isCaught) return await this.#startAnew(gone);
     if (items.length > 0 && (isIdle || this.#trial.int(1, 4) === 1)) {
       return await this.#retryFrom(this.#trial.pick(items), steps);
     }
@@ -97,20 +104,31 @@ export class Repairer {
     await this.#run.retry({ force: true });
   }
 
-  /** No other item may run again, also if the retry asks for `force`. Steps without a key may. */
+  /** Follows the advice for an expired child. Nothing but that child may run again. */
+  async #startAnew(from: string): Promise<void> {
+    this.#ledger.repeatable.add(itemOf(from));
+    await this.#run.retry({ from, force: true });
+    this.#reach("an expired child alone starts anew");
+  }
+
+  /**
+   * No finished step may run again, not even inside a child. If the retry asks for `force`, those of
+   * this item and those without a key may.
+   */
   async #retryFrom(item: pul.StepStatus, steps: readonly pul.StepStatus[]): Promise<void> {
     const from = item.step;
-    this.#ledger.repeatable.add(from.slice(from.indexOf("=") + 1));
     try {
       await this.#run.retry({ from });
     } catch (error) {
       if (!this.isCalm || !`${error}`.includes("add force: true")) throw error;
+      this.#ledger.repeatable.add(itemOf(from));
       const unkeyed = this.#loops.filter(({ receipt }) => receipt === "withoutKey");
       for (const one of unkeyed.flatMap(({ items }) => items)) {
         this.#ledger.repeatable.add(`receipt ${one}`);
       }
       return await this.#run.retry({ from, force: true });
     }
+    if (item.kind === "child") this.#reach("a failed child is repaired");
     const isPaged = steps.slice(steps.indexOf(item)).some(({ name }) => name === "page");
     if (isPaged) this.#reach("an item is repaired before a step without a key");
   }
@@ -134,4 +152,8 @@ export class Repairer {
   #reach(name: typeof BATCH_CASES[number]): void {
     this.#trial.reach(name);
   }
+}
+
+function itemOf(step: string): string {
+  return step.slice(step.indexOf("=") + 1);
 }
