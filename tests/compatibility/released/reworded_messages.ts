@@ -25,6 +25,11 @@ export const REWORDED: readonly (readonly [then: string, today: string])[] = [
   ["/an instance of AsyncGenerator,/", "/an instance of AsyncGenerator at/"],
   ["/start a new run/", "/continueWith/"],
   ["circuit is open for", "is tried again in"],
+  ["which would run no finished step again$/", "which runs work under a new name or key anew/"],
+  [
+    `'That would run the finished step "mail#1" again.'`,
+    `'That would run the finished step "mail#1" again. Work under a new name or key runs anew.'`,
+  ],
   ["/not left/", "/could not leave/"],
   ["the other node takes no more of this one", "the other node's limit of watches is reached"],
 ];
