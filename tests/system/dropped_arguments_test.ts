@@ -153,7 +153,10 @@ for (const [what, give] of Object.entries(NAMINGS)) {
 }
 
 test("a factory in place of a transport is refused, and in place of a logger is warned of", async () => {
-  await assert.rejects(pul.actorSystem({ transport: pul.tcp as never }), /such as tcp\(\)/);
+  await assert.rejects(
+    pul.actorSystem({ transport: pul.tcp as never }),
+    /to a function: expected "tcp"/,
+  );
   const printed: string[] = [];
   const original = Reflect.get(console, "warn");
   Reflect.set(console, "warn", (line: string) => printed.push(line));

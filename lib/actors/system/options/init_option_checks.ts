@@ -82,7 +82,7 @@ const INIT_OPTIONS = {
   callTimeoutMs: orNull(typed(positive)),
   shutdownOnSignal: orNull(withDefault(boolean, false)),
   transport: check(
-    '"tcp", "websocket" or a transport, such as tcp()',
+    '"tcp", "websocket" or a transport',
     (one) => isText(one) ? isTransportName(one) : !isUncalled(one, "dial"),
   ),
   mailboxCapacity: anything,
