@@ -87,9 +87,10 @@ test("resolveClusterSettings names the setting of the user in errors, and the va
   });
 });
 
-test("resolveClusterSettings lists all settings in the error for an unknown one", () => {
-  const unknown: object = { probeInterval: 1 };
-  assert.throws(() => resolveClusterSettings(unknown), /"probeInterval" .*probeIntervalMs, probe/);
+test("resolveClusterSettings names the nearest setting for an unknown one, or else all", () => {
+  const resolving = (unknown: object) => () => resolveClusterSettings(unknown);
+  assert.throws(resolving({ probeInterval: 1 }), /"probeInterval" .*mean "probeIntervalMs"\?$/);
+  assert.throws(resolving({ colour: 1 }), /"colour" .*probeIntervalMs, probe/);
 });
 
 test("resolveClusterSettings ignores undefined, and refuses what is no object", () => {
