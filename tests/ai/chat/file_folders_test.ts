@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { posix } from "node:path";
 import { unescape } from "node:querystring";
 import * as pul from "../../../mod.ts";
