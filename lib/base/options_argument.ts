@@ -22,15 +22,18 @@ const EXAMPLES = {
 export type OptionsOwner = keyof typeof EXAMPLES;
 
 /**
- * Refuses a value that cannot be options: a primitive, a function, or a built-in object such as a
- * list or a `Date`. What `isWanted && options` gives for no options passes.
- *
- * @throws {TypeError} The message shows a right call.
+ * Whether a value can be options. A primitive, a function, or a built-in object such as a list or a
+ * `Date` cannot. What `isWanted && options` gives for no options passes.
  */
-export function checkIsOptions(owner: OptionsOwner, given: unknown): void {
-  if (given === undefined || given === null || given === false) return;
+export function canBeOptions(given: unknown): boolean {
+  if (given === undefined || given === null || given === false) return true;
   const tag = Object.prototype.toString.call(given);
-  if (tag !== "[object Object]" && tag !== "[object Module]") throw notOptions(owner, shown(given));
+  return tag === "[object Object]" || tag === "[object Module]";
+}
+
+/** @throws {TypeError} The value cannot be options. The message shows a right call. */
+export function checkIsOptions(owner: OptionsOwner, given: unknown): void {
+  if (!canBeOptions(given)) throw notOptions(owner, shown(given));
 }
 
 /** The error for a value in the place of options. `what` describes the value. */

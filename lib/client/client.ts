@@ -9,7 +9,7 @@ import type { ReplyStream } from "../actors/actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../base/errors.ts";
 import type { RecordPlace } from "../base/contracts/queues.ts";
 import { checkOptions } from "../base/options.ts";
-import { checkIsOptions, unlessIndex } from "../base/options_argument.ts";
+import { canBeOptions, unlessIndex } from "../base/options_argument.ts";
 import { backgroundClock, systemClock } from "../base/platform/clock.ts";
 import { systemRandom } from "../base/platform/random.ts";
 import { Call, type CallTarget } from "./call.ts";
@@ -165,7 +165,8 @@ function clientOf(clientCalls: ClientCalls): Client {
     },
     async resolve(name: string, given?: ClientCallOptions, list?: unknown) {
       const options = unlessIndex(given, list);
-      checkIsOptions("resolve", options);
+      // Not `checkIsOptions`, whose examples would be part of every page's bundle.
+      if (!canBeOptions(options)) throw new TypeError("Cannot set options: expected an object");
       await call(["resolve", name, "resolve"], [], options);
       return clientProxy(clientCalls, name, {});
     },

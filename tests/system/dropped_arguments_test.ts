@@ -63,7 +63,7 @@ test("each form of spawn, pool and resolve refuses what stands in place of its o
     for (const [index, value] of [...values, ...form in spawns ? actors : []].entries()) {
       await assert.rejects(
         async () => await call(value as never),
-        advice,
+        form === "resolve of a client" ? /Cannot set options: expected an object$/ : advice,
         `${form}, value ${index}`,
       );
     }
