@@ -5,7 +5,7 @@ import { rmSync, writeFileSync } from "node:fs";
 import { sleep } from "../../lib/base/platform/clock.ts";
 import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
-import { eventually, skip, test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { mapHangingItems } from "./hanging_items.ts";
 import { Blocker, idsOf } from "./pool_actors.ts";
@@ -70,8 +70,8 @@ test(
 
 const STRANDED = "calls and $map fail while all threads are stuck, and work again when one ends";
 
-if (ownRuntime !== "deno") skip(STRANDED, "this runtime ends a blocked thread", slow);
-else {
+// The other runtimes end a blocked thread, so their pools never run out of threads.
+if (ownRuntime === "deno") {
   test(STRANDED, async () => {
     await using rig = await blockers(1, 1);
     const { pool } = rig;
