@@ -13,6 +13,7 @@ import { joinBytes, protocolOf } from "./protocol.ts";
 import { fail, refuse } from "./refusal.ts";
 import { pathOf } from "./request_target.ts";
 import type { SocketEnd } from "../sockets/socket_connection.ts";
+import { keepTlsEnd } from "../sockets/tls_end.ts";
 import { WebSocketConnection } from "../websockets/websocket_connection.ts";
 import { tunnelOf } from "../websockets/websocket_tunnel.ts";
 import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";
@@ -60,6 +61,7 @@ export function acceptUpgrades(
         return;
       }
       server.handleUpgrade(request, socket, head, (upgraded) => {
+        if (end.trust !== undefined) keepTlsEnd(socket);
         unidentified.add(upgraded);
         identify(upgraded, end, { ...options, accept }, () => unidentified.delete(upgraded));
       });

@@ -12,6 +12,7 @@ import type { Connection, DialOptions } from "../../lib/base/contracts/transport
 import { type Dialled, dialSocket } from "../sockets/connect.ts";
 import { SocketConnection } from "../sockets/socket_connection.ts";
 import { checkDial } from "../sockets/unreachable.ts";
+import { keepTlsEnd } from "../sockets/tls_end.ts";
 import { upgradeFailure } from "./upgrade_failure.ts";
 import { tunnelOf } from "./websocket_tunnel.ts";
 import { WebSocketConnection } from "./websocket_connection.ts";
@@ -77,6 +78,9 @@ function upgrade(
       signal?.removeEventListener("abort", onAbort);
       fail(upgradeFailure(address, cause));
     });
+    if (dialled !== undefined || protocol === "wss:") {
+      socket.on("upgrade", (response) => keepTlsEnd(response.socket));
+    }
     const end = { remoteAddress: address, trust: dialled?.trust };
     const connection = new WebSocketConnection(socket, end);
     socket.on("open", () => {

@@ -22,6 +22,7 @@ export const MAX_PAYLOAD_BYTES = 2_097_152;
 export interface WebSocketLike {
   readonly bufferedAmount: number;
   on(event: "open" | "close", listener: () => void): void;
+  on(event: "upgrade", listener: (response: IncomingMessage) => void): void;
   on(event: "message" | "ping", listener: (data: Uint8Array) => void): void;
   on(event: "error", listener: (error: Error) => void): void;
   off(event: "message", listener: (data: Uint8Array) => void): void;
