@@ -160,29 +160,6 @@ test("router: a replica stays aside despite a bad request, but not if the other 
   assert.deepEqual(await rig.spread(4, ["a"]), [4, 0]);
 });
 
-test("router: a steady flow of bad requests keeps no broken replica in service", async () => {
-  for (const [count, broken] of [[2, 1], [3, 1], [3, 2]] as const) {
-    await using rig = await start(count);
-    for (const replica of rig.replicas.slice(0, broken)) replica.steps = BUG;
-    const mix = async (turns: number) => {
-      let failed = 0;
-      for (let n = 0; n < turns; n++) {
-        const got = await rig.spread(3, ["a"]);
-        failed += got.slice(0, broken).reduce((sum, one) => sum + one);
-        await rig.spread(1, BUG);
-        await rig.cluster.advance(100);
-      }
-      return failed;
-    };
-    await mix(20 + 30 * broken);
-    assert.ok(await mix(20) <= broken, "a broken replica gets only a trial after its pause");
-    assert.match(rig.log(), /a failing actor is set aside/);
-    for (const replica of rig.replicas) replica.steps = undefined;
-    await rig.cluster.advance(30_000);
-    assert.deepEqual(await rig.spread(2 * count, ["a"]), Array(count).fill(2));
-  }
-});
-
 test("router: a regular mix of good and bad requests sets no healthy replica aside", async () => {
   for (const [count, mix] of [[2, "-+-"], [2, "---+"], [2, "-++-"], [3, "----+"]] as const) {
     await using rig = await start(count);

@@ -73,11 +73,10 @@ export class InstanceTable {
     const { actorId, nodeId, path = "" } = ref;
     const name = facts?.name ?? path;
     const key = facts === undefined ? actorId : `${nodeId} ${name}`;
-    const host = hostOf(this.#system);
-    const { logger } = host.inRoom("http");
+    const { logger } = hostOf(this.#system).inRoom("http");
     const noun = facts === undefined ? "actor" : "server";
     const server = this.#servers.get(key) ??
-      new Server({ key, name, nodeId, noun }, logger, host.random);
+      new Server({ key, name, nodeId, noun }, logger);
     this.#servers.set(key, server);
     const slots = facts?.slots ?? model.maxRequestsPerInstance ?? DEFAULT_SLOTS;
     return new Instance(ref, { server, facts, slots });

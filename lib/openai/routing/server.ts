@@ -6,17 +6,12 @@
  * So the next requests go to the other servers. Bad requests then fail there too, which clears all
  * of them, while a broken server remains the only one that fails.
  *
- * A steady flow of bad requests would clear a broken server too. So the time from one clearing to
- * the next is a _round_, and a server that throws in many rounds without an answer, while the others
- * do answer, is no longer cleared. Rounds without any answer count against nobody.
- *
  * @module
  */
 
 import type { NodeId } from "../../base/address.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
 import type { Logger } from "../../base/platform/logger.ts";
-import { type Random, randomInteger } from "../../base/platform/random.ts";
 
 /** Failures in a row that set a server aside. A single one may be the fault of its request. */
 const FAILURES_IN_A_ROW = 2;
@@ -36,9 +31,6 @@ const LONGEST_PAUSE_MS = 300_000;
 /** The longest pause after an error of a model. A bad request may be all that has renewed it. */
 const LONGEST_PAUSE_AFTER_ERROR_MS = 30_000;
 
-/** The lag in rounds from which failures are kept. A healthy server rarely has such bad luck. */
-const MAX_LAG = 16;
-
 /** What may have caused a failure. For an ordinary error of a model, the router cannot tell. */
 export type Blame = "instance" | "instance or request";
 
@@ -57,23 +49,17 @@ export class Server {
   /** Higher for a server that got a request more recently. */
   lastTurn = 0;
   readonly #logger: Logger;
-  readonly #random: Random;
   #failures = 0;
   #pauses = 0;
   #pausedUntil = -Infinity;
   #threwAt = -Infinity;
-  #hasAnsweredInRound = false;
-  /** The rounds that the other servers have answered in since its last answer, on average. */
-  #lag = 0;
-  #hasSecondChance = false;
 
-  constructor({ key, name, nodeId, noun }: Identity, logger: Logger, random: Random) {
+  constructor({ key, name, nodeId, noun }: Identity, logger: Logger) {
     this.key = key;
     this.name = name;
     this.nodeId = nodeId;
     this.noun = noun;
     this.#logger = logger;
-    this.#random = random;
   }
 
   /**
@@ -90,8 +76,8 @@ export class Server {
   }
 
   /**
-   * Counts a failure. If all servers that are in use have now failed, the round ends, and the
-   * failures of those that do not lag behind are forgotten.
+   * Counts a failure. If all servers that are in use have now failed, none is worse than the
+   * others, and their failures are forgotten.
    *
    * @param servers All servers of the request's model.
    */
@@ -100,8 +86,7 @@ export class Server {
     else if (servers.length > 1) this.#noteError(now);
     const inUse = servers.filter((server) => server.#pauses === 0);
     if (inUse.length < 2 || inUse.some((server) => server.#failures === 0)) return;
-    const answered = inUse.filter((server) => server.#hasAnsweredInRound).length;
-    for (const server of inUse) server.#endRound(answered / (inUse.length - 1));
+    for (const server of inUse) server.#forgetFailures();
   }
 
   /** Counts a request that it has failed. */
@@ -123,32 +108,15 @@ export class Server {
       this.#logger.info(`${subject} answers again`, { server: this.name, nodeId: this.nodeId });
     }
     this.#forgetFailures();
-    this.#hasAnsweredInRound = true;
-    this.#lag = 0;
-    this.#hasSecondChance = false;
     this.#pauses = 0;
     this.#pausedUntil = -Infinity;
   }
 
   #noteError(now: number): void {
     if (this.hasJustThrown(now)) return;
-    if (this.#hasSecondChance) {
-      this.#hasSecondChance = false;
-      return;
-    }
     this.#threwAt = now;
     this.#failures++;
     if (this.#failures >= ERRORS_IN_A_ROW) this.#pause(now, 0, LONGEST_PAUSE_AFTER_ERROR_MS);
-  }
-
-  /** @param share The share of the other servers that have answered in this round. */
-  #endRound(share: number): void {
-    if (!this.#hasAnsweredInRound && this.#threwAt > -Infinity) this.#lag += share;
-    this.#hasAnsweredInRound = false;
-    if (this.#lag >= MAX_LAG) return;
-    this.#forgetFailures();
-    // With fixed turns, a regular mix of requests could bring one server only the bad ones.
-    this.#hasSecondChance = share > 0 && this.#lag > 0 && randomInteger(this.#random, 2) === 0;
   }
 
   #forgetFailures(): void {
