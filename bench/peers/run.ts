@@ -40,7 +40,7 @@ import { outputOn, requestedRuntimes, type Runtime } from "../runtimes.ts";
 import { install } from "./packages.ts";
 import type { Plan, Results } from "./rounds.ts";
 import { type PeerRow, ROWS } from "./rows.ts";
-import { readmeTable, type RowResults, rowTable, runtimeTable } from "./tables.ts";
+import { type RowResults, rowTable, runtimeTable, summaryTable } from "./tables.ts";
 
 const NAMES = ROWS.map(({ name }) => name);
 const OTHERS = [...new Set(ROWS.flatMap(({ others }) => others))];
@@ -105,7 +105,7 @@ await runTool(async (args) => {
     console.log(runtimeTable(runtime, all));
     console.log(`\nload average: ${loadavg().map((load) => load.toFixed(1)).join(" ")}\n`);
   }
-  if (measured.size > 1) console.log(readmeTable(measured));
+  if (measured.size > 1) console.log(summaryTable(measured));
   return 0;
 });
 

@@ -64,8 +64,8 @@ export function runtimeTable(runtime: Runtime, rows: RowResults): string {
   return markdown([`${NAMES[runtime]}, thousands a second`, ...head], lines);
 }
 
-/** The table of the README, with two columns for each runtime. */
-export function readmeTable(runtimes: ReadonlyMap<Runtime, RowResults>): string {
+/** A short table of all rows, with two columns for each runtime. */
+export function summaryTable(runtimes: ReadonlyMap<Runtime, RowResults>): string {
   const head = [...runtimes.keys()].flatMap((name) => [`${NAMES[name]}`, "times the best peer"]);
   const lines = new Map<PeerRow, string[]>();
   for (const [row, results] of [...runtimes.values()].flatMap((rows) => [...rows])) {

@@ -58,10 +58,32 @@ test("the program of docs/workers.md prints what its comment says", async () => 
   await reader.follow({ kind: "run", deno: "deno run -R main.ts", bun: "bun main.ts", shown });
 });
 
+test("the README's client reads a stream from the actor of its server", async () => {
+  const page = readFileSync(`${ROOT}README.md`, "utf8").replaceAll("7700", `${await freePort()}`);
+  const [server = "", client = ""] = programsOf(page);
+  await using folder = await temporaryFolder();
+  if (runtime === "bun") link(folder.path);
+  else {
+    writeFileSync(join(folder.path, "deno.json"), JSON.stringify({ links: [ROOT] }));
+    copyFileSync(join(ROOT, "deno.lock"), join(folder.path, "deno.lock"));
+  }
+  await using reader = new Reader(folder.path);
+  for (const [name, code] of Object.entries({ "server.ts": server, "client.ts": client })) {
+    const text = runtime === "bun" ? code.replace("jsr:", "") : code;
+    const said = /\/\/ (Hello .*)/.exec(code)![1]!;
+    const shown = code === client ? said.replaceAll(" ", "\n") : said;
+    await reader.follow({ kind: "save", name, text });
+    await reader.follow({ kind: "run", deno: `deno run -A ${name}`, bun: `bun ${name}`, shown });
+  }
+  if (isLong && runtime === "deno") {
+    await reader.follow({ kind: "run", deno: "deno check -q", bun: "", shown: "" });
+  }
+}, { timeoutMs: 240_000 });
+
 // Nor this one, which would leave its storage in the checkout.
 test("the README's agent calls its tool, and the next process continues the chat", async () => {
   const page = readFileSync(`${ROOT}README.md`, "utf8");
-  const [, code = ""] = /^```ts ignore\s+(import [^]*?)^```/m.exec(page) ?? [];
+  const code = programsOf(page).at(-1)!;
   await using model = await SupportModel.start();
   await using folder = await temporaryFolder();
   link(folder.path, ["ai", "@ai-sdk/openai-compatible", "zod"]);
@@ -81,6 +103,10 @@ test("isShown notices other output, and warnings that the page does not show", (
   assert.ok(isShown(quiet, "a\nb") && isShown(quiet, "…\nb") && isShown(warned, "pulsing …\na"));
   assert.ok(!isShown(quiet, "b") && !isShown(quiet, "…\na") && !isShown(warned, "a"));
 });
+
+function programsOf(page: string): string[] {
+  return [...page.matchAll(/^```ts ignore\s+([^]*?)^```/gm)].map(([, code]) => code!);
+}
 
 /** Does what a reader does, in two terminals: one for the server, and one for everything else. */
 class Reader implements AsyncDisposable {
