@@ -26,6 +26,10 @@ export function overview(commands: readonly Command[], width: number): readonly 
       "Call one of them from another terminal": "call counter add 5",
       "Watch another cluster": "top --seed 10.0.0.1:7700",
     }),
+    ...paragraph(
+      "The manual is in the package's folder docs. Coding agents begin with docs/coding_agents.md.",
+      width,
+    ),
     ...paragraph(`Exit codes: ${codes}`, width),
   ];
 }
