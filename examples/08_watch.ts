@@ -6,7 +6,7 @@
 
 // deno-lint-ignore-file no-console -- an example shows its output
 
-import * as pul from "../mod.ts";
+import * as pul from "@pulsing/core";
 
 class Job {
   run(input: number) {

@@ -6,8 +6,8 @@
 
 // deno-lint-ignore-file no-console -- an example shows its output
 
-import { Message, StreamMessage } from "../lib/system/messaging.ts"; // "@pulsing/core/messaging"
-import * as pul from "../mod.ts";
+import { Message, StreamMessage } from "@pulsing/core/messaging";
+import * as pul from "@pulsing/core";
 
 await using one = await pul.actorSystem({ addr: "127.0.0.1:0" });
 await using two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [`${one.addr}`] });

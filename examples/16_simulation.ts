@@ -6,8 +6,8 @@
 
 // deno-lint-ignore-file no-console -- an example shows its output
 
-import type * as pul from "../mod.ts";
-import { atMostOnce, simulate, TestCluster, TestProbe } from "../lib/testing/mod.ts";
+import type * as pul from "@pulsing/core";
+import { atMostOnce, simulate, TestCluster, TestProbe } from "@pulsing/core/testing";
 
 await using cluster = await TestCluster.start(3, { seed: 7 });
 const [one, two] = cluster.systems as [pul.ActorSystem, pul.ActorSystem];

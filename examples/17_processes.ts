@@ -9,7 +9,7 @@
 
 // deno-lint-ignore-file no-console -- an example shows its output
 
-import { ProcessCluster } from "../lib/testing/mod.ts";
+import { ProcessCluster } from "@pulsing/core/testing";
 
 await using cluster = await ProcessCluster.start({
   script: new URL("./greeter_node.ts", import.meta.url),

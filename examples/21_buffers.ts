@@ -6,7 +6,7 @@
 
 // deno-lint-ignore-file no-console -- an example shows its output
 
-import * as pul from "../mod.ts";
+import * as pul from "@pulsing/core";
 
 /** Is sent as a description of its buffer, and not number by number. */
 class Matrix {

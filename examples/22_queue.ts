@@ -6,15 +6,16 @@
 
 // deno-lint-ignore-file no-console -- an example shows its output
 
-import * as pul from "../mod.ts";
+import * as pul from "@pulsing/core";
 
 interface Order {
   readonly customer: string;
   readonly item: string;
 }
 
-await using one = await pul.actorSystem({ addr: "127.0.0.1:0" });
-await using two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [one.addr ?? ""] });
+const node = { addr: "127.0.0.1:0", storage: "memory" }; // "sqlite:./data" survives a restart
+await using one = await pul.actorSystem(node);
+await using two = await pul.actorSystem({ ...node, seeds: [one.addr ?? ""] });
 
 // All orders of one customer go to the same bucket, so they stay in order.
 await using writer = await one.queue.write<Order>("orders", { bucketColumn: "customer" });

@@ -1,7 +1,7 @@
 /** The script of the nodes in `17_processes.ts`. */
 
-import * as pul from "../mod.ts";
-import { joinTestCluster } from "../lib/testing/mod.ts";
+import * as pul from "@pulsing/core";
+import { joinTestCluster } from "@pulsing/core/testing";
 
 const Greeter = pul.remote(
   class Greeter {

@@ -8,7 +8,7 @@
 
 import process from "node:process";
 import { parseArgs } from "node:util";
-import * as pul from "../../mod.ts";
+import * as pul from "@pulsing/core";
 import { installLibrary, LIBRARY_FOLDER } from "./library.ts";
 import { router } from "./router.ts";
 import { WorkerProcess } from "./worker_process.ts";

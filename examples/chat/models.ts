@@ -7,8 +7,8 @@
 // deno-lint-ignore-file no-console -- an example shows its output
 
 import process from "node:process";
-import * as pul from "../../mod.ts";
-import type { ChatDelta, ChatRequest, Embeddings } from "../../lib/openai/mod.ts";
+import * as pul from "@pulsing/core";
+import type { ChatDelta, ChatRequest, Embeddings } from "@pulsing/core/openai";
 import { loadChat, loadEmbedder } from "./real_models.ts";
 import { sampleChat, sampleEmbed } from "./sample_models.ts";
 

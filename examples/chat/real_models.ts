@@ -6,9 +6,9 @@
 
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { PulsingBusinessError } from "../../mod.ts";
-import { messageText } from "../../lib/openai/mod.ts";
-import type { ChatDelta, ChatRequest, Embeddings } from "../../lib/openai/mod.ts";
+import { PulsingBusinessError } from "@pulsing/core";
+import { messageText } from "@pulsing/core/openai";
+import type { ChatDelta, ChatRequest, Embeddings } from "@pulsing/core/openai";
 import { library, type Pipeline } from "./library.ts";
 
 /** 8-bit weights, and one thread, so that each worker takes one core. */

@@ -6,7 +6,7 @@
 
 import { Hono } from "hono";
 import { readFile } from "node:fs/promises";
-import { openai } from "../../lib/openai/mod.ts";
+import { openai } from "@pulsing/core/openai";
 import type { WorkerProcess } from "./worker_process.ts";
 
 const FILES = [

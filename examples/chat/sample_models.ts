@@ -5,7 +5,7 @@
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ChatDelta, ChatRequest } from "../../lib/openai/mod.ts";
+import type { ChatDelta, ChatRequest } from "@pulsing/core/openai";
 
 const TOKENS = ("These are sample tokens: no language model is loaded. Everything else is real. " +
   "The router sent your message to the worker with the fewest open requests, and each word comes " +

@@ -7,7 +7,7 @@
  */
 
 import process from "node:process";
-import * as pul from "../../mod.ts";
+import * as pul from "@pulsing/core";
 import { Models } from "./models.ts";
 
 const [name = "worker", seed = "127.0.0.1:7800", model = ""] = process.argv.slice(2);

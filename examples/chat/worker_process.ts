@@ -8,7 +8,7 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import type * as pul from "../../mod.ts";
+import type * as pul from "@pulsing/core";
 
 const SCRIPT = fileURLToPath(new URL("./worker.ts", import.meta.url));
 const RUN = "Deno" in globalThis ? ["run", "-A", SCRIPT] : [SCRIPT];

@@ -61,5 +61,5 @@ async function* model(question: string, signal: AbortSignal): AsyncGenerator<str
   }
 }
 
-const system = await joinTestCluster({ logger: pul.silentLogger });
-pul.workflow("agent", agent, { version: 1, system, storagePath: folder });
+const system = await joinTestCluster({ storage: `sqlite:${folder}`, logger: pul.silentLogger });
+pul.workflow("agent", agent, { version: 1, system });

@@ -11,7 +11,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { readArguments, runTool } from "../../tests/tools/command_line.ts";
 import { Board, type Span } from "./board.ts";
 import { type Check, checksOf, type FinishedStep, type Reading } from "./checks.ts";
 import { SCRIPT, type Token, tokensOf } from "./script.ts";
@@ -144,11 +143,11 @@ async function demonstrate(folder: string): Promise<Check[]> {
   return checksOf(readings, await killing, witness.notes());
 }
 
-await runTool(async (args) => {
-  if (readArguments(args, { help: { type: "boolean", short: "h" } }).help) {
-    board.say(["plain", HELP]);
-    return 0;
-  }
+const [argument] = process.argv.slice(2);
+if (argument !== undefined) {
+  board.say(["plain", HELP]);
+  process.exitCode = argument === "--help" || argument === "-h" ? 0 : 2;
+} else {
   const folder = mkdtempSync(join(tmpdir(), "pulsing-demo-"));
   process.on("exit", () => rmSync(folder, { recursive: true, force: true, maxRetries: 3 }));
   process.on("SIGINT", () => process.exit(130));
@@ -157,5 +156,5 @@ await runTool(async (args) => {
     if (faults.length === 0) board.say(["green", `✓ ${claim}`], ["dim", ` (${figures})`]);
     else board.say(["red", `✗ expected that ${claim}, but see ${faults.join(", ")}`]);
   }
-  return checks.some(({ faults }) => faults.length > 0) ? 1 : 0;
-});
+  process.exitCode = checks.some(({ faults }) => faults.length > 0) ? 1 : 0;
+}

@@ -6,7 +6,7 @@
 
 // deno-lint-ignore-file no-console -- an example shows its output
 
-import type { ProcessCluster } from "../../lib/testing/mod.ts";
+import type { ProcessCluster } from "@pulsing/core/testing";
 import type { Frame } from "./fractal.ts";
 import { Picture } from "./picture.ts";
 import { Renderer } from "./renderer.ts";

@@ -10,9 +10,9 @@ import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import * as pul from "../../mod.ts";
-import { ProcessCluster } from "../../lib/testing/mod.ts";
-import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
+import { parseArgs } from "node:util";
+import * as pul from "@pulsing/core";
+import { ProcessCluster } from "@pulsing/core/testing";
 import { renderOnCluster } from "./coordinator.ts";
 import { type Frame, rowOf } from "./fractal.ts";
 import { Picture } from "./picture.ts";
@@ -47,20 +47,28 @@ function renderHere(frame: Frame): Picture {
 function frameOf(width = "2400"): Frame {
   const pixels = Number(width);
   if (!Number.isInteger(pixels) || pixels < 100 || pixels > 20_000) {
-    throw new UsageError(`Cannot use --width ${width}: expected 100 to 20000`);
+    throw new RangeError(`Cannot use --width ${width}: expected 100 to 20000`);
   }
   const view = { x: -0.74335, y: 0.13125, span: 0.0023, maxSteps: 5_000 };
   return { width: pixels, height: Math.round(pixels / 1.6), ...view };
 }
 
-await runTool(async (args) => {
-  const values = readArguments(args, OPTIONS);
-  if (values.help) {
-    console.log(HELP);
-    return 0;
+/** Reads the command line. If it is wrong, the process ends with code 2. */
+function readSettings() {
+  try {
+    const { values } = parseArgs({ options: OPTIONS });
+    const { help, out = join(tmpdir(), "mandelbrot.png") } = values;
+    return { help, out, frame: frameOf(values.width), kills: !values["no-kill"] };
+  } catch (error) {
+    console.error(`${error}\nSee --help for all options`);
+    return process.exit(2);
   }
-  const { out = join(tmpdir(), "mandelbrot.png") } = values;
-  const frame = frameOf(values.width);
+}
+
+const { help, out, frame, kills } = readSettings();
+if (help) {
+  console.log(HELP);
+} else {
   await using cluster = await ProcessCluster.start({
     script: new URL("./renderer.ts", import.meta.url),
     runtimes: ["deno", "deno", "bun"],
@@ -68,7 +76,7 @@ await runTool(async (args) => {
   });
   const names = cluster.nodes.map(({ index, runtime }) => `node ${index} (${runtime})`);
   console.log(`the cluster is up: ${names.join(", ")}`);
-  const picture = await renderOnCluster(cluster, frame, !values["no-kill"]);
+  const picture = await renderOnCluster(cluster, frame, kills);
   if (!picture.equals(renderHere(frame))) {
     throw new Error("Cannot confirm the picture: pixels differ");
   }
@@ -78,5 +86,4 @@ await runTool(async (args) => {
   await writeFile(out, picture.toPng());
   console.log("one process alone renders the same picture");
   console.log(`written to ${out}`);
-  return 0;
-});
+}

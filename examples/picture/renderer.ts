@@ -4,8 +4,8 @@
  * @module
  */
 
-import * as pul from "../../mod.ts";
-import { joinTestCluster } from "../../lib/testing/mod.ts";
+import * as pul from "@pulsing/core";
+import { joinTestCluster } from "@pulsing/core/testing";
 import { type Frame, rowOf } from "./fractal.ts";
 
 class RendererActor {

@@ -7,7 +7,7 @@
 // deno-lint-ignore-file no-console -- an example shows its output
 
 import process from "node:process";
-import * as pul from "../../mod.ts";
+import * as pul from "@pulsing/core";
 
 const runtime = process.argv[2] ?? "somebody";
 

@@ -1,6 +1,8 @@
 /**
  * A small shop with made-up customers, to have something to look at.
  *
+ * Its made-up data stays in memory, whatever the node's `storage` is.
+ *
  * ```sh
  * deno task pulsing run examples/shop/shop.ts
  * deno task pulsing dashboard --allow-calls
@@ -52,7 +54,10 @@ class PaymentsActor {
 }
 
 class CheckoutActor {
-  readonly #receipts = pul.queue.write("receipts", { retention: { maxAgeMs: 600_000 } });
+  readonly #receipts = pul.queue.write("receipts", {
+    backend: "memory",
+    retention: { maxAgeMs: 600_000 },
+  });
   readonly #orders = pul.topic.write("orders");
 
   async onStart(): Promise<void> {
@@ -76,7 +81,7 @@ class MailerActor {
     this.#worker = await pul.queue.work<{ id: string }>("receipts", async ({ id }) => {
       await sleep(250);
       if (id === "customer-13") throw new Error("the address does not exist");
-    }, { group: "mailers", concurrency: 8, attempts: 1 });
+    }, { backend: "memory", group: "mailers", concurrency: 8, attempts: 1 });
   }
 
   async onStop(): Promise<void> {

@@ -11,8 +11,8 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { argv } from "node:process";
-import * as pul from "../mod.ts";
-import { joinTestCluster, ProcessCluster } from "../lib/testing/mod.ts";
+import * as pul from "@pulsing/core";
+import { joinTestCluster, ProcessCluster } from "@pulsing/core/testing";
 
 class Agent {
   state = { memory: [] as string[] }; // stored before each answer
@@ -29,13 +29,13 @@ class Agent {
 }
 
 if (argv[2] !== undefined) {
-  pul.entity(Agent, { storagePath: argv[2] }); // a folder for SQLite
-  await joinTestCluster(); // in production: pul.init({ addr, seeds })
+  pul.entity(Agent);
+  await joinTestCluster({ storage: argv[2] }); // in production: pul.init({ addr, seeds, storage })
 } else {
   await using cleanup = new AsyncDisposableStack();
   const folder = mkdtempSync(`${tmpdir()}/agents-`);
   cleanup.defer(() => rmSync(folder, { recursive: true }));
-  const nodes = { script: new URL(import.meta.url), args: [folder] };
+  const nodes = { script: new URL(import.meta.url), args: [`sqlite:${folder}`] };
   await using cluster = await ProcessCluster.start({ ...nodes, runtimes: ["deno", "bun"] });
 
   const agent = pul.entity<typeof Agent>("Agent").at("ann", { system: cluster.system });
