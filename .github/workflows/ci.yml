@@ -15,6 +15,7 @@ env:
   DENO_VERSION: 2.9.6
   BUN_VERSION: 1.4.5
   NODE_VERSION: 24.21.0
+  PULSING_TEST_JSR: 1 # runs examples/std, which downloads its packages from JSR
   IS_FULL: ${{ github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v') }}
 
 defaults:
@@ -76,7 +77,7 @@ jobs:
           unzip -d "$RUNNER_TEMP" "$RUNNER_TEMP/denort.zip"
           sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0 # for Ray's namespace
           # Network namespaces and full disks need root.
-          sudo env "PATH=$PATH" "DENORT_BIN=$RUNNER_TEMP/denort" \
+          sudo env "PATH=$PATH" "DENORT_BIN=$RUNNER_TEMP/denort" PULSING_TEST_JSR=1 \
             .ci/run --full ${{ matrix.group }}
 
   publish:
