@@ -31,9 +31,27 @@
  * `host:port` it listens on, `seeds` are the addresses of nodes that already run. Every node can
  * then find and call the actors of all others by name.
  *
- * An {@link entity} is the actor for a key, with stored state and timers. {@link queue} stores records
- * and runs jobs, and {@link topic} publishes messages to all subscribers. Browsers call actors through
- * `@pulsing/core/gateway` and `@pulsing/core/client`, and `@pulsing/core/testing` simulates a cluster.
+ * Most programs need only these 14 names. Everything after the first two rows is optional.
+ *
+ * | for | names |
+ * | --- | --- |
+ * | starting and stopping a node | {@link init}, {@link shutdown}, {@link getSystem}, {@link actorSystem} |
+ * | actors, and pools of them | {@link remote} (its result has `spawn` and `pool`), {@link resolve}, {@link context} |
+ * | queues, jobs and topics | {@link queue}, {@link topic} |
+ * | an actor with stored state for each key | {@link entity}, {@link storedList}, {@link storedMap} |
+ * | workflows, which survive a crash | {@link workflow} |
+ * | Python classes as actors | {@link python} |
+ *
+ * The other parts have their own import paths.
+ *
+ * | for | import |
+ * | --- | --- |
+ * | calls from browsers | `@pulsing/core/gateway` on the server, `@pulsing/core/client` in the page |
+ * | durable agents and chats with the AI SDK | `@pulsing/core/ai` |
+ * | serving models through the OpenAI API | `@pulsing/core/openai` |
+ * | simulated and real clusters in tests | `@pulsing/core/testing` |
+ * | the live page and the command line | `@pulsing/core/dashboard`, `@pulsing/core/cli` |
+ * | messages in your own binary format | `@pulsing/core/messaging` |
  *
  * Failed calls throw errors of the {@link PulsingError} family. The tutorial and the guarantees about
  * order, delivery and failure are in the manual, `docs/` of the repository.
