@@ -26,6 +26,7 @@ import { hostOf } from "../../actors/system/services/service_host.ts";
 
 export const HOSTS = "system/entities/";
 const MAX_KEYS = 30;
+const STORAGE_FAILURES = ["storage-failed", "storage-corrupt", "storage-in-use"] as const;
 
 /** The entities of one class, on all nodes that answer. */
 export interface EntityClass {
@@ -188,8 +189,15 @@ export async function* keysMatching(
   }
 }
 
+/**
+ * Leaves out the hosts that do not answer.
+ *
+ * @throws The error of a host that cannot read its storage, which would otherwise seem empty.
+ */
 async function answers<T>(calls: readonly Promise<T>[]): Promise<T[]> {
-  return (await Promise.allSettled(calls)).flatMap((call) =>
-    call.status === "fulfilled" ? [call.value] : []
-  );
+  return (await Promise.allSettled(calls)).flatMap((call) => {
+    if (call.status === "fulfilled") return [call.value];
+    if (STORAGE_FAILURES.some((kind) => isPulsingError(call.reason, kind))) throw call.reason;
+    return [];
+  });
 }
