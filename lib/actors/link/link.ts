@@ -199,6 +199,11 @@ export class Link implements StreamLink, KeptLink {
     this.#backpressure.whenRoom(callback);
   }
 
+  finallyFailed(error: unknown): void {
+    const fields = { nodeId: this.nodeId, error };
+    this.#host.warnings.warn("finally", "a stream's finally block failed", fields);
+  }
+
   forget(streamId: number): void {
     this.#streams.forget(streamId);
   }

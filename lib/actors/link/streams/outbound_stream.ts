@@ -95,7 +95,7 @@ export class OutboundStream {
     if (this.#isOver) return;
     this.#end();
     this.#link.writer.failStream(this.id, this.#sequence, asActorError(error));
-    void this.#close();
+    void this.#close(error);
   }
 
   async #produce(): Promise<void> {
@@ -192,12 +192,16 @@ export class OutboundStream {
     this.#link.forget(this.id);
   }
 
-  /** Runs the producer's `finally`. */
-  async #close(): Promise<void> {
+  /**
+   * Runs the producer's `finally`.
+   *
+   * @param sent The error that the consumer got. A failed web stream throws it again here.
+   */
+  async #close(sent?: unknown): Promise<void> {
     try {
       await this.#iterator.return?.();
-    } catch {
-      // The consumer has stopped, or was sent an earlier error.
+    } catch (error) {
+      if (error !== sent) this.#link.finallyFailed(error);
     }
   }
 }

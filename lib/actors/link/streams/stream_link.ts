@@ -24,4 +24,6 @@ export interface StreamLink {
   whenRoom(callback: () => void): void;
   /** Removes a stream that has ended from the table of the link. */
   forget(streamId: number): void;
+  /** Logs that the `finally` block of a producer has thrown, which no consumer is told. */
+  finallyFailed(error: unknown): void;
 }
