@@ -37,18 +37,21 @@ async function answer(request: Request): Promise<Response> {
 
 async function open(handshakeTimeoutMs = 5_000) {
   const accepted: { connection: Connection; heard: Heard }[] = [];
+  const unserved: string[] = [];
   const listener: Listener = await tcp().listen({
     address: `127.0.0.1:${await freePort()}`,
     handshakeTimeoutMs,
     maxPending: 1_024,
     http: answer,
+    onUnserved: ({ message }) => unserved.push(message),
     accept(connection) {
       const heard = new Heard();
       connection.start(heard);
       accepted.push({ connection, heard });
     },
   });
-  return { accepted, address: listener.address, [Symbol.asyncDispose]: () => listener.close() };
+  const { address } = listener;
+  return { accepted, unserved, address, [Symbol.asyncDispose]: () => listener.close() };
 }
 
 /** Writes pieces, one after the other, and reads until the other side ends. */
@@ -78,6 +81,12 @@ test("shared port: a throwing handler answers 500 without the reason", async () 
   const response = await fetch(`http://${place.address}/throw`);
   assert.equal(response.status, 500);
   assert.doesNotMatch(await response.text(), /secret/);
+});
+
+test("shared port: the node is told why its own route has answered 500", async () => {
+  await using place = await open();
+  await (await fetch(`http://${place.address}/throw`)).text();
+  assert.deepEqual(place.unserved, ["secret"]);
 });
 
 test("shared port: half a magic, garbage and a broken host get 400 and no node", async () => {

@@ -7,6 +7,7 @@
 import { createServer, type IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { WEBSOCKET_PATH } from "../../lib/actors/wire/node_url.ts";
+import { asError } from "../../lib/base/errors.ts";
 import type { ListenOptions } from "../../lib/base/contracts/transport.ts";
 import type { HttpSocket } from "./http_sockets.ts";
 import { answerWith, notFound } from "./fetch_handler_adapter.ts";
@@ -31,7 +32,14 @@ export function serveWeb(
   known: (socket: object) => HttpSocket | undefined,
 ): WebServer {
   const options = { ...given, http: (request: Request) => answer(request, given) };
-  const answerForNode = answerWith(options.handshakeTimeoutMs, options.http);
+  const answerForNode = answerWith(options.handshakeTimeoutMs, async (request) => {
+    try {
+      return await options.http(request);
+    } catch (error) {
+      given.onUnserved?.(asError(error)); // the client gets only the status 500
+      throw error;
+    }
+  });
   const nodes = acceptUpgrades(options, known);
   const application = given.application && new WebApplication(given.application);
   const applicationFor = (request: IncomingMessage) => {
