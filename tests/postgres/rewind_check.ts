@@ -1,6 +1,9 @@
 /** The database goes back in time, or is copied. What is confirmed afterwards is never lost. */
 
 import assert from "node:assert/strict";
+import { PostgresClient } from "../../lib/databases/postgres/client.ts";
+import { postgresOptions } from "../../lib/databases/postgres/options.ts";
+import { loggerOf } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { eventually } from "../harness.ts";
 import { readAll } from "../queue/read_all.ts";
@@ -234,4 +237,17 @@ test("postgres: a node on a snapshot gets no keys, and one on the promoted stand
       .catch(() => undefined);
     return (await own?.asAny().awakeKeys() as unknown[] | undefined)?.length;
   }, PATIENT);
+});
+
+test("postgres: a node warns if it cannot check a new server for lost writes", async () => {
+  await using server = await PostgresProcess.start();
+  const logged: string[] = [];
+  const logger = loggerOf(({ message, fields }) => logged.push(`${message}: ${fields?.["error"]}`));
+  const node = { nodeId: "checker", clock: pul.systemClock, logger };
+  const client = new PostgresClient(postgresOptions({ url: server.url }), node);
+  await using _ = { [Symbol.asyncDispose]: () => client.close() };
+  client.history.noteWrite(() => ["SELECT FROM dropped"]); // as if an earlier server had confirmed it
+  await client.read(["SELECT 1"]);
+  const isWarning = (line: string) => /^could not check for lost writes.*"dropped"/.test(line);
+  await eventually(() => logged.some(isWarning), PATIENT);
 });

@@ -260,7 +260,9 @@ export class PostgresClient {
     const report = (lost: readonly Row[]) => {
       if (lost.length > 0) history.reportLoss();
     };
-    this.read(check).then(report, () => {}); // the pool logs an outage
+    this.read(check).then(report, (error) => {
+      if (!this.#closed.signal.aborted) history.reportFailedCheck(error);
+    });
   }
 
   async #retrying<T>(

@@ -42,6 +42,15 @@ export class ServerHistory {
     return check?.();
   }
 
+  /** Warns that the check of {@link noteAnswer} has failed. It is not repeated. */
+  reportFailedCheck(error: unknown): void {
+    const fields = { address: this.#address, error };
+    this.#logger.warn(
+      "could not check for lost writes after a restart or failover of PostgreSQL",
+      fields,
+    );
+  }
+
   /** Warns of lost writes, once for each server. */
   reportLoss(): void {
     if (this.#warnedOf === this.#server) return;
