@@ -7,9 +7,9 @@
  * Each entry point of `deno.json` gets a `.js` and a `.d.ts` beside its source, which re-export from
  * `dist/`. Where nothing was built, Bun and TypeScript take the source for the missing `.js`.
  *
- * For git and folders, npm runs only the script `prepare`. But it warns of that script in a tarball,
- * and can pack no other `package.json` than the checkout's. So `--remove-prepare` takes the script
- * out just before npm writes the tarball. `--clean` puts it back, and removes what was built.
+ * The build is the script `prepare`, the only one that npm runs for git and folders. `npm pack` also
+ * runs `--before-pack` and `--after-pack`. The latter removes what was built, and edits the tarball
+ * with `finish_tarball.mjs`. No step writes a file that git tracks.
  *
  * @module
  */
@@ -27,13 +27,9 @@ import { createRequire } from "node:module";
 import { delimiter, isAbsolute, join, resolve } from "node:path";
 import process from "node:process";
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { finishTarball } from "./finish_tarball.mjs";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
-
-const MANIFEST = join(ROOT, "package.json");
-
-/** The entry in `package.json`, which stands right above that of `prepack`. */
-const PREPARE = '"prepare": "npm run build",';
 
 const { exports } = JSON.parse(readFileSync(join(ROOT, "deno.json"), "utf8"));
 
@@ -77,6 +73,8 @@ const BUNDLES = {
       "lib/actors/system/holds/holding.ts",
       "lib/services/entity/storage/hold_record.ts",
     ),
+  // The option `storage` needs it with any backend, and older runtimes cannot load "node:sqlite".
+  folder_path: (imports) => imports("lib/base/platform/folder_path.ts"),
   sqlite: (imports) => imports(...storagesOf("sqlite")),
   postgres: (imports) => imports(...storagesOf("postgres")),
   nats: (imports) => imports(...storagesOf("nats")),
@@ -104,35 +102,38 @@ const BUNDLES = {
     ),
 };
 
-if (process.argv.includes("--remove-prepare")) {
-  checkDestination();
-  removePrepare();
-} else {
-  restorePrepare(); // also before a build, in case the last `npm pack` was killed
-  clean();
-  if (!process.argv.includes("--clean")) await buildAll();
-}
+clean();
+if (process.argv.includes("--before-pack")) checkDestination();
+else if (process.argv.includes("--after-pack")) afterPack();
+else await buildAll();
 
-/** npm skips `postpack` if it cannot write the tarball, so fail while `package.json` is whole. */
+/** npm skips `postpack` if it cannot write the tarball, so fail before anything is built. */
 function checkDestination() {
-  const { INIT_CWD = ".", npm_config_pack_destination: destination = "." } = process.env;
-  const folder = resolve(INIT_CWD, destination);
+  const folder = destination();
   try {
     accessSync(folder, constants.W_OK);
   } catch (cause) {
-    clean();
     throw new Error(`Cannot write the tarball into "${folder}": ${cause.code}`, { cause });
   }
 }
 
-function removePrepare() {
-  writeFileSync(MANIFEST, readFileSync(MANIFEST, "utf8").replace(RegExp(`${PREPARE}\\s*`), ""));
+/** `npm run postpack` and a dry run have no tarball, and `npm publish` keeps its own in memory. */
+function afterPack() {
+  const { npm_command: command, npm_config_dry_run: dryRun } = process.env;
+  if (!["pack", "publish"].includes(command) || dryRun === "true") return;
+  const { name, version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
+  const path = join(destination(), `${name.replace("@", "").replace("/", "-")}-${version}.tgz`);
+  if (command === "pack" && existsSync(path)) {
+    writeFileSync(path, finishTarball(readFileSync(path)));
+    process.stderr.write("The tarball was edited, so its checksums differ from those of npm.\n");
+  } else {
+    process.stderr.write('The manual keeps dead links. Use the tarball of "npm pack" instead.\n');
+  }
 }
 
-function restorePrepare() {
-  const text = readFileSync(MANIFEST, "utf8");
-  if (text.includes('"prepare":')) return;
-  writeFileSync(MANIFEST, text.replace(/(\s*)"prepack":/, `$1${PREPARE}$&`));
+function destination() {
+  const { INIT_CWD = ".", npm_config_pack_destination: folder = "." } = process.env;
+  return resolve(INIT_CWD, folder);
 }
 
 function clean() {

@@ -4,7 +4,8 @@
  * @module
  */
 
-import { cpSync, readFileSync } from "node:fs";
+import assert from "node:assert/strict";
+import { cpSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import config from "../../../deno.json" with { type: "json" };
@@ -19,11 +20,17 @@ export const DENO: string = Deno.execPath();
 export const BUN: string = (await runtimeCommand("bun")).command;
 export const NODE: string = (await runtimeCommand("node")).command;
 
+/** A Node that is too old for a system, but that `npx pulsing` may find on the `PATH`. */
+export async function oldNode(project: Project): Promise<string> {
+  if ((await project.run("node", "--version")).startsWith("v20.")) return "node";
+  return await project.run("npx", "-y", "node@20.20.2", "-p", "process.execPath");
+}
+
 /** What a package manager is told to install. */
 export type Source = "jsr" | "tarball" | "git" | "path";
 
 /** What of a checkout matters to an install, besides the published files. */
-const OTHER_FILES = ["package.json", "deno.lock", ".gitignore", ".ci", "docs", "pyproject.toml"];
+const OTHER_FILES = ["package.json", "deno.lock", ".gitignore", ".ci", "pyproject.toml"];
 
 /** Makes each source and each install once, when it is first needed. */
 export class Sources implements AsyncDisposable {
@@ -33,6 +40,8 @@ export class Sources implements AsyncDisposable {
   readonly #dependencies = new Map<Source, string>();
   readonly #installs = new Map<string, Project>();
   readonly #warnings = new Map<Project, string>();
+  /** For each checkout, the times at which its files were copied. */
+  readonly #copiedAt = new Map<string, ReadonlyMap<string, number>>();
   #projects = 0;
 
   /** @param folder An empty folder, which gets all projects and the caches of Deno and Bun. */
@@ -71,7 +80,20 @@ export class Sources implements AsyncDisposable {
     for (const path of [...config.publish.include, ...OTHER_FILES]) {
       cpSync(ROOT + path, join(checkout.path, path), { recursive: true });
     }
+    const paths = readdirSync(checkout.path, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile())
+      .map(({ parentPath, name }) => join(parentPath, name));
+    this.#copiedAt.set(checkout.path, new Map(paths.map((path) => [path, statSync(path).mtimeMs])));
     return checkout;
+  }
+
+  /**
+   * Asserts that no file of a checkout was written, not even to restore it. So a kill at any moment
+   * would have left them as they were.
+   */
+  assertUnwritten(checkout: string): void {
+    const files = [...this.#copiedAt.get(checkout)!];
+    assert.deepEqual(files.filter(([path, time]) => statSync(path).mtimeMs !== time), []);
   }
 
   /** The project in which a package manager has installed the package, beside `others`. */

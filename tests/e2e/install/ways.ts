@@ -11,11 +11,11 @@ import { globSync, readFileSync, renameSync, statSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import config from "../../../deno.json" with { type: "json" };
-import { ROOT } from "../../tools/source_file.ts";
 import { assertAdvice, assertCommandLine } from "./assertions.ts";
 import { whyNoDenort } from "./denort.ts";
+import { assertLinks } from "./links.ts";
 import type { Command, Project } from "./project.ts";
-import { BUN, DENO, NODE, type Source, type Sources } from "./sources.ts";
+import { BUN, DENO, NODE, oldNode, type Source, type Sources } from "./sources.ts";
 
 /** Runs the probe with the parts of a way, but for those in `except`. All must work. */
 export type Probe = (
@@ -52,6 +52,13 @@ const MOST_FILES = 300;
 
 /** The bound on the unpacked package. Source maps alone would exceed it. */
 const MOST_BYTES = 5_500_000;
+
+/** Commands that fail on an old Node before they use a file or a socket. */
+const NEED_A_SYSTEM = [
+  "status --storage sqlite:.",
+  "backup --storage sqlite:. old.backup",
+  "run hello.ts --addr 127.0.0.1:0",
+];
 
 /** Fails unless the package's frames have a name and a bundle, and the log names the user's line. */
 const STACKS = `import * as pul from "${config.name}";
@@ -182,7 +189,37 @@ export const WAYS: readonly Way[] = [
       assert.doesNotMatch(sources.warningsOf(project), /install.scripts|prepare/);
       const manifest = join(project.path, "node_modules", config.name, "package.json");
       assert.doesNotMatch(readFileSync(manifest, "utf8"), /"prepare"/); // an older npm never warns
-      assertUnchanged(dirname(await sources.tarball()));
+      const checkout = dirname(await sources.tarball());
+      sources.assertUnwritten(checkout);
+      assert.deepEqual(builtIn(checkout), []);
+    },
+  },
+  {
+    name: "tarball, no link of the manual is dead",
+    short: "all",
+    async check(sources) {
+      const project = await sources.installed("npm", "tarball");
+      assertLinks(
+        join(project.path, "node_modules", config.name),
+        dirname(await sources.tarball()),
+      );
+    },
+  },
+  {
+    name:
+      "tarball, on Node 20 every entry point loads, and the command names the Node that it needs",
+    short: "all",
+    async check(sources) {
+      const project = await sources.installed("npm", "tarball");
+      const node = await oldNode(project);
+      const entries = Object.keys(config.exports).filter((entry) => entry !== "./ai"); // needs "ai"
+      const imports = entries.map((entry) => `import "${config.name}${entry.slice(1)}";`);
+      await project.write({ "entries.mjs": imports.join("\n") }).run(node, "entries.mjs");
+      const pulsing: Command = [node, `node_modules/${config.name}/lib/cli/mod.js`];
+      assert.match(await project.run(...pulsing, "--help"), /\bstatus\b/);
+      for (const command of NEED_A_SYSTEM) {
+        await assertAdvice("it needs Node.js 24", project, [...pulsing, ...command.split(" ")]);
+      }
     },
   },
   {
@@ -190,10 +227,11 @@ export const WAYS: readonly Way[] = [
     short: "none",
     async check(sources) {
       const checkout = sources.checkout();
-      await checkout.run(NODE, ".ci/build_package.mjs", "--remove-prepare"); // as a kill leaves it
+      await checkout.run("npm", "run", "prepare"); // as a kill leaves it
       const pack: Command = ["npm", "pack", "--pack-destination=missing"];
       await assertAdvice("Cannot write the tarball", checkout, pack);
-      assertUnchanged(checkout.path);
+      sources.assertUnwritten(checkout.path);
+      assert.deepEqual(builtIn(checkout.path), []);
     },
   },
 ];
@@ -226,11 +264,8 @@ function bytesIn(folder: string): number {
   return entries.filter((entry) => entry.isFile()).reduce((sum, { size }) => sum + size, 0);
 }
 
-/** Asserts that a checkout has the original `package.json`, and nothing that was built. */
-function assertUnchanged(checkout: string): void {
-  const manifestIn = (folder: string) => readFileSync(join(folder, "package.json"), "utf8");
-  assert.equal(manifestIn(checkout), manifestIn(ROOT));
-  assert.deepEqual(globSync(["mod.js", "dist/*"], { cwd: checkout }), []);
+function builtIn(checkout: string): string[] {
+  return globSync(["mod.js", "dist/*"], { cwd: checkout });
 }
 
 async function checkStacks(project: Project, runtime: keyof typeof RUN) {

@@ -1,0 +1,51 @@
+/**
+ * What must hold for the pages of an installed package.
+ *
+ * @module
+ */
+
+import assert from "node:assert/strict";
+import { existsSync, globSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { anchorOf } from "../../project/promises.ts";
+
+const CODE_BLOCK = /^ *(`{3,})[^]*?^ *\1/gm;
+const CODE_SPAN = /(`+)[^]*?\1/g;
+
+/** What precedes a target: in a link or a picture, in the definition of a reference, and in HTML. */
+const TARGET = /(?<=\]\(|^\[.*\]: +|\b(?:href|src)=")[^\s")]+/gm;
+
+/**
+ * Asserts that each link of the installed pages leads to an installed file and to a heading in it.
+ * The pages must have kept their code, and all such links.
+ */
+export function assertLinks(installed: string, checkout: string): void {
+  const pages = globSync("**/*.md", { cwd: installed });
+  assert.deepEqual(
+    pages.toSorted(),
+    globSync(["README.md", "CHANGELOG.md", "docs/**/*.md"], { cwd: checkout }).toSorted(),
+  );
+  for (const page of pages) {
+    const path = join(installed, page);
+    const packed = readFileSync(path, "utf8");
+    const original = readFileSync(join(checkout, page), "utf8");
+    const isAlive = (target: string) => URL.canParse(target) || isThere(path, target);
+    const dead = targetsOf(packed).filter((target) => !isAlive(target));
+    assert.deepEqual(dead, [], `${page} has dead links: ${dead.join(", ")}`);
+    assert.deepEqual(targetsOf(packed), targetsOf(original).filter(isAlive), `links of ${page}`);
+    assert.deepEqual(packed.match(CODE_BLOCK), original.match(CODE_BLOCK), `code of ${page}`);
+  }
+}
+
+function targetsOf(page: string): string[] {
+  return page.replace(CODE_BLOCK, "").replace(CODE_SPAN, "").match(TARGET) ?? [];
+}
+
+function isThere(from: string, target: string): boolean {
+  const [file = "", anchor] = target.split("#");
+  const path = file === "" ? from : join(dirname(from), file);
+  if (!existsSync(path)) return false;
+  if (anchor === undefined) return true;
+  const headings = readFileSync(path, "utf8").replace(CODE_BLOCK, "").match(/(?<=^#+ ).*/gm) ?? [];
+  return headings.map(anchorOf).includes(anchor);
+}
