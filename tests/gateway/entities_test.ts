@@ -138,3 +138,37 @@ test("gateway: a shutdown ends subscriptions as unavailable, and logs no failure
   await assert.rejects(changes.next());
   assert.deepEqual(warnings, []);
 }, { tier: "timed" });
+
+class Log {
+  lines = pul.storedList<string>();
+  async *follow(): AsyncGenerator<string> {
+    yield "welcome";
+    yield* this.lines.follow(0);
+  }
+}
+
+for (const event of ["a node joins", "another node leaves", "the gateway's node leaves"]) {
+  test(`gateway: the followers of a list are told of a move, and nothing is logged: ${event}`, async () => {
+    const warnings: string[] = [];
+    const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+    await using site = await startSite({ entities: { Log: ["follow"] } }, "node port", { logger });
+    await using other = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [site.addr], logger });
+    const host = (system: pul.ActorSystem) => pul.entity(Log, { system, readOnly: ["follow"] });
+    host(event === "another node leaves" ? other : site.system);
+    await using cluster = await connect(site.url, { reconnectMs: 1 });
+    const errors: pul.PulsingError[] = [];
+    for (let key = 0; key < 24; key++) {
+      const lines = cluster.entity<typeof Log>("Log").at(`${key}`).follow();
+      await lines.next();
+      lines.next().catch((error) => errors.push(error));
+    }
+    if (event === "a node joins") host(other);
+    else await (event === "another node leaves" ? other : site.system).shutdown();
+    await eventually(() => errors.length >= (event === "a node joins" ? 1 : 24));
+    for (const { message, retryable } of errors) {
+      assert.match(message, /has moved/);
+      assert.ok(retryable);
+    }
+    assert.deepEqual(warnings.filter((one) => !one.includes("was blocked")), []);
+  });
+}

@@ -55,6 +55,8 @@ export class GatewayState {
   readonly #app: HttpApp;
   readonly #system: ActorSystem;
   readonly #work = new Set<Work>();
+  /** The methods for which the log says that nobody serves them. The options bound their number. */
+  readonly #unserved = new Set<Rule>();
   #onIdle: (() => void) | undefined = undefined;
 
   constructor(app: HttpApp, system: ActorSystem, settings: GatewaySettings) {
@@ -99,6 +101,7 @@ export class GatewayState {
   /** What the client is told about an error. */
   report(error: unknown, target?: Target): HttpError {
     const fields = target && { [target.kind]: target.name, method: target.method };
+    if (target && error instanceof HttpError) this.#logUnserved(target, error.cause);
     // Following a state changes nothing, so the client can repeat it on another gateway.
     const isLeaving = target?.method === "$changes" && isPulsingError(error, "shutdown");
     return this.#app.report(isLeaving ? notHandled(error) : error, this.#system, fields);
@@ -119,6 +122,14 @@ export class GatewayState {
   end(work: Work): void {
     this.#work.delete(work);
     if (this.#work.size === 0) this.#onIdle?.();
+  }
+
+  /** The client learns only that the service is unavailable. */
+  #logUnserved({ kind, name, method, rule }: Target, error: unknown): void {
+    if (!isPulsingError(error, "no-instance") || this.#unserved.has(rule)) return;
+    this.#unserved.add(rule);
+    const fields = { [kind]: name, method, error };
+    this.resources.logger.warn("no node serves what a client has called", fields);
   }
 
   #drain(): Promise<void> | undefined {

@@ -12,7 +12,7 @@
  */
 
 import { ReplyStream } from "../../actors/actor/reply_stream.ts";
-import { PulsingTimeoutError } from "../../base/errors.ts";
+import { isPulsingError, PulsingTimeoutError } from "../../base/errors.ts";
 import { ClientCall } from "../../http/client_call.ts";
 import { badRequest, decide, HttpError, notHandled } from "../../http/http_error.ts";
 import type { Timer } from "../../base/platform/clock.ts";
@@ -318,7 +318,7 @@ export class Operation<T extends Encoded> implements Work {
       this.#end();
       return next;
     } catch (error) {
-      this.abort(error);
+      this.abort(asMove(error) ?? error);
       throw this.#failure;
     }
   }
@@ -342,6 +342,14 @@ export class Operation<T extends Encoded> implements Work {
     this.#request.onSent?.();
     this.#gatewayState.end(this);
   }
+}
+
+/** What a client is told if its stream has ended with a move, as in a deploy. That is no failure. */
+function asMove(cause: unknown): HttpError | undefined {
+  const isGone = isPulsingError(cause, "not-owner") || isPulsingError(cause, "actor-stopped");
+  if (!isGone || !cause.retryable) return undefined;
+  const message = "Cannot continue the stream: its actor has moved or stopped, call it again";
+  return new HttpError(503, cause.kind, message, { cause });
 }
 
 /** The arguments of a method, the one message of a topic, or the records of a queue. */
