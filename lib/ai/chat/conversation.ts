@@ -14,6 +14,7 @@
 
 import type { UIMessage } from "ai";
 import type { MessagePage } from "../../client/chat/page_protocol.ts";
+import { isWorthRepeating } from "../../base/failed_calls.ts";
 import { entity, servicesOf } from "../../services/entity/entity.ts";
 import type { Entities, EntityProxy } from "../../services/entity/entity_types.ts";
 import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
@@ -103,6 +104,7 @@ export class Conversation {
   readonly #pauses = new Backoff(DELETION_PAUSE_MS.first, DELETION_PAUSE_MS.longest);
   readonly #queue: AnswerQueue;
   readonly #parts: ChatParts;
+  #hasLoggedDeletion = false;
 
   constructor(parts: ChatParts) {
     this.#parts = parts;
@@ -328,9 +330,20 @@ export class Conversation {
       await runs.at([...context().key, id]).$delete();
       this.removedRuns.delete(id);
     }));
+    for (const result of results) if ("reason" in result) this.#logDeletion(result.reason);
     const { length } = results.filter(({ status }) => status === "fulfilled");
     this.state.hasRemovedRuns = ids.length === DELETED_AT_ONCE || length < ids.length;
     return length;
+  }
+
+  /** Logs once why a run, and so a removed question, is still stored. */
+  #logDeletion(error: unknown): void {
+    const { logger, draining } = servicesOf(undefined);
+    const isExpected = draining.aborted || isWorthRepeating(error, "run.steering");
+    if (isExpected || this.#hasLoggedDeletion) return;
+    this.#hasLoggedDeletion = true;
+    const fields = { workflow: this.#parts.runs.name, key: context().key, error };
+    logger.warn("deleting the run of a removed answer failed and will be tried again", fields);
   }
 
   #onChange(): Promise<void> {

@@ -83,6 +83,24 @@ test("an edit is answered soon after a run that has ended without saving", async
   assert.ok(site.cluster.now() - start < 200);
 });
 
+test("a chat logs once that it cannot delete a run, and deletes it later", async () => {
+  const draws = new Draws(1, "chat");
+  const runs = new SimulatedStorage(draws, 5);
+  const backend: pul.EntityBackend = (opening) =>
+    (opening.name.startsWith("chat") ? new SimulatedStorage(draws, 5) : runs).backend(opening);
+  await using site = await Site.start(agent(), { backend });
+  const { id } = await site.handle.send("a");
+  await site.cluster.advance(5_000);
+  runs.outage.until = Infinity;
+  const deleted = site.handle.$delete();
+  await site.cluster.advance(120_000);
+  assert.equal(site.warnings.filter((one) => one.includes("deleting the run")).length, 1);
+  runs.outage.until = 0;
+  await site.cluster.advance(60_000);
+  await deleted;
+  assert.equal((await site.chat.workflow.at(["ann", "1", id]).status()).state, "not-started");
+});
+
 test("a run that cannot be deleted yet does not hold up its chat", async () => {
   await using site = await Site.start(async (run, given) => {
     if (given.body.hasChild) await run.child("child", pul.workflow("late"));
