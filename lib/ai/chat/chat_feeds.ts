@@ -9,11 +9,11 @@
  */
 
 import { isWorthRepeating } from "../../base/failed_calls.ts";
+import { EndlessRequests } from "../../http/endless_requests.ts";
 import { HttpError } from "../../http/http_error.ts";
 import { outsideCalls } from "../../services/hosting/run_outside_call.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
-import { machineOf, type Timer } from "../../base/platform/clock.ts";
-import { beforeTermination } from "../../base/platform/termination.ts";
+import type { Timer } from "../../base/platform/clock.ts";
 import { followChat } from "./chat_changes.ts";
 import { eventOf, KEEP_ALIVE, KEEP_ALIVE_MS, STREAM_HEADERS } from "./responses.ts";
 import type { UserChat } from "./user_chat.ts";
@@ -25,19 +25,18 @@ export const MAX_FEEDS = 64;
  * reconnects.
  */
 const MAX_UNREAD = 32;
-/** How long new feeds are refused after a SIGTERM, in case the program goes on. */
-const CLOSED_MS = 60_000;
 
 /** All open feeds of one node, by user. They share one timer for their keep-alives. */
 export class ChatFeeds {
   readonly #services: ServiceHost;
+  readonly #endless: EndlessRequests;
   readonly #byUser = new Map<string, Set<Feed>>();
   #keepAlive: Timer | undefined;
   #lastWork: Disposable | undefined;
-  #closedUntil = -Infinity;
 
   constructor(services: ServiceHost) {
     this.#services = services;
+    this.#endless = services.service(EndlessRequests);
     services.draining.addEventListener("abort", () => this.#endAll());
   }
 
@@ -48,8 +47,8 @@ export class ChatFeeds {
    */
   async open(chat: UserChat): Promise<Response> {
     await chat.requireUpgradedHosts("follow");
-    const { clock, draining } = this.#services;
-    if (draining.aborted || chat.parts.disposed.aborted || clock.now() < this.#closedUntil) {
+    const { draining } = this.#services;
+    if (draining.aborted || chat.parts.disposed.aborted || this.#endless.isClosed) {
       throw new HttpError(503, "shutdown", "Cannot follow the chat: the server shuts down");
     }
     const [user] = chat.key;
@@ -66,15 +65,8 @@ export class ChatFeeds {
   }
 
   #begin(): void {
-    const { clock } = this.#services;
     this.#keepAliveLater();
-    if (machineOf(clock) !== undefined) return;
-    const run = () => {
-      this.#closedUntil = clock.now() + CLOSED_MS;
-      this.#endAll();
-      return Promise.resolve();
-    };
-    this.#lastWork = beforeTermination({ signals: ["SIGTERM"], run });
+    this.#lastWork = this.#endless.add(() => this.#endAll());
   }
 
   #remove(user: string, feed: Feed): void {

@@ -6,8 +6,9 @@
  */
 
 import { traceContextOf } from "../../actors/actor/calls/trace_chain.ts";
+import { EndlessRequests } from "../../http/endless_requests.ts";
 import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
-import { badRequest } from "../../http/http_error.ts";
+import { badRequest, HttpError } from "../../http/http_error.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
@@ -34,6 +35,11 @@ export async function answerCall(
   const { headers } = request;
   // A server may hand over such a request without its body.
   if (wantsWebSocket(request)) throw badRequest('only "/connect" accepts a WebSocket');
+  // A server can leave out a stream when it waits for its requests, but this looks like a slow one.
+  const endless = target.kind === "workflow" && target.method === "result"
+    ? gatewayState.resources.service(EndlessRequests)
+    : undefined;
+  if (endless?.isClosed) throw terminated();
   const operation: Operation<string> = new Operation(gatewayState, {
     caller,
     target,
@@ -49,14 +55,20 @@ export async function answerCall(
   const stopIdentifying = followsRun(target)
     ? keepIdentifying({ gatewayState, operation, caller }, (error) => operation.abort(error))
     : undefined;
+  const waiting = endless?.add(() => operation.abort(terminated()));
   const outcome = await operation.run().finally(() => {
     timer.cancel();
     stopIdentifying?.();
+    waiting?.[Symbol.dispose]();
   });
   if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
   watch(request, onLeft);
   const format = headers.get("accept")?.toLowerCase().includes(LINES.contentType) ? LINES : EVENTS;
   return streamResponse(outcome, { format, gatewayState, operation, caller });
+}
+
+function terminated(): HttpError {
+  return new HttpError(503, "shutdown", "Cannot wait for the result: the server shuts down");
 }
 
 function watch({ signal }: Request, onLeft: () => void): void {
