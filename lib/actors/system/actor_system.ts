@@ -215,7 +215,8 @@ export class ActorSystem implements AsyncDisposable {
    * Whether this node wants new work: what its `/ready` answers, for an app with its own server.
    *
    * It is `false` until the storages of the declared entities and workflows have been reached once,
-   * and again from the start of a shutdown. A later outage of the storage does not change it.
+   * while it starts no work because it has never been able to read the holds, and from the start of
+   * a shutdown. A later outage of the storage does not change it.
    *
    * @throws {PulsingRuntimeError} Kind `"unsupported"` in a worker thread.
    */

@@ -76,7 +76,24 @@ test("hold: a node that cannot read the holds reports a failing storage, and wor
   await eventually(() => watch.count > 1);
   assert.deepEqual(watch.troubles.map(({ subject }) => subject), ["the holds"]);
   assert.deepEqual(app.take(), []);
+  assert.equal(system.isReady(), false);
   rmSync(file);
   await eventually(() => app.begun.length === 1);
+  assert.equal(system.isReady(), true);
   assert.deepEqual(watch.troubles, []);
 });
+
+test("hold: a node that can no longer read the holds says so once, and stays ready", async () => {
+  await using folder = await temporaryFolder();
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
+  await using system = await pul.actorSystem({ storage: { storagePath: folder.path }, logger });
+  await hostOf(system).service(NodeHolds).untilRead();
+  writeFileSync(join(folder.path, "pulsing-holds.sqlite"), "no database".repeat(100));
+  const watch = hostOf(system).service(StorageWatch);
+  await eventually(() => watch.count > 1, { timeoutMs: 15_000 });
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0]!, /the holds cannot be read/);
+  assert.deepEqual(watch.troubles.map(({ subject }) => subject), ["the holds"]);
+  assert.equal(system.isReady(), true);
+}, { tier: "slow" });

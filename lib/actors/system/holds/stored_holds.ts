@@ -9,6 +9,7 @@
 import { outsideCalls } from "../../actor/current_call.ts";
 import type { HoldList, HoldRecord } from "../../../base/contracts/holds.ts";
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import { isPulsingError } from "../../../base/errors.ts";
 import {
   backgroundClock,
   endsWithin,
@@ -25,6 +26,8 @@ import { merged, storedListIn, textOf } from "./hold_list.ts";
 const POLL_MS = 1_500;
 /** The pause after a failure while no reading has succeeded, since all work waits for one. */
 const RETRY_MS = 500;
+/** How long the first reading may take before the node stops being ready. */
+const LATE_MS = 1_000;
 /** The subject under which `status` lists such failures. */
 const SUBJECT = "the holds";
 
@@ -49,8 +52,11 @@ export class StoredHolds {
   /** Reads and changes run one at a time, so that a slow read cannot undo a later change. */
   readonly #mutex = new Mutex();
   #timer: Timer | undefined = undefined;
+  /** Keeps the node from being ready, from when the first reading has failed or is late. */
+  #notReady: Disposable | undefined = undefined;
   #isRead = false;
-  #hasWarned = false;
+  /** Whether the last poll has failed. */
+  #isFailing = false;
   #isClosed = false;
 
   constructor(host: ServiceHost, options: StoredHoldsOptions) {
@@ -58,6 +64,9 @@ export class StoredHolds {
     this.#options = options;
     this.#record = loadHoldRecord(host, options.storage);
     this.firstTry = this.#poll();
+    void endsWithin(host.clock, this.firstTry, LATE_MS).then(() => {
+      if (!this.#isRead) this.#notReady = host.addOpeningStorage();
+    });
     host.onShutdown("hand-over", (timeoutMs) => endsWithin(host.clock, this.#close(), timeoutMs));
   }
 
@@ -75,8 +84,8 @@ export class StoredHolds {
   #use(use: (record: HoldRecord) => Promise<string | undefined>): Promise<void> {
     const run = async () => {
       const list = storedListIn(await use(await this.#record));
-      if (!this.#isRead) this.#host.service(StorageWatch).end(SUBJECT);
       this.#isRead = true;
+      this.#notReady?.[Symbol.dispose]();
       this.#options.onList(list);
     };
     return Promise.resolve(outsideCalls(() => this.#mutex.run(run)));
@@ -86,9 +95,13 @@ export class StoredHolds {
     const reading = this.#isRead || this.#options.known.holds.length === 0
       ? this.#use((record) => record.read())
       : this.update((list) => merged(list, this.#options.known));
-    await reading.catch((error) => this.#onFailure(error));
-    if (!this.#isClosed && this.#options.isBusy()) await this.#showBusy();
+    const errors: unknown[] = [];
+    const note = (error: unknown) => errors.push(error);
+    await reading.catch(note);
+    if (!this.#isClosed && this.#options.isBusy()) await this.#showBusy().catch(note);
     if (this.#isClosed) return;
+    if (errors.length > 0) this.#onFailure(errors[0]);
+    else if (this.#isFailing) this.#onRecovery();
     const clock = this.#host.clock === systemClock ? backgroundClock : this.#host.clock;
     const poll = () => {
       void this.#poll();
@@ -100,21 +113,30 @@ export class StoredHolds {
    * Raises the version of the list to signal that this node still runs work. That is how
    * `holdUntilIdle` detects work in processes that it cannot call.
    */
-  async #showBusy(): Promise<void> {
-    const raised = (list: HoldList) => ({ ...list, version: list.version + 1 });
-    await this.update(raised).catch((error) => this.#onFailure(error));
+  #showBusy(): Promise<void> {
+    return this.update((list) => ({ ...list, version: list.version + 1 }));
+  }
+
+  #onRecovery(): void {
+    this.#isFailing = false;
+    this.#host.service(StorageWatch).end(SUBJECT);
   }
 
   /**
-   * The storage logs outages itself. This warns only while no read has succeeded, as no work starts
-   * until then.
+   * Warns once for each series of failures. After the first reading, the outage of a database server
+   * is left to its client, which logs it.
    */
   #onFailure(error: unknown): void {
-    if (this.#isRead || this.#isClosed) return;
+    const isOutage = this.#options.storage.backend !== "sqlite" && isPulsingError(error) &&
+      error.retryable;
+    if (this.#isRead && isOutage) return;
     this.#host.service(StorageWatch).addError(SUBJECT, error);
-    if (this.#hasWarned) return;
-    this.#hasWarned = true;
-    this.#host.logger.warn("no work starts until the storage tells whether it is held", { error });
+    if (this.#isFailing) return;
+    this.#isFailing = true;
+    const warning = this.#isRead
+      ? 'the holds cannot be read or stored, so this node may miss "pulsing hold" and "pulsing resume"'
+      : "no work starts until the storage tells whether it is held";
+    this.#host.logger.warn(warning, { error });
   }
 
   async #close(): Promise<void> {
