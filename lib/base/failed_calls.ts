@@ -57,7 +57,7 @@ const KIND_FACTS: { readonly [Kind in ErrorKind]?: KindFacts } = {
 /** A kind of caller that repeats failed calls. */
 export type RepeatingCaller =
   | `chat.${"route" | "client" | "poll"}`
-  | `run.${"stream" | "status" | "cancel" | "$delete" | "steering"}`
+  | `run.${"start" | "send" | "stream" | "status" | "cancel" | "$delete" | "steering"}`
   | `changes.${"opening" | "reading"}`
   | "entity.export"
   | "queue.peer";
@@ -83,6 +83,10 @@ const IS_REPEATED_BY: Readonly<Record<RepeatingCaller, (error: PulsingError) => 
    */
   "chat.poll": (error) => error.retryable,
 
+  /** `start` repeats if the run's host has died before the answer. The run recognizes the call. */
+  "run.start": (error) => hasCause(error, "cut-off"),
+  /** So does `send`, but only for an event with an id. */
+  "run.send": (error) => hasCause(error, "cut-off"),
   /** `output` and `result`. They wait as long as the run lasts, also while its host shuts down. */
   "run.stream": (error) => error.retryable || isReceiverLost(error) || error.kind === "shutdown",
   /** `status` repeats only if the instance that was asked has ended. It reports outages at once. */
@@ -140,6 +144,16 @@ export function effectOfFailedCall(error: unknown): "not-done" | "maybe-done" | 
   const cause = causeOfFailedCall(error);
   if (cause === undefined || cause === "declined") return undefined;
   return cause === "cut-off" ? "maybe-done" : "not-done";
+}
+
+/**
+ * Whether a call will fail again although its receiver is there. A loop that repeats such a call
+ * must log the error, or its work would stop in silence.
+ */
+export function isLasting(error: unknown): boolean {
+  if (!isPulsingError(error)) return true;
+  const isEnded = error.kind === "shutdown" || error.kind === "timeout";
+  return !error.retryable && !isEnded && !isReceiverLost(error);
 }
 
 /** Whether a kind tells the client of a gateway that its request did nothing. */

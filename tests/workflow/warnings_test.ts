@@ -1,10 +1,11 @@
 /** Mistakes that a run survives are logged, and the correct code next to each of them is not. */
 
 import assert from "node:assert/strict";
-import type * as pul from "../../mod.ts";
+import * as pul from "../../mod.ts";
 import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, never, pause, Rig } from "./rig.ts";
+import { CountedStorage } from "./counted_storage.ts";
 
 const nap = (run: pul.WorkflowContext) => run.sleep("nap", { afterMs: 100 });
 const work = (run: pul.WorkflowContext) => run.step("work", () => pause(10));
@@ -159,4 +160,20 @@ test("status names the events that no wait has taken", async () => {
   assert.equal("untaken" in await run.status(), false);
   for (const name of ["aproval", "aproval", "approval"]) await run.send(name);
   assert.deepEqual((await rig.until("done")).untaken, ["aproval"]);
+});
+
+test("a parent says why it waits when the commands to its child keep failing", async () => {
+  const storage = new CountedStorage();
+  const load = (key: string) => {
+    if (key === '"r"') return storage.records.load(key);
+    throw new pul.PulsingRuntimeError("Cannot read it: damaged", { kind: "storage-corrupt" });
+  };
+  await using rig: Rig = await Rig.start(
+    (run) => run.child("part", pul.workflow("w")),
+    { backend: () => ({ ...storage.backend(), load }) },
+  );
+  await rig.started();
+  await rig.cluster.advance(10_000);
+  const told = rig.warnings.filter((one) => one.includes("its message to another run fails"));
+  assert.equal(told.length, 1);
 });

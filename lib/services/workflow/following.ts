@@ -13,7 +13,7 @@ import type { AnyProxy } from "../../actors/actor/classes/proxy.ts";
 import { captureSender, type Sender } from "../../actors/actor/current_call.ts";
 import { searchPauses } from "../entity/workflow_support.ts";
 import { asActorError, framesOf, isPulsingError, PulsingTimeoutError } from "../../base/errors.ts";
-import { isWorthRepeating } from "../../base/failed_calls.ts";
+import { isRefusalKind, isWorthRepeating } from "../../base/failed_calls.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { sleep } from "../../base/platform/clock.ts";
@@ -26,12 +26,12 @@ import { needsFormat3 } from "./journal/journal_format.ts";
 import { RETRY_FROM } from "./run/run_retries.ts";
 import type { FollowedEvent, OutputEvent, RetryOptions, RunStatus } from "./workflow_types.ts";
 
-/** How long `cancel`, `delete` and `status` are repeated if the caller has set no timeout. */
+/** How long a call is repeated if the caller has set no timeout. */
 const REPEAT_MS = 60_000;
 
 /** A call whose first try has failed, and which {@link repeat} may send again. */
 export interface FailedCall {
-  readonly method: "cancel" | "$delete" | "status";
+  readonly method: "start" | "send" | "cancel" | "$delete" | "status";
   readonly services: ServiceHost;
   /** The caller's context from before the first try, so that its timeout covers all tries. */
   readonly sender: Sender;
@@ -41,6 +41,7 @@ export interface FailedCall {
 /** The methods of a run's entity that a handle calls. */
 type RunMethod =
   | "start"
+  | "startAgain"
   | "send"
   | "output"
   | "follow"
@@ -181,7 +182,12 @@ export async function statusWithValues(
   throw needsRelease("0.3.0", 'read the status with "values"');
 }
 
-/** Repeats a failed call until it succeeds, its error is not worth repeating, or time is up. */
+/**
+ * Repeats a failed call until it succeeds, its error is not worth repeating, or time is up.
+ *
+ * A `start` or `send` that was cut off may have taken effect. If its repetition is refused, as by a
+ * host that lacks `startAgain`, the caller gets the earlier error, which does not deny that.
+ */
 export async function repeat<R>(
   { proxy, options: { timeoutMs } }: RunAccess,
   call: (proxy: RunProxy) => Promise<R>,
@@ -197,6 +203,8 @@ export async function repeat<R>(
     try {
       return await call(proxy.$with(sender.optionsLeft() ?? {}));
     } catch (error) {
+      const isRefusal = isPulsingError(error) && isRefusalKind(error.kind);
+      if (isRefusal && (method === "start" || method === "send")) break;
       failure = error;
       if (timeoutMs !== undefined && isPulsingError(error, "timeout")) {
         // Report the caller's whole timeout. The caught error has only the time that was left.

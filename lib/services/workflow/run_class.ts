@@ -31,7 +31,7 @@ import type { JournalRecord, PackedOutput, StoredOutput } from "./journal/journa
 import type { StepCall } from "./rates/rate_messages.ts";
 import type { ConditionalChange } from "./run/run_condition.ts";
 import type { RunSummary } from "./run/run_fields.ts";
-import type { RunKeeper } from "./run/run_keeper.ts";
+import type { RunKeeper, StartCall } from "./run/run_keeper.ts";
 import type { Scheduler, SchedulerState } from "./schedule/scheduler.ts";
 import type { WorkflowDefinition, WorkflowRun } from "./workflow_types.ts";
 
@@ -85,11 +85,14 @@ export function runClass(
       this.#keeper?.stop();
       this.#limiter?.stop();
     }
-    start(args: unknown[], mark?: unknown) {
-      return this.#keeper.start(args, mark);
+    start(args: unknown[], mark?: unknown, callId?: string) {
+      return this.#keeper.start(args, mark, { callId });
+    }
+    startAgain(args: unknown[], call: StartCall) {
+      return this.#keeper.startAgain(args, call);
     }
     startPlanned(plannedAt: number) {
-      return this.#keeper.start([], undefined, plannedAt);
+      return this.#keeper.start([], undefined, { plannedAt });
     }
     followSchedule() {
       return this.#scheduler.follow();

@@ -21,6 +21,8 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { asOneWait } from "../../actors/system/services/waiting.ts";
+import { randomId } from "../../base/platform/random.ts";
+import type { StartCall } from "./run/run_keeper.ts";
 import type { FailedCall, RunAccess, RunProxy } from "./following.ts";
 import { workflowCode } from "./run_class.ts";
 import type {
@@ -81,6 +83,7 @@ export function handleOf(access: RunAccess): Handle {
   const callRepeatedly = async <R>(
     method: FailedCall["method"],
     call: (run: RunProxy) => Promise<R>,
+    again: (run: RunProxy, failure: unknown) => Promise<R> = call,
   ) => {
     const services = access.services();
     const sender = captureSender(services.node, access.options);
@@ -88,7 +91,8 @@ export function handleOf(access: RunAccess): Handle {
       return await call(proxy);
     } catch (failure) {
       const first = { method, services, sender, failure };
-      const repeat = async () => await (await workflowCode.load()).repeat(access, call, first);
+      const repeat = async () =>
+        await (await workflowCode.load()).repeat(access, (run) => again(run, failure), first);
       return await perform(method, repeat, services);
     }
   };
@@ -116,10 +120,29 @@ export function handleOf(access: RunAccess): Handle {
     [RAW_STATUS]: rawStatus,
     [START_NEW]: (args: unknown[]) => proxy.start(args, NEW_RUN),
     [FOLLOW]: (from) => streamOf("follow", from),
-    start: (...args) => proxy.start(args),
+    async start(...given) {
+      const { refs, random, clock } = access.services();
+      // The caller may change its values before a repetition. A copy of a list is a list.
+      const [args] = refs.copy([given]) as unknown[];
+      const call: StartCall = { id: randomId(random), at: clock.wallTime() };
+      let cutOff: unknown;
+      const isNew = await callRepeatedly<boolean | undefined>(
+        "start",
+        (run) => run.start(args, undefined, call.id),
+        (run, failure) => {
+          cutOff = failure;
+          return run.startAgain(args, call);
+        },
+      );
+      if (isNew === undefined) throw cutOff;
+      return isNew;
+    },
     async send(name, value, options) {
       const { id } = readOptionBag("send", options, { id: nonEmptyText });
-      await proxy.send(checkArgument("name", name, nonEmptyText), value, id);
+      checkArgument("name", name, nonEmptyText);
+      if (id === undefined) return await proxy.send(name, value, id);
+      const [, copy] = access.services().refs.copy([name, value]) as unknown[]; // as in `start`
+      await callRepeatedly("send", (run) => run.send(name, copy, id));
     },
     output<T>(options?: { readonly from?: number }) {
       const { from } = readOptionBag("output", options, { from: withDefault(integer(0), 0) });

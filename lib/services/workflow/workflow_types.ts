@@ -664,13 +664,16 @@ export interface AttemptStatus {
 export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknown> {
   /**
    * Starts the run. Resolves with `true` once it is stored, or `false` if it was started before.
+   *
+   * If the run's node dies, the call is repeated on the next one, until its timeout or for a minute.
+   * It can still fail with `"node-lost"`, and the run may then have started.
    */
   start(...args: Args): Promise<boolean>;
   /**
    * Stores an event, which is kept until a `waitFor` of that name takes it.
    *
    * @param options An event whose `id` the run has already received is ignored, so the call can be
-   * repeated.
+   * repeated. If the run's node dies, such a call repeats itself, as `start` does.
    * @throws {PulsingRuntimeError} Kind `"wrong-state"`: the run has ended. Kind `"limit-exceeded"`:
    * it has 1 024 events that nobody has taken.
    */

@@ -56,6 +56,8 @@ export type RunRecord =
     readonly round?: StoredRound;
     /** In format 3: the time for which the workflow's schedule has started the run. */
     readonly plannedAt?: number;
+    /** The id of the call of `start`, by which its repetition is recognized. */
+    readonly callId?: string | undefined;
   }
   | {
     readonly kind: "event";

@@ -17,6 +17,7 @@ import type { EntityInstance } from "../../entity/workflow_support.ts";
 import { isPulsingError } from "../../../base/errors.ts";
 import { Backoff } from "../../../base/platform/backoff.ts";
 import type { Timer } from "../../../base/platform/clock.ts";
+import { isLasting } from "../../../base/failed_calls.ts";
 
 /** The most messages of one run that are on their way at once. */
 const MAX_IN_FLIGHT = 256;
@@ -127,6 +128,8 @@ export class Outbox {
   #onFailure({ topic }: Message, error: unknown): "later" {
     if (isPulsingError(error, "no-instance") || isPulsingError(error, "method-not-found")) {
       this.#entity.warn("a run waits for a workflow that no upgraded node hosts", { topic, error });
+    } else if (!this.#isStopped && isLasting(error)) {
+      this.#entity.warn("a run waits because its message to another run fails", { topic, error });
     }
     return "later";
   }

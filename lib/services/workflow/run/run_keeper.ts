@@ -87,7 +87,17 @@ import { RunReader } from "./run_reader.ts";
 import { obstacleToRetryFrom, retryRun, retryRunFrom } from "./run_retries.ts";
 
 /** The fields of a run's first record that come from its caller, parent or schedule. */
-type Start = Pick<JournalRecord & { kind: "start" }, "args" | "user" | "traceparent" | "plannedAt">;
+type Start = Pick<
+  JournalRecord & { kind: "start" },
+  "args" | "user" | "traceparent" | "plannedAt" | "callId"
+>;
+
+/** Identifies a call of `start` in all its tries. */
+export interface StartCall {
+  readonly id: string;
+  /** The time of the first try, in milliseconds since 1970. */
+  readonly at: number;
+}
 
 /** Serves one run in one instance of its entity, from `onStart` until `onStop`. */
 export class RunKeeper implements SideWork {
@@ -137,19 +147,36 @@ export class RunKeeper implements SideWork {
    *
    * @param mark `NEW_RUN` if the call comes from `startNew`, whose caller has just made up the id.
    */
-  start(args: unknown[], mark: unknown, plannedAt?: number): boolean {
+  start(args: unknown[], mark: unknown, origin: Pick<Start, "plannedAt" | "callId">): boolean {
     if (this.fields.state.state !== "not-started") return false;
     const { services, values, label } = this.env;
     const start = {
       args: values.encode(checkArgument("args", args, list), `the arguments of ${label}`),
       user: currentEnvelope()?.userJson,
       traceparent: services.observer()?.traceparent,
-      ...(plannedAt !== undefined && { plannedAt }),
+      ...origin,
     };
     const run = this.#create(start, this.#firstSlot(() => args));
     if (mark === NEW_RUN) run.beginWithAttempts();
     else run.begin();
     return true;
+  }
+
+  /**
+   * Repeats a `start` whose answer was lost. Returns whether that call has started the run, now or
+   * in an earlier try.
+   *
+   * Returns `undefined` if nobody can tell: the run may have ended and expired since the first try,
+   * or its start has no call id, as when a host of 0.5.0 has stored it.
+   */
+  async startAgain(args: unknown[], { id, at }: StartCall): Promise<boolean | undefined> {
+    const { state, journal } = this.fields;
+    if (state.state === "not-started") {
+      const mayHaveExpired = at + this.env.definition.keepMs <= this.env.services.clock.wallTime();
+      return mayHaveExpired ? undefined : this.start(args, undefined, { callId: id });
+    }
+    const first = await journal.at(firstIndexOf(state));
+    return first?.kind === "start" && first.callId !== undefined ? first.callId === id : undefined;
   }
 
   /**
@@ -443,13 +470,21 @@ export class RunKeeper implements SideWork {
 
   /** Creates the run in memory, with a journal that has only the start record. */
   #create(start: Start, slot: StoredRunSlot | undefined): LoadedRun {
-    const { args, user, traceparent, plannedAt } = start;
+    const { args, user, traceparent, plannedAt, callId } = start;
     const { state } = this.fields;
     const { services, workflow, definition: { version } } = this.env;
     const journal = new Journal(services.clock, 0);
     const uid = randomId(services.random);
     const optional = { ...(version && { version }), ...(plannedAt !== undefined && { plannedAt }) };
-    journal.add({ kind: "start", uid, args, user, traceparent, ...optional });
+    journal.add({
+      kind: "start",
+      uid,
+      args,
+      user,
+      traceparent,
+      ...optional,
+      ...(callId && { callId }),
+    });
     journal.hasNewFormat = plannedAt !== undefined;
     state.startedAt = services.clock.wallTime();
     if (slot !== undefined) state.slot = slot;
