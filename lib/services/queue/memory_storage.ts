@@ -78,7 +78,9 @@ class MemoryStorage implements VolatileStorage {
   }
 
   adopt({ count, bytes }: RecordBatch): void {
-    this.#batches.push({ offset: this.#end, count, bytes });
+    // A small part of a writer's or a link's buffer would keep all of it alive.
+    const own = bytes.buffer.byteLength > 2 * bytes.length ? new Uint8Array(bytes) : bytes;
+    this.#batches.push({ offset: this.#end, count, bytes: own });
     this.#end += count;
     this.#bytes += bytes.length + BATCH_BYTES;
   }

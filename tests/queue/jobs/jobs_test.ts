@@ -1,6 +1,7 @@
 /** Jobs: attempts, leases, ids, delays and dead letters. */
 
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import type * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { JOB_BACKENDS, jobCluster, numbered } from "../job_cluster.ts";
@@ -264,4 +265,15 @@ test("a worker that waits for the first writer starts promptly after bucket 0 ha
     await at.run((await at.run(at.queue.write(name, { numBuckets: 1 }))).put({ id: 1 }));
   }
   await at.cluster.until(() => done === names.length, { withinMs: 1_000 });
+});
+
+test("thousands of delayed jobs do not count as waiting while the worker is busy", async () => {
+  await using at = await jobCluster("memory");
+  await at.run(at.writer.put({ id: "long" }));
+  await at.run(at.queue.work("q", (_, { signal }) => once(signal, "abort"), { timeoutMs: 60_000 }));
+  await at.cluster.advance(100);
+  const puts = numbered(4_200).map((job, n) => at.writer.put(job, { delayMs: 3_600_000 + n }));
+  await at.run(Promise.all(puts));
+  const { waiting, delayed, running, oldestAgeMs } = await at.workers();
+  assert.deepEqual([waiting, delayed, running, oldestAgeMs], [0, 4_200, 1, undefined]);
 });

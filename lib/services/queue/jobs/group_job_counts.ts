@@ -14,10 +14,15 @@ import type { GroupStats } from "../../../base/contracts/queues.ts";
 import type { BucketLog } from "../bucket_log.ts";
 import type { GroupLedger } from "./group_ledger.ts";
 import type { JobStore } from "./job_store.ts";
-import { NEVER } from "./labels.ts";
+import { type Label, NEVER } from "./labels.ts";
 
-/** How many rows are read to find delayed and removed jobs. Jobs beyond them count as waiting. */
+/** How many jobs that could begin are read. The jobs behind them count as waiting. */
 const MAX_COUNTED = 2_048;
+/**
+ * How many labels are read at most. Delayed jobs stay unread while all workers are busy, and must
+ * not look like a backlog. But counting blocks the thread, so jobs beyond these count as waiting.
+ */
+const MAX_LABELS = 32 * MAX_COUNTED;
 
 /** The numbers of a group, and where to find its oldest waiting record. */
 export interface GroupJobCounts extends Omit<GroupStats, "oldestAgeMs" | "isActive"> {
@@ -58,7 +63,7 @@ export function backlogOf(
   let removed = 0;
   let firstWaiting = from;
   let dueSince = due[0]?.dueAt ?? Infinity;
-  for (const { offset, count, dueAt } of store.labels.between(from, log.end, MAX_COUNTED)) {
+  for (const { offset, count, dueAt } of unreadLabels(store, from, now)) {
     if (dueAt === undefined) continue;
     if (offset <= firstWaiting) firstWaiting = offset + count;
     if (dueAt === NEVER) removed++;
@@ -75,4 +80,18 @@ export function backlogOf(
     firstWaiting,
     dueSince,
   };
+}
+
+/** Yields the labels from an offset on, until they show a real backlog. */
+function* unreadLabels({ labels, log }: JobStore, from: number, now: number): Generator<Label> {
+  let next = from;
+  let ready = 0;
+  for (let read = 0; read < MAX_LABELS && ready < MAX_COUNTED; read += MAX_COUNTED) {
+    const page = labels.between(next, log.end, MAX_COUNTED);
+    yield* page;
+    const last = page[MAX_COUNTED - 1];
+    if (last === undefined) return;
+    next = last.offset + last.count;
+    ready += page.filter(({ dueAt = 0 }) => dueAt <= now).length;
+  }
 }
