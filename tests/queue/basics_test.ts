@@ -119,3 +119,21 @@ test("a get that waits ends when its time is over, and with the first record", a
     assert.deepEqual(await all.soon(next), [{ id }]);
   }
 });
+
+test("a record without an id goes to any bucket, unless a column is named", async () => {
+  await using system = await pul.actorSystem();
+  const buckets = new Set<number>();
+  for (let count = 0; count < 40; count++) {
+    await using writer = await system.queue.write("mails");
+    buckets.add((await writer.put({ to: "ann" })).bucketId);
+  }
+  assert.ok(buckets.size > 1);
+  const writer = await system.queue.write("mails");
+  await writer.put([{ to: "bob" }, { id: 1 }]);
+  assert.equal((await writer.stats()).records, 42);
+  const missing = /Missing partition column/;
+  const naming = await system.queue.write("mails", { bucketColumn: "id" });
+  await assert.rejects(naming.put({ to: "ann" }), missing);
+  await system.queue.write("orders", { bucketColumn: "user" });
+  await assert.rejects((await system.queue.write("orders")).put({ to: "ann" }), missing);
+});

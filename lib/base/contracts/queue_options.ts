@@ -92,7 +92,7 @@ export interface QueueRetention {
 export interface QueueWriteOptions extends QueueStorageOptions {
   /**
    * The column whose value, as a string, determines the bucket. Records with equal values stay in
-   * order.
+   * order. If you name none, a record without `id` goes to a random bucket.
    *
    * Pass it again when you reopen a queue that files or a NATS server have kept.
    *

@@ -150,7 +150,7 @@ export interface QueueWriter<T extends object = WritableRecord> extends AsyncDis
    * @param record The record.
    * @param options How long to wait for the owner of its bucket, and for room.
    * @returns Where the record is.
-   * @throws {TypeError} The record lacks the bucket column. Nothing was stored.
+   * @throws {TypeError} The record lacks the named bucket column. Nothing was stored.
    * @throws {PulsingRuntimeError} Kind `"not-encodable"`: nothing was stored. Kind
    * `"limit-exceeded"`: nothing was stored. If it is retryable, the bucket stayed full, or 64 MiB
    * of this writer wait for it; else the record is larger than half of `limits.maxMessageBytes`.

@@ -20,6 +20,7 @@ import {
   resolveReadOptions,
   resolveWriteOptions,
 } from "./queue_option_checks.ts";
+import { DEFAULT_DEFINITION } from "./definition.ts";
 import { ShardedReader } from "./clients/sharded_reader.ts";
 import { ShardedWriter } from "./clients/sharded_writer.ts";
 import { listQueues } from "./bucket/node_query_actor.ts";
@@ -70,6 +71,8 @@ async function write<T extends object>(
   return new ShardedWriter({
     handle,
     bucketColumn,
+    needsColumn: options.bucketColumn !== undefined ||
+      bucketColumn !== DEFAULT_DEFINITION.bucketColumn,
     numBuckets,
     batchSize,
     maxMessageBytes,

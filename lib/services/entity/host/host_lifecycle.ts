@@ -26,6 +26,7 @@ import type { EntityStorage } from "../storage/entity_storage.ts";
 import { Backoff } from "../../../base/platform/backoff.ts";
 import { EntityHost, type HostRouter } from "./entity_host.ts";
 import { spawnHostActor } from "./host_actor.ts";
+import { MemoryWarning } from "../../hosting/memory_warning.ts";
 
 /** The first pause after the storage has failed to open. */
 const FIRST_RETRY_MS = 100;
@@ -66,6 +67,10 @@ export class HostLifecycle {
     this.#notReady = definition.backend === "memory" ? undefined : services.addOpeningStorage();
     const kept = earlier?.memory ?? restored;
     this.#memory = definition.backend === "memory" ? kept ?? new MemoryStorage() : undefined;
+    if (this.#memory !== undefined && !definition.hasOwnStorage && services.storage === undefined) {
+      this.#memory.onNewRecord = () =>
+        services.service(MemoryWarning).warn("entity", definition.name);
+    }
     services.service(NodeHolds).followStorage();
     router.owners.exit(); // no later call may run the earlier class
     const ended = earlier?.close();

@@ -60,7 +60,7 @@ export function explainFrozen(thrown: unknown, entity: EntityScope): unknown {
 function loggedRefusal(entity: EntityScope | undefined, options?: ErrorOptions): TypeError {
   const error = new TypeError(
     "Cannot change the state in a stream or a read-only method: call a method that does, " +
-      "as in await Chat.at(pul.context().key).remember(answer)",
+      'as in await pul.entity<typeof Chat>("Chat").at(pul.context().key).remember(answer)',
     options,
   );
   entity?.warn("a stream or a read-only method has tried to change the state", { error });

@@ -31,6 +31,8 @@ export class MemoryStorage implements EntityStorage {
   readonly #collections = new Map<string, Map<string, Collection>>();
   /** The highest revision that was deleted. New records begin above it. */
   #floor = 0;
+  /** Called when a key gets its first record. */
+  onNewRecord: (() => void) | undefined = undefined;
 
   load(key: string): MovedRecord | undefined {
     return this.#records.get(key);
@@ -42,6 +44,7 @@ export class MemoryStorage implements EntityStorage {
 
   store(key: string, { bytes, dueAt }: EntityRecord, expected: number): number | undefined {
     if (this.revision(key) !== expected) return undefined;
+    if (expected === 0) this.onNewRecord?.();
     const revision = (expected || this.#floor) + 1;
     this.#set({ key, revision, bytes, dueAt });
     return revision;

@@ -341,7 +341,9 @@ export class Ownership {
   async #openBucket(requested: QueueDefinition): Promise<OwnedBucket> {
     await startQueueNode(this.#host); // first: failing after the takeover would lose records
     const open = (part: BucketPart) => this.#openLog(part.definition, part);
-    const definition = { ...requested, backend: requested.backend ?? "memory" };
+    const definition: FullDefinition = requested.backend === undefined
+      ? { ...requested, backend: "memory", hasDefaultBackend: true }
+      : { ...requested, backend: requested.backend };
     const opened = await openFromParts(this.#name, this.#partsOfOthers(), open) ??
       await this.#openLog(definition);
     try {

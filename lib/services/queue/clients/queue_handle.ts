@@ -35,6 +35,7 @@ import { needsRelease } from "../../../base/releases.ts";
 import { OwnOptions } from "../own_options.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import { queueStatsOf } from "./queue_stats.ts";
+import { MemoryWarning } from "../../hosting/memory_warning.ts";
 
 /** A queue, as one writer or reader knows it. */
 export class QueueHandle implements KnownQueue {
@@ -43,6 +44,8 @@ export class QueueHandle implements KnownQueue {
   fallback: QueueDefinition = {};
   readonly #host: ServiceHost;
   readonly #clients: BucketClient[] = [];
+  /** Whether the request or the system names a storage. */
+  readonly #hasChosen: boolean;
   #definition: QueueDefinition;
   /** What was requested, with its functions, until the queue is first opened. */
   #requested: QueueDefinition | undefined;
@@ -53,6 +56,7 @@ export class QueueHandle implements KnownQueue {
     this.queue = queue;
     this.#definition = withPlainOptions(requested);
     this.#requested = requested;
+    this.#hasChosen = requested.backend !== undefined || host.storage !== undefined;
   }
 
   /** Opens a queue. A new one gets the storage of the system, unless the request names one. */
@@ -78,6 +82,13 @@ export class QueueHandle implements KnownQueue {
     checkAgreement(this.queue, definition, this.#definition);
     this.#definition = withMissing(definition, this.#definition);
     this.fallback = {};
+  }
+
+  /** Notes that the queue is used for jobs, and warns if it is in memory by default. */
+  noteJobs(): void {
+    const { backend, hasDefaultBackend } = this.#definition;
+    if (this.#hasChosen || !hasDefaultBackend || backend !== "memory") return;
+    if (!this.#host.cluster.isVisitor) this.#host.service(MemoryWarning).warn("queue", this.queue);
   }
 
   /** The client of a bucket. */

@@ -26,13 +26,15 @@ import { BucketWriter, type BucketWriterOptions } from "./bucket_writer.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import { currentGate } from "../../hosting/run_outside_call.ts";
-import { randomId } from "../../../base/platform/random.ts";
+import { randomId, randomInteger } from "../../../base/platform/random.ts";
 import { checkArgument, checkOptions, type OptionTable } from "../../../base/options.ts";
 
 /** What a writer needs. */
 export interface ShardedWriterOptions extends BucketWriterOptions {
   readonly handle: QueueHandle;
   readonly bucketColumn: string;
+  /** Whether the user has named the column. If not, a record without it goes to any bucket. */
+  readonly needsColumn: boolean;
   readonly numBuckets: number;
   readonly host: ServiceHost;
 }
@@ -99,6 +101,7 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
         `Cannot put a list into queue "${this.queue}" with one "jobId": put each record with its own`,
       );
     }
+    if (jobId || delayMs) this.#options.handle.noteJobs();
     const count = isList(what) ? what.length : 1;
     const work = this.#options.host.observer()?.begin({
       kind: "send",
@@ -215,7 +218,7 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
   }
 
   #bucketOf(record: T, jobId?: string): number {
-    const { bucketColumn, numBuckets } = this.#options;
+    const { bucketColumn, needsColumn, numBuckets, host } = this.#options;
     if (typeof record !== "object" || record === null) {
       throw new TypeError(
         `Cannot put ${String(record)} into queue "${this.queue}": expected an object`,
@@ -223,6 +226,8 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
     }
     if (jobId !== undefined) return bucketOf(jobId, numBuckets);
     if (!(bucketColumn in record)) {
+      // Not in turn: a program may open a new writer for each record.
+      if (!needsColumn) return randomInteger(host.random, numBuckets);
       throw new TypeError(
         `Cannot put record into queue "${this.queue}": Missing partition column "${bucketColumn}", ` +
           'which "bucketColumn" names when the queue is made; add that field, or pass a "jobId"',

@@ -173,6 +173,7 @@ export class JobSource {
       });
     }
     if (ended.aborted) return;
+    handle.noteJobs();
     const { queue, definition: { numBuckets = 0 } } = handle;
     this.#kept = await keepLeases(host, { id, queue, numBuckets, leaseMs });
     this.#buckets = Array.from({ length: numBuckets }, (_, bucketId) => {
