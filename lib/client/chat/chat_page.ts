@@ -209,7 +209,14 @@ export class ChatPage<Chat extends SdkChat> {
     const { version } = this.#known;
     const { streamCount } = this.#transport;
     const path = `${this.#path}/messages${version === undefined ? "" : `?since=${version}`}`;
-    const view = await this.#server.call<ChatView<ChatMessage>>({ path, signal });
+    let view = await this.#server.call<ChatView<ChatMessage>>({ path, signal });
+    while (true) {
+      const oldestId = this.#known.lacksBefore(view);
+      if (oldestId === undefined) break;
+      const { messages, hasEarlier } = await this.#pageBefore(oldestId, signal);
+      if (messages.length === 0) break; // they have been removed
+      view = { ...view, messages: [...messages, ...view.messages], hasEarlier };
+    }
     const isCurrent = !this.#isBusy && this.#transport.streamCount === streamCount;
     if (isCurrent && this.#known.update(view)) {
       const open = this.#show(view.answer);
@@ -247,13 +254,17 @@ export class ChatPage<Chat extends SdkChat> {
   async #loadEarlier(): Promise<void> {
     const { oldestId, version, hasEarlier } = this.#known;
     if (oldestId === undefined || !hasEarlier) return;
-    const path = `${this.#path}/messages?before=${encodeURIComponent(oldestId)}`;
-    const page = await this.#server.call<MessagePage<ChatMessage>>({ path });
+    const page = await this.#pageBefore(oldestId);
     if (this.#known.oldestId !== oldestId) return; // loaded or replaced meanwhile
     if (this.#known.version !== version) return await this.#loadEarlier();
     this.#known.prepend(page);
     this.chat.messages = [...page.messages, ...this.chat.messages];
     this.#tell({ hasEarlier: page.hasEarlier });
+  }
+
+  #pageBefore(id: string, signal?: AbortSignal): Promise<MessagePage<ChatMessage>> {
+    const path = `${this.#path}/messages?before=${encodeURIComponent(id)}`;
+    return this.#server.call({ path, signal });
   }
 
   /**
