@@ -206,7 +206,10 @@ export class Connection {
 
   /** Closes the connection properly, so that the server logs no error. */
   async close(): Promise<void> {
-    if (this.#isOpen) await endsWithin(this.#clock, this.#driver.end(), GOODBYE_MS);
+    if (this.#isOpen) {
+      this.#isOpen = false;
+      await endsWithin(this.#clock, this.#driver.end(), GOODBYE_MS);
+    }
     this.#cancelling?.abort();
     this.destroy();
   }

@@ -7,7 +7,7 @@
 
 import type { NodeId } from "../../base/address.ts";
 import type { StorageFailures } from "../../base/platform/storage_failures.ts";
-import type { Clock } from "../../base/platform/clock.ts";
+import type { Clock, Timer } from "../../base/platform/clock.ts";
 import type { Logger } from "../../base/platform/logger.ts";
 import { Connection } from "./connection.ts";
 import { isCrowded, isPassing, postgresFailure, Problem } from "./failure.ts";
@@ -33,9 +33,17 @@ export type Access = "read" | "write";
 /** How long the pool does not grow after the server has refused a connection as one too many. */
 const CROWDED_MS = 5_000;
 
+/** How long a connection may stay unused before it is closed, unless it is the pool's last. */
+const IDLE_MS = 10_000;
+
 const pools = new Map<string, Pool>();
 
-/** Connects on demand, up to `maxConnections`. Further requests wait in order. */
+/**
+ * Connects on demand, up to `maxConnections`. Further requests wait in order.
+ *
+ * It closes unused connections, but keeps one: that may be listening, and a server that is full
+ * could not give it back.
+ */
 export class Pool {
   /** Whether any connection has ever succeeded. Until then, the options may simply be wrong. */
   hasConnected = false;
@@ -52,7 +60,9 @@ export class Pool {
   readonly #node: PostgresNode;
   readonly #closed = new AbortController();
   readonly #connections = new Set<Connection>();
-  readonly #idle: Connection[] = [];
+  /** The one that was used last is at the end and is taken first, so the others can grow old. */
+  readonly #idle: { readonly connection: Connection; readonly since: number }[] = [];
+  #idleTimer: Timer | undefined = undefined;
   readonly #waiting = new Set<() => void>();
   /** The requests that have a connection, or are making one. */
   #busy = 0;
@@ -113,8 +123,9 @@ export class Pool {
       if (connection?.isOpen !== true) this.#noteLoss(error, connection, access);
       throw error;
     } finally {
-      if (connection !== undefined) this.#idle.push(connection);
+      if (connection?.isOpen) this.#idle.push({ connection, since: this.#node.clock.now() });
       this.#busy--;
+      if (this.#idleTimer === undefined) this.#closeUnused();
       for (const admit of this.#waiting) {
         if (this.#busy >= this.#limit()) break;
         admit();
@@ -128,6 +139,7 @@ export class Pool {
     if (this.#users > 0) return;
     pools.delete(this.#key);
     this.#closed.abort(closed());
+    this.#idleTimer?.cancel();
     await Promise.all([...this.#connections].map((connection) => connection.close()));
   }
 
@@ -158,12 +170,29 @@ export class Pool {
   #takeIdle(): Connection | undefined {
     this.#closed.signal.throwIfAborted();
     for (let one = this.#idle.pop(); one !== undefined; one = this.#idle.pop()) {
-      if (one.isOpen) return one;
+      if (one.connection.isOpen) return one.connection;
     }
     for (const one of this.#connections) {
       if (!one.isOpen && !one.isCancelling) this.#connections.delete(one);
     }
     return undefined;
+  }
+
+  /** Closes the connections that were unused for `IDLE_MS`, and sets the timer for the next. */
+  #closeUnused(): void {
+    const { clock } = this.#node;
+    this.#idleTimer = undefined;
+    while (this.#idle.length + this.#busy > 1 && !this.#closed.signal.aborted) {
+      const [oldest] = this.#idle;
+      if (oldest === undefined) return;
+      const leftMs = oldest.since + IDLE_MS - clock.now();
+      if (leftMs > 0) {
+        this.#idleTimer = clock.setTimer(() => this.#closeUnused(), leftMs);
+        return;
+      }
+      this.#idle.shift();
+      void oldest.connection.close(); // it never rejects
+    }
   }
 
   /** Tries each server once, beginning with the one that worked last. */
@@ -199,7 +228,7 @@ export class Pool {
     }
     if (lost !== undefined) {
       // The idle connections are probably lost too, and each would need a timeout to show it.
-      for (const connection of this.#idle) connection.destroy();
+      for (const { connection } of this.#idle) connection.destroy();
       const { servers } = this.#options;
       this.#serverIndex = (servers.indexOf(lost.server) + 1) % servers.length;
     }
