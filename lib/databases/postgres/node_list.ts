@@ -28,6 +28,10 @@ const RUNNING = "interval '5 s'";
 /** How many heartbeats of a node that is no member lead to a warning. Gossip is faster. */
 const STRANGER_HEARTBEATS = 4;
 
+/** The advice for a node that already joins all that it can, since it has a {@link Listing}. */
+export const ADVICE_FOR_OTHER_NODE =
+  "stop the other node, or start it with the release and the cluster options of this one";
+
 /** How a node with `discovery` is reached. */
 export interface Listing {
   readonly cluster: string;
@@ -113,10 +117,12 @@ export class NodeList {
     if (found === undefined || this.#hasWarned) return;
     this.#hasWarned = true;
     const { address, schemaName: schema } = this.#client.options;
+    const advice = this.listing === undefined
+      ? 'join the nodes with addr: "storage", or with "discovery" if they reach each other'
+      : ADVICE_FOR_OTHER_NODE;
     this.#node.logger.warn(
       "another cluster uses the same storage, so timers of entities may run twice and only one " +
-        'cluster can open a queue: join the nodes with addr: "storage", or with "discovery" if ' +
-        'they reach each other, or give each cluster its own "schema"',
+        `cluster can open a queue: ${advice}, or give each cluster its own "schema"`,
       { address, schema, nodeId: found[0] },
     );
   }

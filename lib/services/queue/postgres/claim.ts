@@ -22,6 +22,7 @@
  */
 
 import { bytesOfName } from "../../../databases/postgres/names.ts";
+import { ADVICE_FOR_OTHER_NODE } from "../../../databases/postgres/node_list.ts";
 import type { Statement } from "../../../databases/postgres/statement.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
@@ -67,7 +68,7 @@ export async function claimBucket(
   await holder.announce();
   const [former] = await client.read<BucketRow & { readonly held: boolean }>(find);
   if (former?.held && former.node !== nodeId && !opening.isGone(former.node)) {
-    throw inUse(opening, former.node);
+    throw inUse(holder, opening, former.node);
   }
   // Only the claim that was checked is replaced, so a try that arrives late takes nothing back.
   const { results } = await client.write([[
@@ -83,15 +84,17 @@ export async function claimBucket(
   ], find]);
   const row = results[1]?.rows[0] as unknown as BucketRow | undefined; // the columns of the table
   if (row?.holder === holder.id && row.claim === claim) return row;
-  throw inUse(opening, row?.node ?? nodeId);
+  throw inUse(holder, opening, row?.node ?? nodeId);
 }
 
-function inUse(opening: BucketOpening, nodeId: string): Error {
+function inUse(holder: Holder, opening: BucketOpening, nodeId: string): Error {
+  const advice = holder.shared.nodes.listing === undefined
+    ? 'shut it down or join its cluster; nodes that cannot reach each other form one with addr: "storage"'
+    : ADVICE_FOR_OTHER_NODE;
   return storageError("open", opening, {
     kind: "storage-in-use",
     retryable: true,
     nodeId,
-    state: `node "${nodeId}" has it open, shut it down or join its cluster; nodes that cannot ` +
-      'reach each other form one with addr: "storage"',
+    state: `node "${nodeId}" has it open, ${advice}`,
   });
 }
