@@ -9,10 +9,11 @@ import { formatHostPort, isWildcardHost, parseHostPort, withListenHost } from ".
 import { asError } from "../base/errors.ts";
 import { looksLikeUrl } from "../actors/wire/node_url.ts";
 import { TRANSPORT_NAMES } from "../actors/system/options/named_transports.ts";
+import type { Discovery } from "../actors/system/options/discovery_options.ts";
 import type { InitOptions } from "../actors/system/options/init_options.ts";
 import { seedsIn, variableOptions } from "../actors/system/options/environment_options.ts";
 import { hasStorageLinks, STORAGE_ADDRESS } from "../actors/system/options/storage_links.ts";
-import { settingOf } from "../base/platform/environment.ts";
+import { type Environment, settingOf } from "../base/platform/environment.ts";
 import { consoleLogger } from "../base/platform/logger.ts";
 import { decodeText } from "../base/platform/text_decoding.ts";
 import type { Arguments, Flags } from "./arguments.ts";
@@ -56,18 +57,10 @@ export const COMMON_FLAGS: Flags = {
 export async function clusterOptions(args: Arguments, terminal: Terminal): Promise<InitOptions> {
   const { environment, clock } = terminal;
   const variables = variableOptions(environment);
-  const [headAddr, cluster, file] = ["head", "cluster", "passphrase-file"].map((name) =>
-    args.text(name)
-  );
-  const named = args.all("seed").flatMap(seedsIn);
-  const seeds = named.length > 0 || headAddr !== undefined ? named : [...variables.seeds ?? []];
-  const hasWay = seeds.length > 0 || headAddr !== undefined || args.has("discovery");
-  if (!hasWay && (args.text("addr") ?? variables.addr) === STORAGE_ADDRESS) {
-    seeds.push(STORAGE_ADDRESS);
-  }
+  const { seeds, headAddr, discovery } = entranceIn(args, environment);
+  const cluster = args.text("cluster");
+  const file = args.text("passphrase-file");
   const storage = hasStorageLinks({ seeds }) ? settingOf(environment, "PULSING_STORAGE") : "";
-  const discovery = args.text("discovery") ??
-    (headAddr === undefined ? variables.discovery : undefined);
   const passphrase = file === undefined
     ? variables.passphrase
     : await readSecret("passphrase", file, terminal);
@@ -102,6 +95,34 @@ export async function visitorOptions(args: Arguments, terminal: Terminal): Promi
   const { host, port } = parseHostPort(withListenHost(addr));
   const seed = formatHostPort({ host: isWildcardHost(host) ? "localhost" : host, port });
   return { ...options, seeds: [port === 0 ? DEFAULT_ADDRESS : seed] };
+}
+
+/**
+ * The database in which a visitor looks for the nodes, as the user has written it; `undefined` if
+ * the visitor dials an address.
+ */
+export function databaseIn(args: Arguments, environment: Environment): Discovery | undefined {
+  const { seeds, headAddr, discovery } = entranceIn(args, environment);
+  if (hasStorageLinks({ seeds })) return settingOf(environment, "PULSING_STORAGE");
+  return seeds.length === 0 && headAddr === undefined ? discovery : undefined;
+}
+
+/** Reads the ways into the cluster. */
+function entranceIn(
+  args: Arguments,
+  environment: Environment,
+): { seeds: string[]; headAddr: string | undefined; discovery: Discovery | undefined } {
+  const variables = variableOptions(environment);
+  const headAddr = args.text("head");
+  const named = args.all("seed").flatMap(seedsIn);
+  const seeds = named.length > 0 || headAddr !== undefined ? named : [...variables.seeds ?? []];
+  const hasWay = seeds.length > 0 || headAddr !== undefined || args.has("discovery");
+  if (!hasWay && (args.text("addr") ?? variables.addr) === STORAGE_ADDRESS) {
+    seeds.push(STORAGE_ADDRESS);
+  }
+  const discovery = args.text("discovery") ??
+    (headAddr === undefined ? variables.discovery : undefined);
+  return { seeds, headAddr, discovery };
 }
 
 /** Reads a file that must not be empty, without its last line break. */

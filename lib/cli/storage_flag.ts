@@ -9,7 +9,9 @@ import type { StorageOptions } from "../base/contracts/storage_options.ts";
 import { asError } from "../base/errors.ts";
 import { readStorage } from "../actors/system/options/default_storage.ts";
 import { type Environment, settingOf } from "../base/platform/environment.ts";
+import { postgresOptions } from "../databases/postgres/options.ts";
 import { type Arguments, type Flags, misused } from "./arguments.ts";
+import { databaseIn } from "./cluster_options.ts";
 import type { CommandVisitor } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
 
@@ -36,11 +38,29 @@ export async function storageIn(
   const other = OF_CLUSTERS.find((flag) => args.has(flag));
   if (other !== undefined) throw misused("storage", `it uses no cluster, leave out --${other}`);
   const text = textIn(args.text("storage") ?? "", environment);
-  const storage = await readStorage(text.startsWith("{") ? objectIn(text) : text).catch((error) => {
+  const storage = await readStorage(text).catch((error) => {
     throw misused("storage", asError(error).message.replace(/^Cannot use .*PULSING_STORAGE: /, ""));
   });
   if (storage.backend !== "memory") return storage;
   throw misused("storage", 'only a running node has the data of "memory", name one with --seed');
+}
+
+/**
+ * A note about a PostgreSQL URL whose schema is ignored; `undefined` if there is none. A node logs
+ * this as a warning, but commands show no log.
+ */
+export async function schemaNote(
+  args: Arguments,
+  environment: Environment,
+): Promise<string | undefined> {
+  try {
+    const { backend, backendOptions = {} } = args.has("storage")
+      ? await storageIn(args, environment)
+      : await readStorage(databaseIn(args, environment) ?? "memory");
+    return backend === "postgres" ? postgresOptions(backendOptions).schemaWarning : undefined;
+  } catch {
+    return undefined; // the visit that follows reports wrong options
+  }
 }
 
 /** The error for an action that only a node can carry out. */
@@ -76,12 +96,4 @@ function textIn(given: string, environment: Environment): string {
   const text = settingOf(environment, name);
   if (text === "") throw misused("storage", `${name} is not set`);
   return text;
-}
-
-function objectIn(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    throw misused("storage", "it is not valid JSON");
-  }
 }

@@ -14,6 +14,7 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { type Environment, systemEnvironment } from "../../base/platform/environment.ts";
+import { ignoredSchemaWarning } from "./ignored_schema.ts";
 import { bytesOfName, quoted } from "./names.ts";
 import { settingsIn } from "./url.ts";
 
@@ -131,6 +132,8 @@ export interface PostgresOptions {
   /** The name of the schema in quotes, ready for SQL. */
   readonly schema: string;
   readonly schemaName: string;
+  /** What to tell the user if the URL names another schema, which is ignored. */
+  readonly schemaWarning: string | undefined;
   /** How long to retry a request while the server is unavailable. */
   readonly retryForMs: number;
 }
@@ -167,7 +170,10 @@ export function postgresOptions(
     `${host.includes(":") ? `[${host}]` : host}:${port}`
   );
   const address = `${hosts.join()}/${pool.database}`;
-  return { pool, address, schema: quoted(schema), schemaName: schema, retryForMs };
+  const schemaWarning = options["schema"] === undefined
+    ? ignoredSchemaWarning(given, pool.serverOptions)
+    : undefined;
+  return { pool, address, schema: quoted(schema), schemaName: schema, schemaWarning, retryForMs };
 }
 
 function knownSettingsIn(url: string): Map<string, string> {

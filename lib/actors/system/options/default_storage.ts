@@ -33,9 +33,11 @@ const NATS_FORM = '"nats://user:password@host:port", with the password through e
 
 const nats = new LateModule(() => import("../../../databases/nats/options.ts"));
 const postgres = new LateModule(() => import("../../../databases/postgres/options.ts"));
+const schemas = new LateModule(() => import("../../../databases/postgres/ignored_schema.ts"));
 
 /**
  * Checks the option, and returns it as an object with a `backend`. It opens no file or connection.
+ * A text is a URL, or such an object as JSON.
  *
  * @throws {TypeError | RangeError} The value is wrong, or one of its `backendOptions` is.
  */
@@ -47,7 +49,10 @@ export async function readStorage(
   const { backend, backendOptions = {} } = storage;
   checkFolderPath('"storage" or PULSING_STORAGE', storage.storagePath, logger);
   if (backend === "nats") (await nats.load()).natsOptions(backendOptions);
-  if (backend === "postgres") (await postgres.load()).postgresOptions(backendOptions);
+  if (backend === "postgres") {
+    const options = (await postgres.load()).postgresOptions(backendOptions);
+    (await schemas.load()).logIgnoredSchema(options, logger);
+  }
   return storage;
 }
 
@@ -64,12 +69,22 @@ function fromObject(given: StorageOptions): StorageOptions {
 
 function fromText(text: string): StorageOptions {
   if (text === "memory") return { backend: "memory" };
+  if (/^'?\{/.test(text)) return fromObject(objectIn(text));
   if (isPostgresUrl(text)) return { backend: "postgres", backendOptions: { url: text } };
   if (NATS_START.test(text)) return { backend: "nats", backendOptions: natsOptionsIn(text) };
   // Other tools disagree on whether "sqlite:///data" is absolute, and ":memory:" is not a folder.
   const [, storagePath] = /^sqlite:(?!\/\/|:)(\S.*)$/i.exec(text) ?? [];
   if (storagePath !== undefined) return { backend: "sqlite", storagePath };
   throw wrong('"memory", "sqlite:./folder", "sqlite:/folder", "postgresql://…" or "nats://…"');
+}
+
+/** `docker run --env-file` keeps the single quotes that a shell needs around JSON. */
+function objectIn(json: string): StorageOptions {
+  try {
+    return JSON.parse(json.replace(/^'(.*)'$/s, "$1"));
+  } catch { // its message quotes the text
+    throw wrong('valid JSON after "{"; a shell needs single quotes around it');
+  }
 }
 
 /** The NATS client ignores the scheme and the credentials of a URL, so they become options. */
