@@ -13,7 +13,7 @@ import { setTimeout } from "node:timers/promises";
 import { freePort } from "../../transports/loopback.ts";
 import type { Command, Files, Project } from "../install/project.ts";
 import { BUN, DENO, NODE } from "../install/sources.ts";
-import { commandOf, filesOf, replaced, SHOP } from "./page.ts";
+import { commandOf, filesOf, replaced, SHOP, SIGTERM } from "./page.ts";
 import { Server } from "./server.ts";
 
 /** What runs the commands that the page gives for Node. */
@@ -31,6 +31,8 @@ export interface Recipe {
   readonly hostOption: "host" | "hostname";
   /** The files that a new project of the framework has. */
   readonly scaffold?: Files;
+  /** The files that pass all other paths to `placeOrder`, unless its server does that anyway. */
+  readonly otherPaths?: Files;
 }
 
 const INSTALLED = ["node_modules", "package.json", "package-lock.json"];
@@ -68,7 +70,7 @@ export class App {
     const app = new App(project, recipe, runtime, port);
     clear(project);
     project.write({ ...recipe.scaffold, ...filesOf("The data folder") });
-    project.write({ [recipe.shop]: withGates(SHOP) });
+    project.write({ [recipe.shop]: withGates(SHOP), "sigterm.mjs": SIGTERM });
     for (const [path, text] of Object.entries(filesOf(recipe.heading))) {
       const local = text
         .replace("port: 3000", `port: ${port}, ${recipe.hostOption}: "127.0.0.1"`)
@@ -119,10 +121,10 @@ export class App {
     return new Server(this.project, commandOn(this.#runtime, local), this.#port);
   }
 
-  /** Saves the shared module with one change. */
-  async edit(part: string, replacement: string): Promise<void> {
+  /** Saves a file, by default the shared module, with one change. */
+  async edit(part: string, replacement: string, file: string = this.#recipe.shop): Promise<void> {
     await setTimeout(BETWEEN_SAVES_MS);
-    const path = join(this.project.path, this.#recipe.shop);
+    const path = join(this.project.path, file);
     writeFileSync(path, replaced(readFileSync(path, "utf8"), part, replacement));
   }
 

@@ -1,8 +1,15 @@
 /**
  * Builds the apps of docs/apps.md from its code blocks and `npm pack`, and edits and stops them.
  *
- * The short form leaves out Next.js, SvelteKit, vitest and `deno serve`.
+ * The short form leaves out Express, Next.js, SvelteKit, vitest and `deno serve`.
  * Needs npm, git and POSIX signals, and the long form Chromium.
+ *
+ * A block is a file if its first line is a comment with a path. In development the check edits the
+ * apps, and uses the chat. In production it sends them SIGTERM during a request, an upload and a
+ * step, and under load.
+ *
+ * The versions of the frameworks are pinned here. Update docs/reference/runtimes.md#frameworks with
+ * them.
  *
  * @module
  */
@@ -23,16 +30,20 @@ import { App, clear, commandOn, type Recipe, type Runtime, type Work } from "./a
 import { assertChats } from "./next_chat.ts";
 import { commandOf, filesOf, replaced, SHOP } from "./page.ts";
 import type { Server } from "./server.ts";
+import { addStreams, assertEndsStreams, SUPPORT } from "./streams.ts";
 
+const AI = { "ai": "7.1.5" };
 const FRAMEWORKS = {
+  ...AI,
   "@ai-sdk/openai-compatible": "3.0.103",
   "@ai-sdk/react": "4.0.192",
+  "@hono/node-server": "2.2.0",
   "@sveltejs/adapter-node": "6.0.6",
   "@sveltejs/kit": "3.7.0",
   "@sveltejs/vite-plugin-svelte": "7.4.0",
   "@types/node": "26.6.12",
   "@types/react": "19.3.4",
-  "ai": "7.1.5",
+  "express": "5.3.0",
   "next": "16.5.3",
   "react": "19.3.1",
   "react-dom": "19.3.1",
@@ -44,7 +55,20 @@ const FRAMEWORKS = {
 
 const DENO_SERVE: Recipe = { heading: "Deno.serve", shop: "shop.ts", hostOption: "hostname" };
 const BUN_SERVE: Recipe = { heading: "Bun.serve", shop: "shop.ts", hostOption: "hostname" };
-const NEXT: Recipe = { heading: "Next.js", shop: "shop.ts", hostOption: "host" };
+const EXPRESS: Recipe = {
+  heading: "Express and node:http",
+  shop: "shop.ts",
+  hostOption: "host",
+  scaffold: { "auth.ts": 'export const userOf = () => "ann";', "support.ts": SUPPORT },
+};
+const NEXT: Recipe = {
+  heading: "Next.js",
+  shop: "shop.ts",
+  hostOption: "host",
+  otherPaths: {
+    "app/[...path]/route.ts": 'export { placeOrder as GET, placeOrder as POST } from "../../shop";',
+  },
+};
 const SVELTEKIT: Recipe = {
   heading: "SvelteKit",
   shop: "src/lib/server/shop.ts",
@@ -54,6 +78,10 @@ const SVELTEKIT: Recipe = {
     // A prerendered page makes the build call the hook `init`.
     "src/routes/+page.svelte": "<h1>Shop</h1>",
     "src/routes/+page.ts": "export const prerender = true;",
+  },
+  otherPaths: {
+    "src/routes/[...path]/+server.ts": `import { placeOrder } from "../../lib/server/shop";
+      export const fallback = ({ request }: { request: Request }) => placeOrder(request);`,
   },
 };
 
@@ -75,7 +103,7 @@ const check = groupWith({ name: "apps" }, async (stack) => {
     PATH: dirname(NODE) + delimiter + process.env.PATH,
   };
   const sources = stack.use(new Sources(folder.path, env));
-  return await sources.installed("npm", "tarball", isLong ? FRAMEWORKS : {});
+  return await sources.installed("npm", "tarball", isLong ? FRAMEWORKS : AI);
 });
 
 checkRecipe(DENO_SERVE, "Deno");
@@ -86,6 +114,8 @@ if (isLong) {
   checkTests("Node");
   checkDenoServe();
   for (const runtime of ["Node", "Bun", "Deno"] as const) {
+    checkProduction(EXPRESS, runtime);
+    checkNodeHttp(runtime);
     checkRecipe(NEXT, runtime);
     checkRecipe(SVELTEKIT, runtime);
     checkChat(runtime);
@@ -103,18 +133,40 @@ function checkRecipe(recipe: Recipe, runtime: Runtime): void {
     const untracked = await project.run("git", "ls-files", "-o", "--exclude-standard", "*.sqlite*");
     assert.equal(untracked, "");
   });
+  checkProduction(recipe, runtime);
+}
+
+function checkProduction(recipe: Recipe, runtime: Runtime): void {
+  const name = `${recipe.heading} on ${runtime}`;
   check(`${name} finishes its work at SIGTERM in production, and resumes runs`, async (project) => {
     const app = await App.create(project, recipe, runtime);
+    await addStreams(app, recipe);
+    if (recipe === EXPRESS) await app.edit('post("/orders"', 'all("/*path"', "server.mjs");
     if (recipe === NEXT || recipe === SVELTEKIT) await app.build();
     assert.ok(!existsSync(join(project.path, "data")), "the build has started a system");
     await assertFinishesStep(app);
     await assertFinishesRequest(app);
     await assertFinishesUpload(app);
+    await assertEndsStreams(app);
     await assertResumes(app);
     await assertEndsUnderLoad(app);
     await assertFailsToStart(app);
     if (recipe === NEXT && runtime === "Node") await assertNextStartCutsSteps(app);
   });
+}
+
+function checkNodeHttp(runtime: Runtime): void {
+  check(
+    `node:http on ${runtime} serves a chat, and ends its streams at SIGTERM`,
+    async (project) => {
+      const app = await App.create(project, EXPRESS, runtime);
+      await addStreams(app, EXPRESS);
+      const listener = `(request, response) =>
+      (request.url.startsWith("/api/chat") ? serveChat : adapt(placeOrder))(request, response)`;
+      await app.edit("createServer(app)", `createServer(${listener})`, "server.mjs");
+      await assertEndsStreams(app);
+    },
+  );
 }
 
 function checkChat(runtime: Runtime): void {

@@ -13,6 +13,9 @@ const PAGE = readFileSync(`${ROOT}docs/apps.md`, "utf8").replaceAll("\r\n", "\n"
 /** The module that all apps share. */
 export const SHOP: string = filesOf("In your app")["shop.ts"]!;
 
+/** The module that all servers of `node:http` share. */
+export const SIGTERM: string = filesOf("Express and node:http")["sigterm.mjs"]!;
+
 /** The blocks below a heading whose first line is a comment with a path, by that path. */
 export function filesOf(heading: string): Record<string, string> {
   const blocks = sectionOf(heading).matchAll(/^```\w.*\n(?:\/\/|#) (\S+)\n([^]*?)^```$/gm);
