@@ -18,6 +18,8 @@ export type StorageUse =
   /** The command's own system opens these stored classes and queues, read-only. */
   | {
     readonly kind: "read";
+    /** Reads this storage directly, also without the flag. */
+    readonly storage?: StorageOptions;
     readonly classes?: (stored: StoredNames) => readonly string[];
     readonly queues?: (stored: StoredNames) => readonly string[];
   }
@@ -73,6 +75,11 @@ export interface Command {
   readonly summary: string;
   readonly details: string;
   readonly flags: Flags;
+  /**
+   * When the command writes a file or changes data: always, or with one of these flags. It then
+   * exits with 0 only if it has finished, and says what it leaves behind if it is cut short.
+   */
+  readonly changes?: "always" | readonly string[];
   /** Command lines without `pulsing`, by what they do. */
   readonly examples: Readonly<Record<string, string>>;
   /** Returning nothing means `"ok"`. */

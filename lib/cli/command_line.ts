@@ -14,6 +14,7 @@ import type { Command, StorageUse } from "./command.ts";
 import { COMMANDS } from "./commands/all_commands.ts";
 import {
   COMMON_FLAGS,
+  databaseIn,
   DEFAULT_ADDRESS,
   DEFAULT_TIMEOUT_MS,
   visitorOptions,
@@ -22,13 +23,15 @@ import {
   CommandError,
   dialFailures,
   EXIT,
+  isCutShort,
   type Outcome,
   outcomeOf,
   OUTPUT_CLOSED,
+  UNCHANGED,
 } from "./exit_codes.ts";
 import { helpOf, overview } from "./help.ts";
 import { Output } from "./output.ts";
-import { STORAGE_FLAG } from "./storage_flag.ts";
+import { schemaNote, STORAGE_FLAG } from "./storage_flag.ts";
 import type { Terminal } from "./terminal.ts";
 import { VERSION } from "./version.ts";
 import { visit } from "../actors/system/visitor.ts";
@@ -39,6 +42,13 @@ const NO_NODE =
   "Name a running node with --seed or PULSING_SEEDS, or use --seed storage for nodes with that " +
   "address. If your program has no address, " +
   `start it with PULSING_ADDR=${DEFAULT_ADDRESS}, or with PULSING_DASHBOARD=7790 for the live page.`;
+const NO_LISTED_NODE =
+  "Start an instance of the app, or check that it has this database, schema and --cluster. " +
+  "While none runs, --storage works on the stored data.";
+
+const UNCERTAIN = "The change may be made in full, in part or not at all. " +
+  "Check that before you repeat the command.";
+const ONLY_UNREPORTED = "The command has finished its work. Only its report is missing.";
 
 /** Runs a command line and returns its exit code. Failures are printed, not thrown. */
 export async function runCommandLine(
@@ -54,27 +64,46 @@ export async function runCommandLine(
   const name = first === "help" ? second : first;
   const command = COMMANDS.find((one) => one.name === name);
   const output = new Output(terminal, has("json") ? "json" : has("text") ? "text" : undefined);
+  let args: Arguments | undefined;
   try {
     // After `--passphrase`, the unknown name may be the secret. `Arguments` refuses that flag.
     if (name !== undefined && !command && !has("passphrase")) throw unknownCommand(name);
-    const args = new Arguments(given, { ...known, ...command?.flags });
-    if (has("version")) {
-      await output.lines([[VERSION]]);
-      return EXIT.ok;
-    }
-    if (command && first !== "help" && !has("help")) {
-      return EXIT[await run(command, args, terminal, output)];
-    }
+    args = new Arguments(given, { ...known, ...command?.flags });
     const width = Math.min(output.width, MAX_HELP_WIDTH);
-    await output.lines(command ? helpOf(command, width) : overview(COMMANDS, width));
-    return EXIT.ok;
+    let outcome: Outcome = "ok";
+    if (has("version")) await output.lines([[VERSION]]);
+    else if (command && first !== "help" && !has("help")) {
+      outcome = await run(command, args, terminal, output);
+    } else await output.lines(command ? helpOf(command, width) : overview(COMMANDS, width));
+    const failure = terminal.outputFailure?.();
+    if (failure === undefined || failure === OUTPUT_CLOSED) return EXIT[outcome];
+    output.leftBehind &&= outcome === "ok" ? ONLY_UNREPORTED : UNCERTAIN;
+    return EXIT[report(failure, output)];
   } catch (error) {
-    const { aborted, reason } = terminal.signal;
-    if (aborted) return reason === OUTPUT_CLOSED ? EXIT.ok : EXIT.interrupted;
-    const hint = hintFor(error, command);
-    output.error(error, hint, hint === NO_NODE ? { hint } : {});
+    if (terminal.signal.aborted) return EXIT[reportStop(error, terminal, output)];
+    let hint = hintFor(error, command);
+    const hasNoNode = hint === NO_NODE;
+    if (hasNoNode && args && databaseIn(args, terminal.environment)) hint = NO_LISTED_NODE;
+    if (hint === undefined && isCutShort(error)) return EXIT[report(error, output)];
+    output.error(error, hint, hasNoNode ? { hint } : {});
     return EXIT[outcomeOf(error)];
   }
+}
+
+/** Ctrl+C and a closed pipe are normal ends of a command that only reads, and need no message. */
+function reportStop(error: unknown, { signal: { reason } }: Terminal, output: Output): Outcome {
+  const isReading = output.leftBehind === undefined;
+  if (reason === OUTPUT_CLOSED && isReading) return "ok";
+  if (reason.name !== "AbortError") return report(isReading ? reason : error, output);
+  const interrupted = new CommandError("interrupted", "Cannot finish the command: it was stopped");
+  if (!isReading) report(error instanceof CommandError ? error : interrupted, output);
+  return "interrupted";
+}
+
+/** Prints an error with the state that the command leaves behind. */
+function report(error: unknown, output: Output): Outcome {
+  output.error(error, output.leftBehind, { hint: output.leftBehind });
+  return outcomeOf(error);
 }
 
 async function run(
@@ -88,14 +117,24 @@ async function run(
   checkWords(command, words.length);
   if (args.has("storage") && command.flags["storage"] === undefined) throw needsNode(command);
   const given = { args, terminal, timeoutMs: args.durationMs("timeout", DEFAULT_TIMEOUT_MS) };
+  const { changes = [] } = command;
+  if (changes === "always" || changes.some((flag) => args.has(flag))) output.leftBehind = UNCHANGED;
+  const connect = async (use: StorageUse) => {
+    if (!args.has("storage") && !("storage" in use)) {
+      return await visit(await visitorOptions(args, terminal), terminal.signal);
+    }
+    const { visitStorage } = await loadOutsideCalls(() => import("./stored_visit.ts"));
+    return await visitStorage({ ...given, output }, use);
+  };
+  let hasVisited = false;
   return await command.run({
     ...{ ...given, words, output },
     async visit(use: StorageUse = { kind: "read" }) {
-      if (!args.has("storage")) {
-        return await visit(await visitorOptions(args, terminal), terminal.signal);
-      }
-      const { visitStorage } = await loadOutsideCalls(() => import("./stored_visit.ts"));
-      return await visitStorage(given, use);
+      if (!hasVisited) output.note(await schemaNote(args, terminal.environment));
+      hasVisited = true;
+      const visitor = await connect(use);
+      if (output.leftBehind === UNCHANGED && !("storage" in use)) output.leftBehind = UNCERTAIN;
+      return visitor;
     },
   }) ?? "ok";
 }

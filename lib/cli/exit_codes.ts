@@ -20,6 +20,9 @@ export type Outcome = keyof typeof EXIT;
 /** The reason of the terminal's signal when a reader such as `head` has had enough. */
 export const OUTPUT_CLOSED: Error = new Error("Cannot write the output: its reader has gone");
 
+/** What a command leaves behind before its first change. */
+export const UNCHANGED = "Nothing has been changed.";
+
 const OUTCOMES: ReadonlyMap<ErrorKind, Outcome> = new Map<ErrorKind, Outcome>([
   ["join-failed", "unreachable"],
   ["node-unreachable", "unreachable"],
@@ -40,6 +43,15 @@ export class CommandError extends Error {
     super(message);
     this.kind = kind;
   }
+}
+
+/** A file cannot be opened, read or written. */
+export class FileError extends CommandError {}
+
+/** Whether the work has broken off at an unknown point, as opposed to being refused. */
+export function isCutShort(error: unknown): boolean {
+  return error instanceof FileError || isPulsingError(error, "storage-failed") ||
+    ["timeout", "unreachable"].includes(outcomeOf(error));
 }
 
 /** The outcome of a command that has thrown. */

@@ -15,6 +15,11 @@ import { type Line, paint, textOf } from "./text/style.ts";
 /** The output of one command. Text that comes from the cluster cannot control the terminal. */
 export class Output {
   readonly isJson: boolean;
+  /**
+   * The state in which the command leaves files and data if it is cut short now. It is printed
+   * with the error. A command that only reads has none.
+   */
+  leftBehind: string | undefined = undefined;
   readonly #terminal: Terminal;
   readonly #hasColours: boolean;
 

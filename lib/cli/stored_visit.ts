@@ -17,14 +17,16 @@ import { untilAborted } from "../actors/system/services/waiting.ts";
 import { consoleLogger } from "../base/platform/logger.ts";
 import type { CommandVisitor, Invocation, StorageUse } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
+import { checkOwner } from "./machine/storage_owner.ts";
 import { storageIn } from "./storage_flag.ts";
 
-type Given = Pick<Invocation, "args" | "terminal" | "timeoutMs">;
+type Given = Pick<Invocation, "args" | "terminal" | "timeoutMs" | "output">;
 
 /** @throws {CommandError} The storage holds nothing, unless the command may create it. */
 export async function visitStorage(given: Given, use: StorageUse): Promise<CommandVisitor> {
   const { args, terminal: { clock, environment, signal } } = given;
-  const storage = await storageIn(args, environment);
+  const storage = use.kind === "read" && use.storage || await storageIn(args, environment);
+  if (use.kind !== "read") given.output.note(await checkOwner(storage, use.kind));
   const logger = consoleLogger(args.has("verbose") ? "debug" : "silent");
   const options = { clock, environment, logger, telemetry: false, shutdownOnSignal: false };
   // List the stored names with a system that has no `storage`, since one that has may create

@@ -18,12 +18,14 @@ export interface WindowSize {
 export interface Terminal {
   readonly clock: Clock;
   readonly environment: Environment;
-  /** Aborts at Ctrl+C, at SIGTERM, and when the reader of the output has gone. */
+  /** Aborts at Ctrl+C, at SIGTERM, and when the output cannot be written. */
   readonly signal: AbortSignal;
   /** The current size of the window; `undefined` if the output goes to a pipe or a file. */
   size(): WindowSize | undefined;
   /** Writes to the standard output. It waits for a slow reader, and never rejects. */
   write(text: string | Uint8Array): Promise<void>;
+  /** Why a write has failed: `OUTPUT_CLOSED`, or an error such as that of a full disk. */
+  outputFailure?(): Error | undefined;
   /** Writes to the standard error. */
   writeError(text: string): void;
   /** The width of the window that shows the standard error; `undefined` if none does. */

@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { gzipSync } from "node:zlib";
 import { BACKUP_FORMAT } from "../../lib/operations/backup/backup_format.ts";
 import { RestoreMark } from "../../lib/operations/backup/restore_mark.ts";
 import { RestoreTarget } from "../../lib/operations/backup/restore_target.ts";
@@ -75,6 +76,28 @@ test("an export, other bytes and a later format are refused before anything is w
     await assert.rejects(system.restore(bytes), { kind: "not-decodable", message });
   }
   assert.deepEqual(readdirSync(folder.path), []);
+});
+
+test("a backup or an export that was compressed or saved as text is refused with that cause", async () => {
+  await using system = await start("memory");
+  const notes = pul.entity(class Note {}, { system });
+  const asText = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
+  const forms: [(bytes: Uint8Array) => Uint8Array, RegExp][] = [
+    [(bytes) => gzipSync(bytes), /compressed with gzip, unpack it/],
+    [(bytes) => Buffer.from(asText(bytes).replaceAll("\n", "\r\n"), "latin1"), /as text.*CRLF/],
+    [(bytes) => Buffer.from(`\ufeff${asText(bytes)}`, "utf16le"), /as text.*UTF-16/],
+    [(bytes) => Buffer.from(`\ufeff${asText(bytes)}`, "utf16le").swap16(), /as text.*UTF-16/],
+    [(bytes) => Buffer.from(`\ufeff${asText(bytes)}`), /as text.*byte order mark/],
+    [() => Buffer.from("28b52ffd0458", "hex"), /zstd/],
+    [() => Buffer.from("fd377a585a00", "hex"), /xz/],
+    [() => Buffer.from("425a68393141", "hex"), /bzip2/],
+    [() => Buffer.from("504b03041400", "hex"), /zip archive/],
+  ];
+  const exported = await bytesOf(notes.export());
+  for (const [change, message] of forms) {
+    await assert.rejects(system.restore(change(VERSION_1)), { kind: "not-decodable", message });
+    await assert.rejects(notes.import(change(exported)), { kind: "not-decodable", message });
+  }
 });
 
 test("a restore refuses a storage with data or an open queue, and changes nothing there", async () => {

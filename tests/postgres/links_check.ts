@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { randomBytes } from "node:crypto";
 import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
 import { PostgresPacketTable } from "../../lib/databases/postgres/packet_table.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
@@ -10,6 +11,7 @@ import type { LogEntry } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Endpoint } from "./endpoint.ts";
 import { Counter, Nodes, PATIENT, storageAt } from "./nodes.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
@@ -107,6 +109,35 @@ test("links: visitors and the command reach the cluster, and nodes with a port s
   const withPort = await nodes.start({ discovery: storage });
   const staging = await nodes.start({ addr: "storage", storage, cluster: "staging" });
   assert.deepEqual([member, withPort, staging].map(sizeOf), [1, 1, 1]);
+});
+
+test("links: a backup and an export read the database, and know what is stored elsewhere", async () => {
+  await using server = await PostgresProcess.start();
+  await using folder = await temporaryFolder();
+  await using nodes = new Nodes();
+  const system = await nodes.start({ addr: "storage", storage: server.url });
+  class Album {
+    state = { photo: new Uint8Array() };
+    add() {
+      this.state.photo = new Uint8Array(randomBytes(200_000));
+    }
+  }
+  const albums = pul.entity(Album, { system });
+  for (let key = 0; key < 20; key++) await albums.at(`${key}`).add();
+  await pul.entity(Counter, { system, name: "Cache", backend: "memory" }).at("a").add();
+  await (await system.queue.write("mails")).put({ id: 1 });
+  await system.queue.write("ticks", { backend: "memory" });
+  await server.psql("ALTER TABLE pulsing.packets SET (autovacuum_enabled = off)");
+  const pulsing = inThisProcess({ PULSING_STORAGE: server.url, PULSING_SEEDS: "storage" });
+  const written = (command: string) => pulsing(`${command} ${folder.path}/file`).values();
+
+  const [{ entities, records, leftOut }] = await written("backup");
+  assert.deepEqual([entities, records], [20, 1]);
+  assert.deepEqual(leftOut.map(({ name }: { name: string }) => name), ["Cache", "ticks"]);
+  assert.equal((await written("entity Album --export"))[0].entities, 20);
+  assert.equal((await written("entity Cache --export"))[0].entities, 1);
+  const large = await server.sql("SELECT WHERE pg_total_relation_size('pulsing.packets') > 2e6");
+  assert.deepEqual(large, []);
 });
 
 test('links: the output of "pulsing sql" is all that a role needs, and others get no access', async () => {

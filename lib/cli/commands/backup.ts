@@ -12,11 +12,12 @@ import { backupCode } from "../../actors/system/services/lazy_backups.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
 import { untilAborted } from "../../actors/system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";
-import { CommandError } from "../exit_codes.ts";
-import { openInput, withFile, writeWhole } from "../machine/files.ts";
+import { isStandardOutput, writeTo } from "../destination.ts";
+import { openInput, withFile } from "../machine/files.ts";
 import type { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
 import { STORAGE_FLAG } from "../storage_flag.ts";
+import { MAY_BE_HELD } from "./hold.ts";
 
 const OWN_MOMENTS = "This storage has no snapshot across classes and queues, so each has its own " +
   "moment. To make them agree, stop your users' traffic and use --hold.";
@@ -35,16 +36,15 @@ export const backup: Command = {
     hold: { help: "For a move: hold all work, wait for running steps and jobs, and leave it held" },
     ...STORAGE_FLAG,
   },
+  changes: "always",
   examples: {
     "Back up a running app": "backup app.backup",
     "Back up an app that is down, or has no address": "backup app.backup --storage sqlite:./data",
     "Begin a move": "backup app.backup --hold",
   },
   async run(invocation) {
-    const { args, words: [path = ""], terminal, output } = invocation;
-    if (path === "-" && terminal.size() !== undefined) {
-      throw new CommandError("usage", "Cannot back up to a terminal: name a file, or use a pipe");
-    }
+    const { args, words: [path = ""], output } = invocation;
+    const isPiped = isStandardOutput(path, "back up", invocation);
     let summary: BackupSummary | undefined;
     {
       using progress = new Progress(invocation);
@@ -52,11 +52,10 @@ export const backup: Command = {
         summary = now;
         progress.show(described(now), NaN);
       });
-      if (path !== "-") await withFile("write", path, writeWhole(path, chunks));
-      else for await (const chunk of chunks) await terminal.write(chunk);
+      await writeTo(path, chunks, invocation);
     }
     const done = summary as BackupSummary; // a backup has at least its head
-    if (path === "-") output.note(`Backed up ${described(done)}.`);
+    if (isPiped) output.note(`Backed up ${described(done)}.`);
     else await output.result(done, () => [[`Backed up ${described(done)} to "${path}".`]]);
     noteLeftOut(output, done);
     if (!done.isOneMoment && !args.has("hold")) output.note(OWN_MOMENTS);
@@ -70,6 +69,7 @@ export const restore: Command = {
   details: 'The storage is then held until "pulsing resume". A cut or damaged file leaves it ' +
     'empty. If the command is killed, run it again. "-" is the standard input.',
   flags: STORAGE_FLAG,
+  changes: "always",
   examples: {
     "Restore into the storage of PULSING_STORAGE": "restore app.backup --storage env",
     "Make a copy to look at": "restore app.backup --storage sqlite:./copy",
@@ -78,6 +78,7 @@ export const restore: Command = {
     const { words: [path = ""], terminal, output, visit } = invocation;
     await using file = path === "-" ? undefined : await withFile("read", path, openInput(path));
     await using visitor = await visit({ kind: "create" });
+    output.leftBehind = "The restore has not finished. Run it again before the app starts.";
     const progress = new Progress(invocation);
     const restoring = visitor.system.restore(file?.chunks ?? terminal.input(), {
       signal: terminal.signal,
@@ -104,6 +105,7 @@ async function* chunksOf(
   if (args.has("hold")) {
     await using holder = await visit({ kind: "write" });
     output.note(HOLDING);
+    output.leftBehind += ` ${MAY_BE_HELD}`;
     const onBusy = () => progress.show("Waiting for running steps and jobs", NaN);
     await untilAborted(holdUntilIdle(hostOf(holder.system), onBusy, signal), signal);
     progress.clear();

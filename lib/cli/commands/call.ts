@@ -10,7 +10,7 @@ import { findActor } from "../../operations/queries/node_lookup.ts";
 import { isStream } from "../../operations/queries/plain_value.ts";
 import { timeLimit } from "../../operations/queries/timeout_signal.ts";
 import type { Command, Invocation } from "../command.ts";
-import { outcomeOf } from "../exit_codes.ts";
+import { isCutShort, outcomeOf } from "../exit_codes.ts";
 import { explanationOf, factsOf } from "../failed_call.ts";
 import { wholeValuesOf } from "../input_values.ts";
 
@@ -27,6 +27,7 @@ export const call: Command = {
     wait: { value: "time", help: "Wait this long for an actor with the name to appear" },
     raw: { help: "Print strings without quotes and line breaks" },
   },
+  changes: "always",
   examples: {
     "Call a method": "call counter add 5",
     "Pass an object": `call orders place '{"item": "tea", "amount": 2}'`,
@@ -59,6 +60,7 @@ export const call: Command = {
       const { system } = visitor;
       const facts = await factsOf(error, { system, actor, method, timeoutMs, signal });
       signal.throwIfAborted();
+      if (isCutShort(error) && Object.keys(facts).length === 0) throw error;
       invocation.output.error(error, explanationOf(error, facts), facts);
       return outcomeOf(error);
     }
@@ -67,11 +69,12 @@ export const call: Command = {
 
 async function print(answer: unknown, { args, output, terminal }: Invocation): Promise<void> {
   if (answer === undefined && !output.isJson) return;
+  if (isStream(answer)) output.leftBehind = undefined; // its reader may stop at any item
   const isRaw = args.has("raw");
   try {
     for await (const item of isStream(answer) ? answer : [answer]) {
       await (isRaw ? output.raw(item) : output.value(item));
-      terminal.signal.throwIfAborted();
+      if (isStream(answer)) terminal.signal.throwIfAborted();
     }
   } finally {
     if (isRaw && terminal.size() !== undefined) await terminal.write("\n");

@@ -62,6 +62,7 @@ export const calls: Command = {
     all: { help: "Include the calls of the runtime's own actors" },
     cancel: { value: "id", help: "Cancel the call with this id; may be repeated" },
   },
+  changes: ["cancel"],
   examples: {
     "See what has been running for longest": "calls",
     "Find out who has opened the streams of an actor": "calls prices --each",

@@ -30,10 +30,13 @@ import {
   PAGE_ITEMS,
 } from "../../operations/queries/stored_items.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
 import { type Action, chooseAction } from "../action.ts";
-import { type Command, type Invocation, withoutHosts } from "../command.ts";
-import { CommandError } from "../exit_codes.ts";
-import { openInput, withFile, writeWhole } from "../machine/files.ts";
+import { type Command, type CommandVisitor, type Invocation, withoutHosts } from "../command.ts";
+import { isStandardOutput, writeTo } from "../destination.ts";
+import { CommandError, UNCHANGED } from "../exit_codes.ts";
+import { openInput, withFile } from "../machine/files.ts";
 import { Progress } from "../progress.ts";
 import { notInStorage, STORAGE_FLAG } from "../storage_flag.ts";
 import { figure } from "../text/cluster_tables.ts";
@@ -97,6 +100,7 @@ export const entity: Command = {
     },
     ...STORAGE_FLAG,
   },
+  changes: ["delete", "export", "import"],
   examples: {
     "List the keys of one tenant": "entity Chat --prefix acme",
     "Look at a state": "entity Chat ann",
@@ -222,14 +226,15 @@ async function remove(
 }
 
 async function exportTo(found: Found): Promise<void> {
-  const { args, name, system, entities, output, terminal, timeoutMs } = found;
+  const { args, name, entities, output, terminal, timeoutMs } = found;
+  output.leftBehind = UNCHANGED;
   const path = args.text("export") ?? "";
-  if (path === "-" && terminal.size() !== undefined) {
-    throw new CommandError("usage", "Cannot export to a terminal: name a file, or use a pipe");
-  }
+  const isPiped = isStandardOutput(path, "export", found);
+  await using direct = await directVisit(found);
+  const { system } = direct ?? found;
   const call = { timeoutMs, signal: terminal.signal };
   const [{ awake = 0, asleep = 0 } = {}] = await entityClasses(system, call, (one) => one === name);
-  const keys = await exportedKeys(found);
+  const keys = await exportedKeys({ ...found, system });
   let done: TransferProgress = { entities: 0, bytes: 0 };
   {
     using progress = new Progress(found);
@@ -238,19 +243,28 @@ async function exportTo(found: Found): Promise<void> {
       const share = args.has("prefix") ? NaN : now.entities / (awake + asleep);
       progress.show(described(now), share);
     };
-    const chunks = entities.export({ ...keys, onProgress });
-    if (path !== "-") await withFile("write", path, writeWhole(path, chunks));
-    else for await (const chunk of chunks) await terminal.write(chunk);
+    await writeTo(path, entities.export({ ...keys, onProgress }), found);
   }
-  if (path === "-") output.note(`Exported ${described(done)}.`);
+  if (isPiped) output.note(`Exported ${described(done)}.`);
   else await output.result(done, () => [[`Exported ${described(done)} to "${path}".`]]);
+}
+
+/** Opens the class in the database that carries the links, so that it is not copied into them. */
+async function directVisit({ system, name, visit }: Found): Promise<CommandVisitor | undefined> {
+  const { linkedStorageOf } = await loadOutsideCalls(() =>
+    import("../../operations/backup/system_backups.ts")
+  );
+  const storage = await linkedStorageOf(hostOf(system), name);
+  return storage && await visit({ kind: "read", storage, classes: () => [name] });
 }
 
 async function importFrom(found: Found): Promise<void> {
   const { args, system, entities, output, terminal } = found;
   const path = args.text("import") ?? "";
   const from = args.text("from");
+  output.leftBehind = UNCHANGED;
   await using file = path === "-" ? undefined : await withFile("read", path, openInput(path));
+  output.leftBehind = "Some keys may be stored already. Repeat the command for the rest.";
   const progress = new Progress(found);
   const result = await withFile(
     "read",

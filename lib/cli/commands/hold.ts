@@ -26,6 +26,11 @@ const FLAGS: Flags = {
   ...STORAGE_FLAG,
 };
 
+/** What a command leaves behind once it has begun to hold. */
+export const MAY_BE_HELD =
+  'Work may be held: "pulsing status" shows it, and "pulsing resume" lifts the hold.';
+
+const HOLDING = "Holding, which takes up to 5 s. The hold stays, also after Ctrl+C.";
 const NOT_STORED = 'The nodes have no "storage" to keep the hold in, so it ends with the last one.';
 const ONLY_THE_VARIABLE = "The stored hold is lifted, so a node that starts without PULSING_HOLD " +
   'does this work. If that is not wanted, run "pulsing hold".';
@@ -38,6 +43,7 @@ export const hold: Command = {
     "The hold covers every node and outlasts restarts. The command takes 5 s, so that replicas " +
     "and visitors know it too.",
   flags: FLAGS,
+  changes: "always",
   examples: {
     "Hold all work": "hold",
     "Stop sending emails while the provider is down": "hold --queue emails",
@@ -47,6 +53,8 @@ export const hold: Command = {
     const { output, terminal: { signal }, visit } = invocation;
     const options = optionsIn(invocation);
     await using visitor = await visit({ kind: "write" });
+    output.note(HOLDING);
+    output.leftBehind = MAY_BE_HELD;
     const answers = await untilAborted(holding.hold(hostOf(visitor.system), options), signal);
     await show(output, answers, visitor);
     if (!answers.some(({ isStored }) => isStored)) output.note(NOT_STORED);
@@ -63,6 +71,7 @@ export const resume: Command = {
   details: "Without a name, it lifts all stored holds, also that of a restored storage. It never " +
     "lifts PULSING_HOLD.",
   flags: FLAGS,
+  changes: "always",
   examples: {
     "Let all work go on": "resume",
     "Send emails again": "resume --queue emails",
@@ -71,6 +80,7 @@ export const resume: Command = {
     const { output, terminal: { signal }, visit } = invocation;
     const options = optionsIn(invocation);
     await using visitor = await visit({ kind: "write" });
+    output.leftBehind = "Work may still be held, on some nodes or on all. Run the command again.";
     const answers = await untilAborted(holding.resume(hostOf(visitor.system), options), signal);
     await show(output, answers, visitor);
     const hasHeldProcess = answers.some(({ isProcessHeld }) => isProcessHeld);

@@ -62,6 +62,7 @@ export const queue: Command = {
     group: { value: "name", help: "The group of workers, for --failed and --retry" },
     ...STORAGE_FLAG,
   },
+  changes: ["put", "retry", "remove"],
   examples: {
     "See how far behind the workers are": "queue emails",
     "Look at ten records": "queue emails --read --limit 10",

@@ -12,6 +12,7 @@ import type { InitOptions } from "../../actors/system/options/init_options.ts";
 import { hasStorageLinks } from "../../actors/system/options/storage_links.ts";
 import type { PythonDeclaration, PythonOptions } from "../../actors/system/python_declaration.ts";
 import { python } from "../../actors/system/remote.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
 import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import { sleep } from "../../base/platform/clock.ts";
@@ -28,6 +29,7 @@ import {
   siblingOptions,
   untilEnd,
 } from "../member_node.ts";
+import { checkOwner } from "../machine/storage_owner.ts";
 import { checkModule, importModule } from "../machine/user_module.ts";
 import { isWatched, startWatched, watchSources } from "../machine/watched_process.ts";
 import {
@@ -106,6 +108,7 @@ async function host(invocation: Invocation, sources: readonly Source[]): Promise
   };
   await using _nodes = { [Symbol.asyncDispose]: drain };
   const system = await untilAborted(init(options), signal);
+  output.note(await checkOwner(hostOf(system).storage ?? {}, "serve"));
   for (const env of others) {
     const starting = actorSystem(siblingOptions(options, system.addr ?? "", siblings.length + 1));
     siblings.push({ system: await untilAborted(starting, signal), env });
@@ -177,10 +180,12 @@ async function watch(
   const onExit = () => {
     if (!signal.aborted) output.note("The node has ended. It starts again at the next change.");
   };
+  const onGap = (error: Error) => output.note(`Some folders are not watched: ${error.message}`);
+  const onError = (error: Error) => output.note(`The node has not started: ${error.message}`);
   while (!signal.aborted) {
     const change = Promise.withResolvers<string>();
-    using _sources = watchSources(sources.map(({ file }) => file), change.resolve);
-    await using _node = startWatched(onExit);
+    using _sources = watchSources(sources.map(({ file }) => file), change.resolve, onGap);
+    await using _node = startWatched(onExit, onError);
     output.note(`Restarting: ${await untilAborted(change.promise, signal)} has changed.`);
     await sleep(clock, SETTLE_MS, signal);
   }

@@ -2,6 +2,7 @@
 
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import type { Command } from "../command.ts";
+import { INCOMPLETE } from "../destination.ts";
 
 export const sql: Command = {
   name: "sql",
@@ -17,11 +18,15 @@ export const sql: Command = {
     },
     role: { value: "name", help: "Also grant this role the privileges that nodes need" },
   },
+  changes: "always",
   examples: {
     "Prepare a database for the role app": "sql --role app | psql -v ON_ERROR_STOP=1 $ADMIN_URL",
   },
-  async run({ args, terminal }) {
+  async run({ args, terminal, output }) {
     const { scriptOfAllParts } = await loadOutsideCalls(() => import("../postgres_parts.ts"));
-    await terminal.write(scriptOfAllParts(args.text("schema") ?? "pulsing", args.text("role")));
+    const script = scriptOfAllParts(args.text("schema") ?? "pulsing", args.text("role"));
+    output.leftBehind = INCOMPLETE;
+    await terminal.write(script);
+    terminal.signal.throwIfAborted();
   },
 };

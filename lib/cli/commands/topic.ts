@@ -35,6 +35,7 @@ export const topic: Command = {
     },
     limit: { value: "n", help: "Stop after n messages" },
   },
+  changes: ["publish"],
   examples: {
     "Watch a topic": "topic events",
     "Publish a message": `topic events --publish '{"type": "login"}'`,

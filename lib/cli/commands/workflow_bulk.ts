@@ -16,7 +16,7 @@ import { findWorkflow, shownState } from "../../operations/queries/workflow_quer
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { ListedState, RunRow } from "../../services/workflow/workflow_types.ts";
 import type { Invocation } from "../command.ts";
-import { CommandError } from "../exit_codes.ts";
+import { CommandError, UNCHANGED } from "../exit_codes.ts";
 import { linesOf } from "../input_values.ts";
 import { Progress } from "../progress.ts";
 
@@ -86,8 +86,10 @@ export function bulkRequest(verb: Verb, invocation: Invocation): BulkRequest {
 /** Counts, asks, changes the runs, and prints a summary, also after an interruption. */
 export async function runBulk(bulk: Bulk): Promise<void> {
   const { verb, output } = bulk;
+  output.leftBehind = UNCHANGED;
   const rows = await select(bulk);
   if (rows.length > 0) await confirm(bulk, rows);
+  output.leftBehind = "Some runs may be changed already. Repeat the command for the rest.";
   const tally = { changed: 0, skipped: 0, paused: 0, errors: 0, left: rows.length };
   try {
     await changeAll(bulk, rows, tally);

@@ -23,13 +23,29 @@ export async function runAsProcess(
   program: (args: readonly string[], terminal: Terminal) => Promise<number>,
 ): Promise<never> {
   const { stdout, stderr } = process;
+  const end = new AbortController();
+  let outputFailure: Error | undefined;
+  const onOutputError = ({ code, message }: Error & { readonly code?: string }) => {
+    outputFailure ??= code === "EPIPE"
+      ? OUTPUT_CLOSED
+      : new Error(`Cannot write the output: ${message}`);
+    end.abort(outputFailure);
+  };
+  stdout.on("error", onOutputError);
+  stderr.on("error", () => {}); // there is no other place to report it
+  abortAtSignals(end);
   const code = await program(process.argv.slice(2), {
     clock: systemClock,
     environment: systemEnvironment,
-    signal: endSignal(),
+    signal: end.signal,
     size: () =>
       stdout.isTTY ? { columns: stdout.columns || 80, rows: stdout.rows || 24 } : undefined,
-    write: (text) => new Promise((resolve) => stdout.write(text, () => resolve())),
+    async write(text) {
+      // Bun may emit the event "error" only after the command has ended.
+      const error = await new Promise<Error | null | void>((done) => stdout.write(text, done));
+      if (error) onOutputError(error);
+    },
+    outputFailure: () => outputFailure,
     writeError(text) {
       stderr.write(text);
     },
@@ -49,8 +65,7 @@ export function isMainScript(url: string, script: string = process.argv[1] ?? ""
 }
 
 /** The first signal asks the command to end. A second one ends the process at once. */
-function endSignal(): AbortSignal {
-  const end = new AbortController();
+function abortAtSignals(end: AbortController): void {
   let firstAt: number | undefined;
   for (const name of ["SIGINT", "SIGTERM"] as const) {
     process.on(name, () => {
@@ -59,14 +74,7 @@ function endSignal(): AbortSignal {
       end.abort();
     });
   }
-  process.stdout.on("error", (error: Error & { readonly code?: string }) => {
-    if (error.code === "EPIPE") return end.abort(OUTPUT_CLOSED);
-    process.stderr.write(`pulsing: Cannot write the output: ${error.message}\n`);
-    process.exit(EXIT.failed);
-  });
-  process.stderr.on("error", () => {}); // there is no other place to report it
   onWatcherRequest(() => end.abort());
-  return end.signal;
 }
 
 function onInput(listener: (input: string) => void): Disposable {

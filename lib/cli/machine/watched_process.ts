@@ -11,6 +11,8 @@ import { spawn } from "node:child_process";
 import { type FSWatcher, readdirSync, watch } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
+import { asError } from "../../base/errors.ts";
+import { propertiesOf } from "../../base/properties.ts";
 import { endsWithin, systemClock } from "../../base/platform/clock.ts";
 import { systemEnvironment } from "../../base/platform/environment.ts";
 
@@ -36,7 +38,7 @@ export function onWatcherRequest(stop: () => void): void {
 }
 
 /** Starts this command once more. `onExit` is called only if it ends before it is disposed. */
-export function startWatched(onExit: () => void): AsyncDisposable {
+export function startWatched(onExit: () => void, onError: (error: Error) => void): AsyncDisposable {
   const { Deno: deno } = globalThis as { readonly Deno?: { readonly mainModule: string } }; // if any
   const denoArgs: string[] = JSON.parse(systemEnvironment.get(RUNTIME_ARGS) ?? '["run", "-A"]');
   const args = deno === undefined
@@ -45,6 +47,7 @@ export function startWatched(onExit: () => void): AsyncDisposable {
   const env = { ...process.env, [WATCHER]: String(process.pid) };
   const child = spawn(process.execPath, args, { env, stdio: ["pipe", "inherit", "inherit"] });
   const ended = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
+  child.once("error", onError);
   child.once("exit", onExit).stdin.on("error", () => {}); // the child has ended already
   return {
     async [Symbol.asyncDispose]() {
@@ -55,10 +58,15 @@ export function startWatched(onExit: () => void): AsyncDisposable {
   };
 }
 
-/** Reports changes of source files in and below the folders of some modules. */
+/**
+ * Reports changes of source files in and below the folders of some modules.
+ *
+ * @param onError Gets the error with which the system has refused to watch any more folders.
+ */
 export function watchSources(
   modules: readonly string[],
   onChange: (file: string) => void,
+  onError: (error: Error) => void,
 ): Disposable {
   const roots = modules.map((module) => dirname(resolve(module)));
   const folders = new Set(roots);
@@ -75,6 +83,9 @@ export function watchSources(
       watchers.push(watch(folder, onEvent).on("error", () => {})); // the folder was removed
     } catch (error) {
       if (roots.includes(folder)) throw error; // others may be unreadable, or gone by now
+      if (!/^(?:ENOSPC|EMFILE|ENFILE)$/.test(String(propertiesOf(error)["code"]))) continue;
+      onError(asError(error));
+      break;
     }
   }
   return { [Symbol.dispose]: () => watchers.forEach((watcher) => watcher.close()) };

@@ -140,7 +140,7 @@ async function isHalfRestored(host: ServiceHost, storage: StorageOptions): Promi
   // A backup of memory has the data of all nodes.
   const isOtherRestoring = restoringNodes(host).some((nodeId) => nodeId !== host.nodeId);
   if (storage.backend === "memory" && isOtherRestoring) return true;
-  if (storage === host.storage) {
+  if (storage === host.storage && !host.cluster.isVisitor) {
     return (await host.service(NodeHolds).update((list) => list)).restore !== undefined;
   }
   if (storage.backend === undefined || !(await storedNames(storage, host)).hasHolds) return false;

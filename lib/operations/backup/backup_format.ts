@@ -55,11 +55,13 @@ export const BACKUP_FORMAT: FrameFormat = {
     new PulsingRuntimeError(`Cannot restore the backup: it is ${how} byte ${position}`, {
       kind: "storage-corrupt",
     }),
-  foreign(what) {
+  foreign(what, cause) {
     const why = what === "later version"
       ? "it has a later format, update this package"
       : 'the bytes are no backup, expected the output of "pulsing backup" or backup()';
-    return new PulsingRuntimeError(`Cannot restore the backup: ${why}`, { kind: "not-decodable" });
+    return new PulsingRuntimeError(`Cannot restore the backup: ${cause ?? why}`, {
+      kind: "not-decodable",
+    });
   },
 };
 

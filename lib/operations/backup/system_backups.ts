@@ -1,7 +1,8 @@
 /**
  * Implements `system.backup` and `system.restore`. A member of the cluster does the work itself. A
  * worker thread, or a visitor (a node that is not a member), leaves it to the backup actor of a
- * member, and streams the bytes from or to that actor.
+ * member, and streams the bytes from or to that actor. Only a visitor that links through the
+ * database makes its backup itself.
  *
  * @module
  */
@@ -9,6 +10,8 @@
 import type { BackupBytes, BackupOptions, BackupSummary } from "../../base/contracts/backups.ts";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { chunksOf } from "../../services/entity/export/export_format.ts";
+import { storageName } from "../../services/entity/ownership/storage_claim.ts";
+import { hasStorageLinks } from "../../actors/system/options/storage_links.ts";
 import { isPulsingError } from "../../base/errors.ts";
 import { needsRelease } from "../../base/releases.ts";
 import { possibleOwners } from "../../services/hosting/key_owners.ts";
@@ -16,7 +19,9 @@ import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { backUp } from "./backing_up.ts";
 import { backupActorOn, slicesOf } from "./backup_actor.ts";
 import { NOTHING } from "./backup_format.ts";
+import { hostedClasses } from "./cluster_data.ts";
 import { restore } from "./restoring.ts";
+import { snapshotOf } from "./snapshots.ts";
 
 type Node = Awaited<ReturnType<typeof backupActorOn>>;
 
@@ -24,7 +29,7 @@ type Node = Awaited<ReturnType<typeof backupActorOn>>;
 export async function* backupBytes(
   host: ServiceHost,
   { signal = host.ended, onProgress }: BackupOptions,
-  storage?: StorageOptions,
+  storage: StorageOptions | undefined = linkingStorage(host),
 ): AsyncGenerator<Uint8Array, void> {
   const node = storage ? undefined : await nodeFor(host, "back up the storage");
   const pieces = node?.$with({ signal, timeoutMs: Infinity }).backup() ??
@@ -33,6 +38,29 @@ export async function* backupBytes(
     onProgress?.(summary);
     yield bytes;
   }
+}
+
+/** The database through which a visitor links, if the hosts of a class keep the class there. */
+export async function linkedStorageOf(
+  host: ServiceHost,
+  name: string,
+): Promise<StorageOptions | undefined> {
+  const storage = linkingStorage(host);
+  if (storage === undefined) return undefined;
+  await using snapshot = await snapshotOf(host, storage);
+  const own = storageName("postgres", snapshot.storageId(name) ?? "");
+  const isThere = snapshot.classes.includes(name) && hostedClasses(host).get(name) === own;
+  return isThere ? storage : undefined;
+}
+
+/**
+ * The database of a visitor with `seeds: ["storage"]`, which reads it directly. Bytes from a member
+ * would be stored there a second time, as packets.
+ */
+function linkingStorage(
+  { cluster, nodeOptions, storage }: ServiceHost,
+): StorageOptions | undefined {
+  return cluster.isVisitor && hasStorageLinks(nodeOptions ?? {}) ? storage : undefined;
 }
 
 /** Restores a backup. */

@@ -66,11 +66,11 @@ function formatFor(verb: Verb): FrameFormat {
         `Cannot ${verb} the entities: the export is ${how} byte ${position}${stored}`,
         { kind: "storage-corrupt" },
       ),
-    foreign(what) {
+    foreign(what, cause) {
       const why = what === "later version"
         ? "the export has a later format, update this package"
         : "the bytes contain no export, expected the output of export()";
-      return new PulsingRuntimeError(`Cannot ${verb} the entities: ${why}`, {
+      return new PulsingRuntimeError(`Cannot ${verb} the entities: ${cause ?? why}`, {
         kind: "not-decodable",
       });
     },

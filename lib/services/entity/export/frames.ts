@@ -20,12 +20,30 @@ import type { RecordCodec } from "../storage/record_codec.ts";
 /** The length and the two checksums before each part. */
 const HEAD_BYTES = 12;
 
+const AS_TEXT = "was saved as text, which has changed its bytes";
+const BINARY = 'use a binary copy, or write it again with a file name instead of ">"';
+
+/** What has happened to a file, by its first bytes. */
+const WRONG_FORMS: readonly (readonly [start: string, cause: string])[] = [
+  ["\x1f\x8b", "is compressed with gzip, unpack it first"],
+  ["\x28\xb5\x2f\xfd", "is compressed with zstd, unpack it first"],
+  ["\xfd7zXZ", "is compressed with xz, unpack it first"],
+  ["BZh", "is compressed with bzip2, unpack it first"],
+  ["PK\x03\x04", "is a zip archive, unpack it first"],
+  ["\xff\xfep\0", `${AS_TEXT} to UTF-16, ${BINARY}`],
+  ["\xfe\xff\0p", `${AS_TEXT} to UTF-16, ${BINARY}`],
+  ["\xef\xbb\xbfpulsing ", `${AS_TEXT} and added a byte order mark, ${BINARY}`],
+  ["pulsing backup 1\r", `${AS_TEXT} at each line end (CRLF), ${BINARY}`],
+  ["pulsing entities 1\r", `${AS_TEXT} at each line end (CRLF), ${BINARY}`],
+];
+
 /** A format that consists of frames, with the errors of its reader. */
 export interface FrameFormat {
   /** The first line without its version, such as `"pulsing entities "`. */
   readonly name: string;
   damaged(how: "damaged before" | "cut off at", position: number): Error;
-  foreign(what: "later version" | "other format"): Error;
+  /** @param cause Why the bytes cannot be read, if their start shows it. */
+  foreign(what: "later version" | "other format", cause: string | undefined): Error;
 }
 
 /** Encodes the parts of one export or backup as frames. */
@@ -111,7 +129,9 @@ export class FrameReader<Part extends { readonly kind: string }> {
     const expected = firstLineOf(name);
     const line = String.fromCharCode(...await this.#take(expected.length));
     if (expected.startsWith(line)) return;
-    throw this.#format.foreign(line.startsWith(name) ? "later version" : "other format");
+    const [, cause] = WRONG_FORMS.find(([start]) => line.startsWith(start)) ?? [];
+    const what = line.startsWith(name) ? "later version" : "other format";
+    throw this.#format.foreign(what, cause && `the file ${cause}`);
   }
 
   /**

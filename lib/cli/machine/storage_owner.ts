@@ -1,0 +1,54 @@
+/**
+ * Keeps root from making SQLite files that an app of another user cannot open. Such an app would
+ * miss a hold, or could not start on a restored storage.
+ *
+ * Root may use the files that exist, since SQLite gives their "-wal" and "-shm" to the same owner.
+ *
+ * @module
+ */
+
+import { existsSync, statSync } from "node:fs";
+import { dirname, resolve } from "node:path";
+import process from "node:process";
+import type { StorageOptions } from "../../base/contracts/storage_options.ts";
+import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+import { HOLDS_CLASS } from "../../services/entity/key.ts";
+import { CommandError } from "../exit_codes.ts";
+
+/**
+ * Checks a command that changes the holds (`"write"`), fills the storage (`"create"`) or starts a
+ * node (`"serve"`). The app's user is the owner of the stored files, or of the folder if it has
+ * none.
+ *
+ * @returns A warning for a node, and for a new folder, where root may be the only user.
+ * @throws {CommandError} Root would make files in a storage of another user.
+ */
+export async function checkOwner(
+  storage: StorageOptions,
+  use: "write" | "create" | "serve",
+): Promise<string | undefined> {
+  if (storage.backend !== "sqlite" || process.getuid?.() !== 0) return undefined;
+  const { listFiles } = await loadOutsideCalls(() =>
+    import("../../operations/storage_readers/sqlite_reader.ts")
+  );
+  const folder = resolve(storage.storagePath ?? "entity_storage");
+  const files = listFiles(storage);
+  const owners = files.length > 0 ? files.map(({ path }) => ownerOf(path)) : [ownerOf(folder)];
+  const owner = owners.find((uid) => uid !== 0);
+  if (owner === undefined || use !== "create" && files.length === 0) return undefined;
+  const holds = files.find(({ className }) => className === HOLDS_CLASS);
+  if (use === "write" && holds && ownerOf(holds.path) !== 0) return undefined;
+  const advice = `run the command with "sudo -u '#${owner}'"`;
+  if (use === "serve" || files.length === 0 && !existsSync(folder)) {
+    return `Only root can use new files in "${folder}". For an app of user ${owner}, ${advice}.`;
+  }
+  throw new CommandError(
+    "usage",
+    `Cannot write to "${folder}" as root: its user ${owner} could not use the new files, so nothing is changed, ${advice}`,
+  );
+}
+
+/** The owner of a path, or of the nearest folder above it that exists. */
+function ownerOf(path: string): number {
+  return statSync(path, { throwIfNoEntry: false })?.uid ?? ownerOf(dirname(path));
+}

@@ -1,0 +1,67 @@
+/** Root makes no SQLite files that an app of another user cannot open. */
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdirSync, readdirSync } from "node:fs";
+import process from "node:process";
+import { checkOwner } from "../../lib/cli/machine/storage_owner.ts";
+import { backUpShop } from "../backup/shop.ts";
+import { skip, test } from "../harness.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { inThisProcess } from "./running_command.ts";
+
+const pulsing = inThisProcess();
+const giveAway = (...args: string[]) => execFileSync("chown", ["65534", ...args]);
+
+function asRoot(name: string, body: (folder: string) => Promise<void>): void {
+  if (process.getuid?.() !== 0) return skip(name, "this process is not root");
+  test(name, async () => {
+    await using folder = await temporaryFolder();
+    await body(folder.path);
+  });
+}
+
+asRoot(
+  "root may read the files of another user, but not make the first hold there",
+  async (folder) => {
+    await backUpShop(`sqlite:${folder}`);
+    giveAway("-R", folder);
+    const before = readdirSync(folder);
+    assert.match(
+      (await pulsing(`hold --storage sqlite:${folder}`).error(2)).message,
+      /sudo -u '#65534'/,
+    );
+    await pulsing(`status --storage sqlite:${folder}`).values();
+    assert.deepEqual(readdirSync(folder), before);
+    assert.match(
+      `${await checkOwner({ backend: "sqlite", storagePath: folder }, "serve")}`,
+      /sudo -u/,
+    );
+  },
+);
+
+asRoot(
+  "root restores into a new folder of another user with a warning, and not into an existing one",
+  async (folder) => {
+    const input = await backUpShop("memory");
+    mkdirSync(`${folder}/empty`);
+    giveAway("-R", folder);
+    await pulsing(`restore - --storage sqlite:${folder}/empty`, { input }).error(2);
+    const restore = pulsing(`restore - --storage sqlite:${folder}/new`, { input });
+    await restore.values();
+    assert.match(restore.stderr, /Only root can use new files/);
+  },
+);
+
+asRoot(
+  "root changes holds whose file exists, and those of its own app in any folder",
+  async (folder) => {
+    const input = await backUpShop("memory");
+    for (const [name, ...flags] of [["own"], ["other", "-R"]]) {
+      const stored = `--storage sqlite:${folder}/${name}`;
+      await pulsing(`restore - ${stored}`, { input }).values();
+      giveAway(...flags, `${folder}/${name}`);
+      assert.deepEqual(await pulsing(`resume ${stored}`).values(), [{ holds: [] }]);
+    }
+  },
+);
