@@ -4,6 +4,8 @@
  * Only the long form has the scenarios with an election. `PULSING_TEST_NATS` names another
  * `nats-server` than the installed one.
  *
+ * On NATS 2.9.10 the long form can fail because a replica does not rejoin.
+ *
  * @module
  */
 

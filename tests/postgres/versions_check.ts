@@ -4,6 +4,9 @@
  * Each agent waits for an approval when a rollout begins. It gets that during the rollout, and its
  * next invoice afterwards. The first build of version 2 is broken for half of the old runs. Those
  * pause until the rollback, which pauses the runs that version 2 has started.
+ *
+ * Exactly the runs that do not fit a build must pause, and each step must run once. The long form
+ * begins with 1 000 agents, and is part of `deno task check postgres --long`.
  */
 
 import assert from "node:assert/strict";

@@ -14,6 +14,10 @@
  * await old.host.serve();
  * ```
  *
+ * `router_test.ts` is a short example. It repeats a test for `releasesSince("0.2.0")`, which is
+ * only the newest release in the short form. A test that needs a node without some feature names
+ * its release instead.
+ *
  * @module
  */
 

@@ -1,6 +1,13 @@
 /**
  * The sources of the releases: this package as its users have it.
  *
+ * They are unpacked from the git history into `~/.cache/pulsing-test-release-…`. The releases
+ * `first` and `second` were both numbered 0.1.0.
+ *
+ * The short forms run most checks with the newest release only. Of the older releases they open the
+ * data in SQLite, and run a few mixed clusters. Data and mixed clusters on servers are in `deno
+ * task check nats --only "(nats)"` and `deno task check postgres`.
+ *
  * @module
  */
 

@@ -4,6 +4,8 @@
  * The short form runs the examples of docs/reference/networks.md with both runtimes in one cluster.
  * The long form adds firewalls and cuts, and runs everything once on Deno and once on Bun.
  *
+ * Docker and Kubernetes are not run. Only their networks are modelled.
+ *
  * @module
  */
 

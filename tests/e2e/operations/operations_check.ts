@@ -4,6 +4,10 @@
  * One request goes through a gateway, three nodes, a worker and a queue, and its spans must arrive
  * over OTLP. The long form adds Node, a Prometheus server, and a rolling update under load.
  *
+ * The Kubernetes manifest is checked against its schemas, and the queries of the Grafana dashboard
+ * against Prometheus. No test builds the image, starts the systemd unit or loads the dashboard into
+ * Grafana.
+ *
  * @module
  */
 

@@ -3,6 +3,9 @@
  *
  * It has only a long form. `--long --only "on bun"` chooses a runtime.
  *
+ * The app is deployed four times, as Cloud Run does it, under 1 000 jobs and 100 runs. No request
+ * may fail, and nothing may run twice.
+ *
  * @module
  */
 

@@ -10,6 +10,10 @@
  * The time is shared by the targets. A finding ends its target, with its input as small as it was
  * found to be and the command that runs it again.
  *
+ * All code that parses input from peers is a target. Inputs come from the test vectors of the
+ * protocol and from structure-aware generators. Those that trigger new behaviour are mutated
+ * further.
+ *
  * @module
  */
 

@@ -1,4 +1,18 @@
-/** Workflows whose nodes crash, freeze, join, leave and lose sight of each other. */
+/**
+ * Workflows whose nodes crash, freeze, join, leave and lose sight of each other.
+ *
+ * The scenario of batches draws steps without a key between keyed ones, children that expire, and
+ * deploys that add or remove keys. Its ledger knows work by the customer, so it also sees a step
+ * that runs again under another id.
+ *
+ * Two scenarios run drawn programs with races, clean-ups, aborts and children. In one the code
+ * never changes, so no run may pause. In the other, hosts are updated, given broken code, rolled
+ * back and updated again. `tests/workflow/check/programs/referee.ts` checks each commit, and prints
+ * the journal of a run that breaks a rule. A series of 200 seeds or more also fails if it misses
+ * one of the cases in `cases.ts` there.
+ *
+ * @module
+ */
 
 import assert from "node:assert/strict";
 import { underRepairs } from "../../workflow/check/batches/batches.ts";

@@ -3,6 +3,10 @@
  *
  * Deno dies if it exceeds the heap. Bun has no such limit, so both also measure their live heap.
  * Select cases by a part of their names: `--long --only "10000 runs, sleeps, postgres, bun"`.
+ *
+ * The long form has 10 000 runs of 50 KB and 100 000 of 1 KB, under `total: 200` and a heap of
+ * 384 MB, on both databases and runtimes. It also builds the 10 000 from events, retries, cancels
+ * and other causes.
  */
 
 import assert from "node:assert/strict";
