@@ -22,7 +22,8 @@ sourceTest("std: the example's format and lint rules hold", async () => {
 
 if (runtime === "deno") {
   const name = "std: the example type-checks and passes with the packages from JSR";
-  // `.ci/run --full` accepts the reason by its wording.
-  if (process.env.PULSING_TEST_JSR) test(name, () => deno("test", "-A"), { timeoutMs: 600_000 });
-  else skip(name, "it downloads from JSR, and PULSING_TEST_JSR is not set");
+  const options = { tier: "slow", timeoutMs: 600_000 } as const;
+  // `.ci/run --full` accepts the reason of the skip by its wording.
+  if (process.env.PULSING_TEST_JSR) test(name, () => deno("test", "-A"), options);
+  else skip(name, "it downloads from JSR, and PULSING_TEST_JSR is not set", options);
 }
