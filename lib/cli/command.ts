@@ -25,9 +25,9 @@ export type StorageUse =
   }
   /**
    * The storage becomes the `storage` of the command's own system, which opens no class or queue.
-   * `"create"` also accepts an empty storage.
+   * `"update"` makes no new file, and `"create"` also accepts an empty storage.
    */
-  | { readonly kind: "write" | "create" };
+  | { readonly kind: "update" | "write" | "create" };
 
 /** A visitor of a cluster, or with `--storage` a lone system in the command's process. */
 export interface CommandVisitor extends Visitor {

@@ -26,7 +26,7 @@ type Given = Pick<Invocation, "args" | "terminal" | "timeoutMs" | "output">;
 export async function visitStorage(given: Given, use: StorageUse): Promise<CommandVisitor> {
   const { args, terminal: { clock, environment, signal } } = given;
   const storage = use.kind === "read" && use.storage || await storageIn(args, environment);
-  if (use.kind !== "read") given.output.note(await checkOwner(storage, use.kind));
+  given.output.note(await checkOwner(storage, use.kind));
   const logger = consoleLogger(args.has("verbose") ? "debug" : "silent");
   const options = { clock, environment, logger, telemetry: false, shutdownOnSignal: false };
   // List the stored names with a system that has no `storage`, since one that has may create

@@ -118,23 +118,26 @@ test("each command is in the table of changes, or is known to make none", () => 
 
 // Each test starts processes of both runtimes, so one runtime is enough to run them.
 for (const [faultName, fault] of ownRuntime === "deno" ? Object.entries(FAULTS) : []) {
-  const title = `a command with ${faultName} exits with 0 only if it is done, or says what is left`;
   const cases = (["deno", "bun"] as const).flatMap((runtime) =>
     (isLong ? Object.keys(CHANGES) : fault.short[runtime] ?? []).map((name) => ({ runtime, name }))
   );
   if (cases.length === 0) continue;
   const whyNot = fault.needsRoot ? whyNoMount() : undefined;
-  if (whyNot !== undefined) skip(title, whyNot, { tier: "slow" });
+  if (whyNot !== undefined) skip(`commands with ${faultName}`, whyNot, { tier: "slow" });
   else {
-    test(title, async () => {
-      await using app = await startApp(fault);
-      const failures: string[] = [];
-      for (const [index, { runtime, name }] of cases.entries()) {
-        await checkCase({ ...app, id: `case${index}x` }, fault, runtime, name)
-          .catch((error) => failures.push(`${name}, on ${runtime}: ${error.message}`));
-      }
-      assert.equal(failures.join("\n"), "");
-    }, { tier: "slow", needs: ["/proc"], timeoutMs: 900_000 });
+    test(
+      `a command with ${faultName} exits with 0 only if it is done, or says what is left`,
+      async () => {
+        await using app = await startApp(fault);
+        const failures: string[] = [];
+        for (const [index, { runtime, name }] of cases.entries()) {
+          await checkCase({ ...app, id: `case${index}x` }, fault, runtime, name)
+            .catch((error) => failures.push(`${name}, on ${runtime}: ${error.message}`));
+        }
+        assert.equal(failures.join("\n"), "");
+      },
+      { tier: "slow", needs: ["/proc"], timeoutMs: 900_000 },
+    );
   }
 }
 

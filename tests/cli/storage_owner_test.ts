@@ -31,7 +31,9 @@ asRoot(
       (await pulsing(`hold --storage sqlite:${folder}`).error(2)).message,
       /sudo -u '#65534'/,
     );
-    await pulsing(`status --storage sqlite:${folder}`).values();
+    for (const command of ["status", "resume"]) {
+      await pulsing(`${command} --storage sqlite:${folder}`).values();
+    }
     assert.deepEqual(readdirSync(folder), before);
     assert.match(
       `${await checkOwner({ backend: "sqlite", storagePath: folder }, "serve")}`,
@@ -61,6 +63,8 @@ asRoot(
       const stored = `--storage sqlite:${folder}/${name}`;
       await pulsing(`restore - ${stored}`, { input }).values();
       giveAway(...flags, `${folder}/${name}`);
+      const storage = { backend: "sqlite", storagePath: `${folder}/${name}` } as const;
+      assert.equal(await checkOwner(storage, "write"), undefined);
       assert.deepEqual(await pulsing(`resume ${stored}`).values(), [{ holds: [] }]);
     }
   },

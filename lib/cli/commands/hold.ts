@@ -79,7 +79,7 @@ export const resume: Command = {
   async run(invocation) {
     const { output, terminal: { signal }, visit } = invocation;
     const options = optionsIn(invocation);
-    await using visitor = await visit({ kind: "write" });
+    await using visitor = await visit({ kind: "update" });
     output.leftBehind = "Work may still be held, on some nodes or on all. Run the command again.";
     const answers = await untilAborted(holding.resume(hostOf(visitor.system), options), signal);
     await show(output, answers, visitor);

@@ -180,11 +180,11 @@ async function watch(
   const onExit = () => {
     if (!signal.aborted) output.note("The node has ended. It starts again at the next change.");
   };
-  const onGap = (error: Error) => output.note(`Some folders are not watched: ${error.message}`);
   const onError = (error: Error) => output.note(`The node has not started: ${error.message}`);
   while (!signal.aborted) {
     const change = Promise.withResolvers<string>();
-    using _sources = watchSources(sources.map(({ file }) => file), change.resolve, onGap);
+    using watched = watchSources(sources.map(({ file }) => file), change.resolve);
+    output.note(watched.gap);
     await using _node = startWatched(onExit, onError);
     output.note(`Restarting: ${await untilAborted(change.promise, signal)} has changed.`);
     await sleep(clock, SETTLE_MS, signal);

@@ -13,10 +13,11 @@ import process from "node:process";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import { HOLDS_CLASS } from "../../services/entity/key.ts";
+import type { StorageUse } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 
 /**
- * Checks a command that changes the holds (`"write"`), fills the storage (`"create"`) or starts a
+ * Checks a command that adds a hold (`"write"`), fills the storage (`"create"`) or starts a
  * node (`"serve"`). The app's user is the owner of the stored files, or of the folder if it has
  * none.
  *
@@ -25,8 +26,9 @@ import { CommandError } from "../exit_codes.ts";
  */
 export async function checkOwner(
   storage: StorageOptions,
-  use: "write" | "create" | "serve",
+  use: StorageUse["kind"] | "serve",
 ): Promise<string | undefined> {
+  if (use === "read" || use === "update") return undefined;
   if (storage.backend !== "sqlite" || process.getuid?.() !== 0) return undefined;
   const { listFiles } = await loadOutsideCalls(() =>
     import("../../operations/storage_readers/sqlite_reader.ts")

@@ -8,11 +8,9 @@
  */
 
 import { spawn } from "node:child_process";
-import { type FSWatcher, readdirSync, watch } from "node:fs";
+import { existsSync, type FSWatcher, readdirSync, watch } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
-import { asError } from "../../base/errors.ts";
-import { propertiesOf } from "../../base/properties.ts";
 import { endsWithin, systemClock } from "../../base/platform/clock.ts";
 import { systemEnvironment } from "../../base/platform/environment.ts";
 
@@ -47,8 +45,7 @@ export function startWatched(onExit: () => void, onError: (error: Error) => void
   const env = { ...process.env, [WATCHER]: String(process.pid) };
   const child = spawn(process.execPath, args, { env, stdio: ["pipe", "inherit", "inherit"] });
   const ended = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
-  child.once("error", onError);
-  child.once("exit", onExit).stdin.on("error", () => {}); // the child has ended already
+  child.once("error", onError).once("exit", onExit).stdin.on("error", () => {}); // the child has ended already
   return {
     async [Symbol.asyncDispose]() {
       child.off("exit", onExit).stdin.end();
@@ -61,18 +58,18 @@ export function startWatched(onExit: () => void, onError: (error: Error) => void
 /**
  * Reports changes of source files in and below the folders of some modules.
  *
- * @param onError Gets the error with which the system has refused to watch any more folders.
+ * @returns In `gap`, a note on the first folder that cannot be watched.
  */
 export function watchSources(
   modules: readonly string[],
   onChange: (file: string) => void,
-  onError: (error: Error) => void,
-): Disposable {
+): Disposable & { readonly gap: string | undefined } {
   const roots = modules.map((module) => dirname(resolve(module)));
   const folders = new Set(roots);
   if (modules.some((file) => file.endsWith(".py"))) folders.add(process.cwd()); // in `sys.path`
   const watchers: FSWatcher[] = [];
   const onEvent = (_: string, file: string | null) => file && SOURCE.test(file) && onChange(file);
+  let gap: string | undefined;
   for (const folder of folders) {
     if (watchers.length === MAX_FOLDERS) break;
     try {
@@ -83,10 +80,8 @@ export function watchSources(
       watchers.push(watch(folder, onEvent).on("error", () => {})); // the folder was removed
     } catch (error) {
       if (roots.includes(folder)) throw error; // others may be unreadable, or gone by now
-      if (!/^(?:ENOSPC|EMFILE|ENFILE)$/.test(String(propertiesOf(error)["code"]))) continue;
-      onError(asError(error));
-      break;
+      if (existsSync(folder)) gap ??= `"${folder}" and perhaps others are not watched: ${error}`;
     }
   }
-  return { [Symbol.dispose]: () => watchers.forEach((watcher) => watcher.close()) };
+  return { gap, [Symbol.dispose]: () => watchers.forEach((watcher) => watcher.close()) };
 }
