@@ -76,3 +76,28 @@ test("pulsing hold --storage holds an app that runs, and one that starts later",
   assert.deepEqual(await pulsing("resume --storage env").values(), [{ holds: [] }]);
   await eventually(() => app.begun.length === allOf("a").length, { timeoutMs: 10_000 });
 }, { tier: "slow" });
+
+test(
+  "pulsing workflow says why a held run is running, with a node and with --storage",
+  async () => {
+    await using folder = await temporaryFolder();
+    const storage = `sqlite:${folder.path}`;
+    await using system = await pul.actorSystem({ ...QUIET, storage });
+    await new App().start(system);
+    await system.hold({ workflow: "order" });
+    await runAt(system, "order", "a").start();
+    await runAt(system, "mail", "a").start(200);
+    const reason = /Held: workflow "order"\. No step starts until "pulsing resume"\./;
+    const live = inThisProcess({ PULSING_SEEDS: system.addr! });
+    assert.doesNotMatch(await live("workflow mail a --text").text(), /Held/);
+    const shown = await live("workflow order a --text").text();
+    assert.match(shown, /^running/);
+    assert.match(shown, reason);
+    const list = live("workflow order --text");
+    await list.text();
+    assert.match(list.stderr, reason);
+    const stored = inThisProcess({})(["workflow", "order", "a", "--text", "--storage", storage]);
+    assert.match(await stored.text(), reason);
+  },
+  { tier: "slow" },
+);

@@ -66,3 +66,20 @@ test("the page changes no hold without its token, whatever allow says", async ()
   assert.match(html, /Held: queue .*Held by PULSING_HOLD: this process/s);
   assert.doesNotMatch(html, /data-order|<b>q/);
 });
+
+test("the page of a held run keeps the state running, and gives the reason", async () => {
+  const app = new App();
+  await using cluster = await TestCluster.start(1, {
+    storage: "sqlite:data",
+    logger: pul.silentLogger,
+    onStart: ({ system }) => app.start(system),
+  });
+  const { system } = cluster.at(0);
+  await system.hold({ workflow: "order" });
+  await app.feed(system, "a");
+  await cluster.advance(5_000);
+  const viewer = viewerOf(cluster);
+  const page = (name: string) => viewer.text(`view=workflows&name=${name}&key=a`);
+  assert.match(await page("order"), /running.*Held: workflow "order"\. No step starts until/s);
+  assert.doesNotMatch(await page("mail"), /No step starts/);
+});

@@ -21,6 +21,8 @@ import { hashedQueuesNote } from "../storage_flag.ts";
 import { figure, queueTable } from "../text/cluster_tables.ts";
 import { type Column, table } from "../text/table.ts";
 import { attentionLines } from "../text/trouble_lines.ts";
+import type { HoldList } from "../../base/contracts/holds.ts";
+import { NO_HOLDS } from "../../actors/system/holds/hold_list.ts";
 
 type WorkflowRow = RunTally & { readonly name: string };
 
@@ -62,12 +64,19 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
   output.note(hashedQueuesNote(visitor));
 }
 
-async function heldIn({ system, stored }: CommandVisitor, now: number): Promise<Trouble[]> {
-  if (!stored?.names.hasHolds) return [];
+/** Reads the holds in the storage that `--storage` names. */
+export async function storedHolds(
+  { system, stored }: Pick<CommandVisitor, "system" | "stored">,
+): Promise<HoldList> {
+  if (!stored?.names.hasHolds) return NO_HOLDS;
   const { readHolds } = await loadOutsideCalls(() =>
     import("../../operations/storage_readers/read_only_system.ts")
   );
-  const { holds, restore } = await readHolds(hostOf(system), stored.storage);
+  return await readHolds(hostOf(system), stored.storage);
+}
+
+async function heldIn(visitor: CommandVisitor, now: number): Promise<Trouble[]> {
+  const { holds, restore } = await storedHolds(visitor);
   if (restore !== undefined) return [UNFINISHED_RESTORE];
   return holds.map((hold) => troubleOfHold(hold, now));
 }

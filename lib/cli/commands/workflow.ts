@@ -26,6 +26,7 @@ import { inspectRun, readOutline } from "../../operations/queries/run_values.ts"
 import { Survey } from "../../operations/queries/survey.ts";
 import {
   findWorkflow,
+  type Stateful,
   withPausedCounts,
   workflowRows,
 } from "../../operations/queries/workflow_queries.ts";
@@ -33,7 +34,7 @@ import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { workflow as workflowNamed } from "../../services/workflow/workflow.ts";
 import type { RunStatus, WorkflowRun } from "../../services/workflow/workflow_types.ts";
 import { type Action, chooseAction } from "../action.ts";
-import { type Command, type Invocation, withoutHosts } from "../command.ts";
+import { type Command, type CommandVisitor, type Invocation, withoutHosts } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
 import { wholeValuesOf } from "../input_values.ts";
 import { needsRunningApp, notInStorage, STORAGE_FLAG } from "../storage_flag.ts";
@@ -41,12 +42,14 @@ import { familyCommands, sendCommands } from "../text/run_family.ts";
 import { runReport } from "../text/run_report.ts";
 import { countTable, runTable, workflowTable } from "../text/workflow_tables.ts";
 import { bulkRequest, filterOf, FILTERS, runBulk } from "./workflow_bulk.ts";
+import { holdOfRuns, knownHolds } from "../../operations/queries/holds.ts";
+import { storedHolds } from "./stored_status.ts";
 
 /** Rows of a table without `--limit`. JSON has no such bound, since it is not kept in memory. */
 const DEFAULT_ROWS = 100;
 
 /** A workflow that some node hosts, and the command that has found it. */
-interface Found extends Invocation {
+interface Found extends Invocation, Pick<CommandVisitor, "stored"> {
   readonly name: string;
   readonly id: string;
   readonly system: ActorSystem;
@@ -109,6 +112,7 @@ export const workflow: Command = {
     yes: { help: "Retry, cancel or delete all runs that match without asking" },
     ...STORAGE_FLAG,
   },
+  changes: ["send", "cancel", "retry", "delete"],
   examples: {
     "Find the runs that have failed": "workflow refund --state failed",
     "See which runs a deploy has paused, and why": "workflow refund --paused",
@@ -157,7 +161,13 @@ export const workflow: Command = {
     }
     workflowNamed(name); // checks the name
     await findWorkflow(system, name, { timeoutMs, signal });
-    await action({ ...invocation, name, id, system });
+    await action({
+      ...invocation,
+      name,
+      id,
+      system,
+      ...visitor.stored && { stored: visitor.stored },
+    });
   },
 };
 
@@ -200,6 +210,8 @@ async function list(found: Found): Promise<void> {
   }
   const rows = await Array.fromAsync(runs);
   await output.lines(runTable(rows, clock.wallTime(), output.width));
+  const held = await holdOf(found, rows);
+  if (held !== undefined) output.note(held);
   if (rows.length === limit && !args.has("limit")) {
     output.note(
       `These are the newest ${limit} runs. See --limit, --state and --prefix for others.`,
@@ -223,11 +235,22 @@ async function show(found: Found): Promise<void> {
     steps: stored.steps.slice(Math.max(0, stored.stepCount - limitOf(found))),
     whole: isFull ? ["run", "steps"] : [],
   });
+  const held = await holdOf(found, [status]);
   await output.result(status, (width) => [
-    ...runReport(status, { tree, now: clock.wallTime(), width, isFull }),
+    ...runReport(status, { tree, now: clock.wallTime(), width, isFull, held }),
     ...familyCommands(status, tree),
     ...sendCommands({ workflow: name, id: parseKey(id) }, status),
   ]);
+}
+
+/** The hold that keeps the running ones among some runs from their next step. */
+async function holdOf(found: Found, runs: readonly Stateful[]): Promise<string | undefined> {
+  const { system, stored, name, output, timeoutMs, terminal: { signal } } = found;
+  if (output.isJson || !runs.some(({ state }) => state === "running")) return undefined;
+  if (stored !== undefined) {
+    return holdOfRuns(name, { holds: (await storedHolds(found)).holds, processes: [] });
+  }
+  return holdOfRuns(name, knownHolds(await new Survey(system, { timeoutMs, signal }).complete()));
 }
 
 async function send(found: Found): Promise<void> {

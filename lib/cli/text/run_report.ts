@@ -52,6 +52,8 @@ export interface ReportOptions {
   readonly width: number;
   /** Whether no value or text is cut. */
   readonly isFull: boolean;
+  /** Why the run starts no step, if an operator holds it. */
+  readonly held?: string | undefined;
 }
 
 /** Errors and the inputs of open approvals are never cut. */
@@ -61,6 +63,7 @@ export function runReport(status: InspectedRun, options: ReportOptions): Line[] 
   const blocked = blockedElsewhere(status, tree).map(stepLabel).join(", ");
   const earlier = blocked && `Waiting or paused, shown with a higher --limit: ${blocked}`;
   const remarks = [
+    options.held,
     pendingCancelOf(status, now),
     untakenIn(status),
     earlier,

@@ -24,6 +24,7 @@ import {
   timeTaken,
   untakenIn,
 } from "../../operations/queries/workflow_queries.ts";
+import { holdOfRuns, knownHolds } from "../../operations/queries/holds.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
 import { workflow } from "../../services/workflow/workflow.ts";
 import type { WorkflowRun } from "../../services/workflow/workflow_types.ts";
@@ -81,11 +82,13 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
   const blocked = blockedElsewhere(status, tree).map((one) =>
     link({ ...place, after: String(tree.steps.indexOf(one)) }, stepLabel(one))
   );
+  const held = outline.state === "running" && holdOfRuns(place.name, knownHolds(scene.snapshot));
   const pages = stepCount > PAGE_STEPS && pageLinks(place, from, stepCount);
   return [
     markup`<div>${[
       error !== undefined && markup`<p class="alert bad">${error}</p>`,
       paused && markup`<p class="alert bad">${pauseText(paused, now)}</p>`,
+      held && markup`<p class="alert warn">${held}</p>`,
       relatives(status, tree),
     ]}</div>`,
     markup`<div class="passages">${own}${tokenLines(place, tree)}</div>`,

@@ -6,7 +6,7 @@
  */
 
 import type { Hold } from "../../base/contracts/holds.ts";
-import { isTotal, subjectOf } from "../../actors/system/holds/hold_list.ts";
+import { covers, isTotal, subjectOf } from "../../actors/system/holds/hold_list.ts";
 import { ago } from "./number_formats.ts";
 import type { Snapshot } from "./snapshot.ts";
 import type { Trouble } from "./troubles.ts";
@@ -56,4 +56,23 @@ export function troubleOfHold(hold: Hold, now: number): Trouble {
   const began = ago(hold.since, now);
   const text = `The hold began ${began}. Nothing of it starts until "pulsing resume".`;
   return { ...HELD, subject: subjectOf(hold), text };
+}
+
+/** What holds work: the stored holds, and the addresses of the nodes that have `PULSING_HOLD`. */
+export interface KnownHolds {
+  readonly holds: readonly Hold[];
+  readonly processes: readonly string[];
+}
+
+/** The holds that the nodes report. */
+export function knownHolds(snapshot: Snapshot): KnownHolds {
+  return { holds: holdsIn(snapshot), processes: heldProcessesIn(snapshot) };
+}
+
+/** Says why the runs of a workflow start no step although they are `"running"`, if they are held. */
+export function holdOfRuns(workflow: string, { holds, processes }: KnownHolds): string | undefined {
+  const hold = holds.find((one) => covers(one, { workflow }));
+  if (hold) return `Held: ${subjectOf(hold)}. No step starts until "pulsing resume".`;
+  if (processes.length === 0) return undefined;
+  return `Held by PULSING_HOLD: ${processes.join(", ")}. No step starts there.`;
 }
