@@ -24,18 +24,20 @@ const Refund = pul.workflow("refund", async (run, owner: string) => {
   console.log(`done ${run.id}`);
 }, { version: 1 });
 
-const system = await pul.init({ shutdownOnSignal: true, limits: { shutdownTimeoutMs: 60_000 } });
+let isStopping = false;
+process.once("SIGTERM", () => isStopping = true);
+await pul.init({ shutdownOnSignal: true, limits: { shutdownTimeoutMs: 60_000 } });
 await Refund.at("large").start(stage); // all but the first instance find it started
 console.log("ready");
 
 // Both stages use the same ids, so they would disturb each other if they shared anything.
-for (let round = 0; system.isReady(); round++) {
+for (let round = 0; !isStopping; round++) {
   const ids = [1, 2, 3, 4].map((n) => `${process.env["INSTANCE"]}-${round}-${n}`);
   await Promise.all(ids.map(async (id) => {
     await Refund.at(id).start(stage);
     console.log(`started ${id}`);
   })).catch((error) => {
-    if (system.isReady()) throw error;
+    if (!isStopping) throw error;
   });
   await setTimeout(1_000);
 }

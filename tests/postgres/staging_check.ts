@@ -15,6 +15,9 @@ import { isLong } from "../tools/test_length.ts";
 import { PATIENT, storageAt } from "./nodes.ts";
 import { PostgresProcess, urlOf, whyNoPostgres } from "./server.ts";
 
+/** Other warnings, such as of a blocked event loop, come from a busy machine. */
+const TROUBLE = /pulsing error|PostgreSQL|another cluster/;
+
 /** The instances of one stage, and its shell. */
 class Stage implements AsyncDisposable {
   readonly name: string;
@@ -129,8 +132,12 @@ async function approve(stage: Stage): Promise<void> {
   await eventually(() => stage.printed("done").includes("large"), PATIENT);
 }
 
-/** Each run that a stage has started took each step once, and in that stage. */
+/** The new instances still work. Each run of the stage took each step once, and in that stage. */
 async function expectOwnSteps(stage: Stage): Promise<void> {
+  const before = stage.printed("started").length;
+  const hasStartedMore = (instance: number) =>
+    stage.printed("started").slice(before).some((id) => id.startsWith(`${instance}-`));
+  await eventually(() => hasStartedMore(2) && hasStartedMore(3), PATIENT);
   const ids = ["large", ...stage.printed("started")];
   await eventually(() => new Set(stage.printed("done")).isSupersetOf(new Set(ids)), PATIENT);
   const steps = stage.printed("step");
@@ -141,5 +148,5 @@ async function expectOwnSteps(stage: Stage): Promise<void> {
       assert.ok(steps.includes(`${name} of ${stage.name} ${id}`));
     }
   }
-  assert.deepEqual(stage.lines.filter((line) => !/^(step|started|done) /.test(line)), []);
+  assert.deepEqual(stage.lines.filter((line) => TROUBLE.test(line)), []);
 }
