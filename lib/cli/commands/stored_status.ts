@@ -65,9 +65,7 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
 }
 
 /** Reads the holds in the storage that `--storage` names. */
-export async function storedHolds(
-  { system, stored }: Pick<CommandVisitor, "system" | "stored">,
-): Promise<HoldList> {
+export async function storedHolds({ system, stored }: CommandVisitor): Promise<HoldList> {
   if (!stored?.names.hasHolds) return NO_HOLDS;
   const { readHolds } = await loadOutsideCalls(() =>
     import("../../operations/storage_readers/read_only_system.ts")

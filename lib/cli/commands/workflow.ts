@@ -49,7 +49,8 @@ import { storedHolds } from "./stored_status.ts";
 const DEFAULT_ROWS = 100;
 
 /** A workflow that some node hosts, and the command that has found it. */
-interface Found extends Invocation, Pick<CommandVisitor, "stored"> {
+interface Found extends Invocation {
+  readonly visitor: CommandVisitor;
   readonly name: string;
   readonly id: string;
   readonly system: ActorSystem;
@@ -161,13 +162,7 @@ export const workflow: Command = {
     }
     workflowNamed(name); // checks the name
     await findWorkflow(system, name, { timeoutMs, signal });
-    await action({
-      ...invocation,
-      name,
-      id,
-      system,
-      ...visitor.stored && { stored: visitor.stored },
-    });
+    await action({ ...invocation, name, id, system, visitor });
   },
 };
 
@@ -245,10 +240,10 @@ async function show(found: Found): Promise<void> {
 
 /** The hold that keeps the running ones among some runs from their next step. */
 async function holdOf(found: Found, runs: readonly Stateful[]): Promise<string | undefined> {
-  const { system, stored, name, output, timeoutMs, terminal: { signal } } = found;
+  const { system, visitor, name, output, timeoutMs, terminal: { signal } } = found;
   if (output.isJson || !runs.some(({ state }) => state === "running")) return undefined;
-  if (stored !== undefined) {
-    return holdOfRuns(name, { holds: (await storedHolds(found)).holds, processes: [] });
+  if (visitor.stored) {
+    return holdOfRuns(name, { holds: (await storedHolds(visitor)).holds, processes: [] });
   }
   return holdOfRuns(name, knownHolds(await new Survey(system, { timeoutMs, signal }).complete()));
 }

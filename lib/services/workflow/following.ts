@@ -201,7 +201,9 @@ export async function repeat<R>(
     if (clock.now() + pauseMs >= deadline) break;
     await sleep(clock, pauseMs, signal);
     try {
-      return await call(proxy.$with(sender.optionsLeft() ?? {}));
+      const answer = await call(proxy.$with(sender.optionsLeft() ?? {}));
+      if (method === "start" && answer === undefined) break; // see `RunKeeper.startAgain`
+      return answer;
     } catch (error) {
       const isRefusal = isPulsingError(error) && isRefusalKind(error.kind);
       if (isRefusal && (method === "start" || method === "send")) break;

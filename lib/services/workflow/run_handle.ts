@@ -83,7 +83,7 @@ export function handleOf(access: RunAccess): Handle {
   const callRepeatedly = async <R>(
     method: FailedCall["method"],
     call: (run: RunProxy) => Promise<R>,
-    again: (run: RunProxy, failure: unknown) => Promise<R> = call,
+    again: (run: RunProxy) => Promise<R> = call,
   ) => {
     const services = access.services();
     const sender = captureSender(services.node, access.options);
@@ -91,8 +91,7 @@ export function handleOf(access: RunAccess): Handle {
       return await call(proxy);
     } catch (failure) {
       const first = { method, services, sender, failure };
-      const repeat = async () =>
-        await (await workflowCode.load()).repeat(access, (run) => again(run, failure), first);
+      const repeat = async () => await (await workflowCode.load()).repeat(access, again, first);
       return await perform(method, repeat, services);
     }
   };
@@ -125,17 +124,8 @@ export function handleOf(access: RunAccess): Handle {
       // The caller may change its values before a repetition. A copy of a list is a list.
       const [args] = refs.copy([given]) as unknown[];
       const call: StartCall = { id: randomId(random), at: clock.wallTime() };
-      let cutOff: unknown;
-      const isNew = await callRepeatedly<boolean | undefined>(
-        "start",
-        (run) => run.start(args, undefined, call.id),
-        (run, failure) => {
-          cutOff = failure;
-          return run.startAgain(args, call);
-        },
-      );
-      if (isNew === undefined) throw cutOff;
-      return isNew;
+      const again = (run: RunProxy) => run.startAgain(args, call);
+      return await callRepeatedly("start", (run) => run.start(args, undefined, call.id), again);
     },
     async send(name, value, options) {
       const { id } = readOptionBag("send", options, { id: nonEmptyText });
