@@ -46,7 +46,7 @@ const NOBODY = 65_534;
 
 const FAULTS: Readonly<Record<string, Fault>> = {
   "its output on a full disk": {
-    short: { bun: ["backup to the output", "queue --put"] },
+    short: { deno: ["queue --put"], bun: ["backup to the output"] },
     begin: () => ["sh", "-c", 'exec "$@" > /dev/full', "sh"],
   },
   "its files on a full disk": {
@@ -101,7 +101,7 @@ const STATES: readonly (readonly [RegExp, boolean | undefined])[] = [
   ],
   [/has finished its work/, true],
   [
-    /output is incomplete|may be made|may be (stored|changed) already|may (still )?be held/,
+    /output is incomplete|may be made|may have been stored|may be (stored|changed) already|may (still )?be held/,
     undefined,
   ],
 ];

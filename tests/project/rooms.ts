@@ -239,6 +239,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
 
     "lib/actors/actor",
     "lib/actors/system",
+    "lib/operations/backup/system_backups.ts",
     "lib/operations/queries",
     "lib/operations/storage_readers",
 

@@ -180,12 +180,11 @@ async function watch(
   const onExit = () => {
     if (!signal.aborted) output.note("The node has ended. It starts again at the next change.");
   };
-  const onError = (error: Error) => output.note(`The node has not started: ${error.message}`);
   while (!signal.aborted) {
     const change = Promise.withResolvers<string>();
     using watched = watchSources(sources.map(({ file }) => file), change.resolve);
     output.note(watched.gap);
-    await using _node = startWatched(onExit, onError);
+    await using _node = startWatched(onExit, (error) => output.note(`Not started: ${error}`));
     output.note(`Restarting: ${await untilAborted(change.promise, signal)} has changed.`);
     await sleep(clock, SETTLE_MS, signal);
   }

@@ -41,9 +41,10 @@ export async function runAsProcess(
     size: () =>
       stdout.isTTY ? { columns: stdout.columns || 80, rows: stdout.rows || 24 } : undefined,
     async write(text) {
-      // Bun may emit the event "error" only after the command has ended.
-      const error = await new Promise<Error | null | void>((done) => stdout.write(text, done));
-      if (error) onOutputError(error);
+      if (outputFailure !== undefined) return;
+      // Deno throws if a file is full. Bun may emit the event only after the command has ended.
+      const writing = new Promise<Error | null | void>((done) => stdout.write(text, done));
+      await writing.then((error) => error && onOutputError(error), onOutputError);
     },
     outputFailure: () => outputFailure,
     writeError(text) {
