@@ -109,7 +109,13 @@ const STORAGE_PATH: OutdatedTests = {
   tests: ["entity: wrong keys and options are refused at once"],
 };
 
+const ANY_BUCKET: OutdatedTests = {
+  reason: 'a record without "id" goes to any bucket, unless "bucketColumn" names a column',
+  tests: ["gateway: a wrong request is told what was expected"],
+};
+
 const V0_2_0: readonly OutdatedTests[] = [
+  ANY_BUCKET,
   STORAGE_PATH,
   {
     reason: "a node that joins no longer aborts steps, so their readers get no retry event",
@@ -146,6 +152,7 @@ const FORCE_KEEPS_STEPS: OutdatedTests = {
 };
 
 const V0_3_0: readonly OutdatedTests[] = [
+  ANY_BUCKET,
   FORCE_KEEPS_STEPS,
   STORAGE_PATH,
   {
@@ -167,6 +174,7 @@ const V0_3_0: readonly OutdatedTests[] = [
 ];
 
 const V0_4_0: readonly OutdatedTests[] = [
+  ANY_BUCKET,
   FORCE_KEEPS_STEPS,
   {
     reason: 'a "telemetry" that is given both to durable and to the SDK no longer warns',
@@ -183,6 +191,7 @@ const V0_4_0: readonly OutdatedTests[] = [
 ];
 
 const V0_5_0: readonly OutdatedTests[] = [
+  ANY_BUCKET,
   {
     reason: "a backup reads the smallest file first, which is not always that of a queue",
     tests: ["both commands show their progress"],
