@@ -14,7 +14,7 @@ export function runAgent<Context, Output extends agents.AgentOutputType>(
   agent: agents.Agent<Context, Output>,
   input: string | agents.AgentInputItem[],
   settings: { context?: Context; maxTurns?: number } = {},
-) {
+): Promise<Awaited<ReturnType<typeof agents.run<typeof agent, Context>>>["finalOutput"]> {
   const options = { ...settings, stream: true, signal: run.signal } as const;
   return currentRun.run(run, async () => {
     let result = await agents.run(agent, input, options);
@@ -58,7 +58,8 @@ function modelInSteps(model: agents.Model): agents.Model {
       const response = await step("model", async ({ signal }) => {
         return structuredClone(await model.getResponse({ ...request, signal })); // plain data
       }, { retryAfter });
-      return { ...response, usage: new agents.Usage(response.usage) };
+      const { requestUsageEntries = [], ...totals } = response.usage;
+      return { ...response, usage: new agents.Usage({ ...totals, requestUsageEntries }) };
     },
     // Readers of the run get the text as it arrives. The SDK needs only the last event.
     async *getStreamedResponse(request) {
