@@ -52,7 +52,10 @@ const CHECKS: NamedCommands = {
   },
   docs: {
     about: "the examples in the README, the manual and the doc comments",
-    steps: [["test", "--doc", "--parallel", "-A", ...WITH_EXAMPLES]],
+    steps: [
+      ["run", "-A", "tests/manual/run.ts"],
+      ["test", "--doc", "--parallel", "-A", ...WITH_EXAMPLES],
+    ],
     isPlain: true,
   },
   publish: {

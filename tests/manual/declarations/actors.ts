@@ -1,0 +1,3 @@
+export declare class Model {
+  embed(texts: string[]): number[][];
+}

@@ -1,0 +1,5 @@
+import type * as pul from "@pulsing/core";
+import type { AsyncLocalStorage } from "node:async_hooks";
+
+export declare const system: pul.ActorSystem;
+export declare const tenant: AsyncLocalStorage<string>;

@@ -1,0 +1,3 @@
+export declare class Room {
+  state: { messages: string[] };
+}
