@@ -19,7 +19,7 @@ import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { DAY } from "../workflow/rig.ts";
 import { scripted } from "./script.ts";
 
-const PAGES = ["docs/agent_recipes.md", "docs/chat.md"]
+const PAGES = ["docs/agent_recipes.md", "docs/chat.md", "docs/reference/agents.md"]
   .map((path) => readFileSync(ROOT + path, "utf8")).join("\n").replaceAll("\r\n", "\n");
 
 /**

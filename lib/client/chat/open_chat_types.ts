@@ -76,6 +76,15 @@ export type ChatToolCall<Part> = Part extends
 /**
  * The options of `openChat`: those of the SDK's `ChatInit`, and where the server is.
  *
+ * A request is repeated if its connection fails or is silent for 12 s, and after the status 408 or
+ * one above 501. Any other status is the chat's `error`, which has that `status`. After such an
+ * error the page tries every 10 s to load the chat and to send its decisions and tool outputs, but
+ * repeats no question. Questions arrive in the order in which they were sent.
+ *
+ * Messages that others add while a page streams an answer appear when that stream ends. A transient
+ * data part reaches each open tab, and comes again after a reload while the answer is open. If the
+ * user stops a paused answer, its text is missing until the code fits again.
+ *
  * @typeParam Message The app's `UIMessage`.
  */
 export interface OpenChatOptions<Message extends ChatMessage = ChatMessage> {
