@@ -79,6 +79,8 @@ const code = new LateModule(() => import("./rates/rate_keeper.ts"), "in simulati
  * An attempt costs the limit one commit before it starts, and up to two for its reports. It shares
  * them with the other attempts of its node.
  *
+ * In a simulation, pass a long wait with `cluster.skip`.
+ *
  * @param name The name in the cluster and in the storage: up to 50 of `A-Z a-z 0-9 _ -`.
  * @param options How many attempts and tokens fit into which time, and the storage.
  * @throws {TypeError | RangeError} The name or an option is wrong.

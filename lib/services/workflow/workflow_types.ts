@@ -87,6 +87,9 @@ export interface WorkflowSchedule {
    * another run, and `"skip"` leaves that time out and logs a warning. A run that is queued, waiting
    * or paused has not ended.
    *
+   * `"skip"` does not wait for an earlier run that you retry, or for a run with an id of your own.
+   * Skipped times are not caught up, and further ones within a minute are not logged.
+   *
    * @default "allow"
    */
   readonly overlap?: "allow" | "skip";
@@ -145,7 +148,12 @@ export interface WorkflowContext {
    * changes it.
    */
   readonly version: number;
-  /** The time for which the `schedule` has started the run; `undefined` for any other run. */
+  /**
+   * The time for which the `schedule` has started the run; `undefined` for any other run.
+   *
+   * To catch up a missed time by hand, give the run that time as its id, and use
+   * `run.plannedAt ?? new Date(String(run.id))`.
+   */
   readonly plannedAt?: Date | undefined;
   /** The user who has started the run. Calls from its steps carry that user. */
   readonly user: unknown;
@@ -209,6 +217,9 @@ export interface WorkflowContext {
    * A parent that is deleted and started again replaces its finished children. The call fails with
    * `"wrong-state"` if the id belongs to a run that is not a child, or to another parent's
    * unfinished child. If that child has been cancelled, it first gets 10 s to clean up.
+   *
+   * An unloaded parent is replayed when a child ends. If others are still open, it then stays
+   * loaded for `idleMs` per ten steps and children, to avoid repeated replays.
    *
    * @param workflow The child's workflow, which any node may host. The child waits while none does.
    * @returns A copy of the child's result. Rejects with a copy of its error.
@@ -359,6 +370,14 @@ export interface StepOptions {
   /**
    * The limit that each attempt waits for, as `pul.rateLimit` has returned it. The wait counts
    * neither as an attempt nor toward `timeoutMs`, and the run needs no slot for it.
+   *
+   * - Each attempt joins the end of the line. The wait counts toward `retryForMs` after a failure,
+   *   and toward the AI SDK's timeouts.
+   * - The line is stored, and has no bound. A run whose step waits in it is `"running"`, but is
+   *   unloaded.
+   * - If a step's turn comes while its run has no slot, the limit keeps room for it for one
+   *   `perMs`, within 2 to 60 s. A step that misses its turn is next in line, and its run keeps the
+   *   slot for up to five minutes.
    */
   readonly rateLimit?: StepRateLimit;
   /**
@@ -591,7 +610,11 @@ export interface RunPause {
 export interface StepStatus {
   /** The name that the workflow has given, such as `"add"`. */
   readonly name: string;
-  /** The name with its count or key, such as `"add#3"` or `"charge#=ann"`, as in the output. */
+  /**
+   * The name with its count or key, such as `"add#3"` or `"charge#=ann"`, as in the output.
+   *
+   * A `key` appears in ids with `#`, `%` and control characters escaped as in a URL.
+   */
   readonly step: string;
   /** Whether `step`, `sleep`, `waitFor` or `child` has begun this entry. */
   readonly kind: "step" | "sleep" | "wait" | "child";
