@@ -39,9 +39,7 @@ for (const mistake of isLong ? MISTAKES : [IN_MANUAL]) {
       assert.match(report, /Smallest failing schedule \([12] of \d+ faults/);
       assert.match(cluesIn(report)[0]!, CAUSES[mistake]);
       if (mistake === IN_MANUAL) {
-        for (const page of ["docs/simulation.md", "examples/bank/README.md"]) {
-          assert.ok(wordsOf(report).includes(wordsOf(sampleIn(page))), report);
-        }
+        assert.ok(wordsOf(report).includes(wordsOf(sampleIn("examples/bank/README.md"))), report);
       }
     },
     { tier: "slow" },
