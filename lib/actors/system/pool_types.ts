@@ -29,6 +29,8 @@ export interface PoolOptions<A extends readonly unknown[]>
    * Its second argument has `indexOnNode`, the lowest number from 0 that no other member of the
    * pool has on the member's node. It can choose a GPU. The function is called again for the
    * replacement of a member, which on the same node gets the same number.
+   *
+   * While a node is missing, the others take its members, and so have higher numbers.
    */
   readonly args?:
     | Readonly<A>
@@ -47,6 +49,9 @@ export interface PoolOptions<A extends readonly unknown[]>
    * gets no calls until it answers again. It is not killed while another caller waits for it, or for
    * a member that may share its thread. If such a member stays silent for another `stuckMs`, it is
    * replaced too. Nobody waits for a tell, so that protects no member. `Infinity` kills none.
+   *
+   * Calls through `$members()` keep a member from being killed, but do not start `stuckMs`. The
+   * pool does not see the calls of a member's proxy that was sent to another thread or node.
    *
    * @default 30 000
    */
@@ -95,6 +100,9 @@ export interface MapOptions {
    *
    * The last of several attempts waits for the loop's other items on its member, which takes no new
    * calls until that attempt has ended. So an item that crashes a member does not get them blamed.
+   *
+   * An item's last repeat can still be lost through another member of its thread or process, a call
+   * from outside its loop that was already running, or an item of a nested `$map`.
    *
    * @default 3
    */
