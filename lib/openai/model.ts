@@ -53,6 +53,10 @@ export interface EmbeddingModel {
  *   message. `function_call_output` becomes a `tool` message.
  * - `text.format`, `reasoning.effort` and `max_output_tokens` become `response_format`,
  *   `reasoning_effort` and `max_completion_tokens`.
+ *
+ * On `/v1/responses`, a response reports an unset `temperature` or `top_p` as 1. The model's
+ * `reasoning_content` or `reasoning` becomes the summary of a `reasoning` item. The finish reasons
+ * `"length"` and `"content_filter"` make a response `incomplete`.
  */
 export interface ChatRequest {
   /** The public name of the model. */

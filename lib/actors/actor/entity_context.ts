@@ -34,6 +34,9 @@ export interface ScheduleOptions {
   /**
    * A cron expression, such as `"0 9 * * MON-FRI"`: minute, hour, day, month and day of the week.
    * A sixth field in front is the second. All hosts of the class need version 0.2.0.
+   *
+   * AWS's daily `0 10 * * ? *` has six fields, so it runs every hour here. A warning shows the five
+   * fields to use.
    */
   readonly cron?: string;
   /**

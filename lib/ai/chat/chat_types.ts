@@ -95,6 +95,15 @@ export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedul
    * its text. It keeps its metadata only if that still fits. A history is also cut if it has more
    * than four such turns of 8 MB or 25 000 values each.
    *
+   * If the model still refuses a request as too long, earlier turns are cut. They are found by the
+   * text of their questions, so your code may extend those, but not replace or merge them.
+   * Instructions and examples before them stay. The cut for a call with `emit: false` or inside a
+   * tool is not stored.
+   *
+   * If the question and its tool results do not fit by themselves, your code gets the model's
+   * error, and can give another model the whole history. Otherwise later requests leave out that
+   * turn, even if its tools have run.
+   *
    * @default 200_000
    */
   readonly maxHistoryCharacters?: number;
@@ -125,6 +134,11 @@ export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedul
    *
    * The model gets the URL, which must stay valid. If its provider cannot fetch it, the model's
    * step downloads it, and calls this function again for the URL and for each redirect.
+   *
+   * A download may take 30 s in each attempt of the model's step. One file may have
+   * `maxHistoryFileBytes`, and all files of a request four times as much. If a download keeps
+   * failing, the new question's file fails the answer, and an earlier file becomes a note for that
+   * call.
    */
   readonly allowFileUrl?: (
     url: URL,
