@@ -51,6 +51,17 @@ export class Output {
     return this.isJson ? this.value(value) : this.lines(describe(this.width));
   }
 
+  /** Prints the rows that could be read, and then fails with the errors of the others, if any. */
+  async partialResult(
+    rows: readonly unknown[],
+    [first, ...others]: readonly Error[],
+    describe: (width: number) => readonly Line[],
+  ): Promise<void> {
+    if (rows.length > 0 || first === undefined) await this.result(rows, describe);
+    for (const error of others) this.error(error, undefined);
+    if (first !== undefined) throw first;
+  }
+
   /** Prints a user's value. For people, a string has no quotes and a long value is indented. */
   value(value: unknown): Promise<void> {
     const plain = plainValue(value);

@@ -120,9 +120,12 @@ export const entity: Command = {
     });
     const { system } = visitor;
     if (name === undefined) {
-      const classes = withoutHosts(await entityClasses(system, { timeoutMs, signal }), visitor);
-      return await output.result(
+      const unreadable: Error[] = [];
+      const found = await entityClasses(system, { timeoutMs, signal, unreadable });
+      const classes = withoutHosts(found, visitor);
+      return await output.partialResult(
         classes,
+        unreadable,
         (width) => classes.length > 0 ? table(COLUMNS, classes, width) : [["No entities."]],
       );
     }

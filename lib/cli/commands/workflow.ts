@@ -143,8 +143,9 @@ export const workflow: Command = {
     });
     const { system } = visitor;
     if (name === undefined) {
+      const unreadable: Error[] = [];
       const [workflows, snapshot] = await Promise.all([
-        workflowRows(system, { timeoutMs, signal }),
+        workflowRows(system, { timeoutMs, signal, unreadable }),
         new Survey(system, { timeoutMs, signal }).complete(),
       ]);
       // `countPaused` gives up after a while, and the nodes' own numbers are used instead. With
@@ -158,7 +159,7 @@ export const workflow: Command = {
           { ...row, paused: await pausedOf(row.name) ?? row.paused ?? 0 }
         )),
       );
-      return await output.result(rows, (width) => workflowTable(rows, width));
+      return await output.partialResult(rows, unreadable, (width) => workflowTable(rows, width));
     }
     workflowNamed(name); // checks the name
     await findWorkflow(system, name, { timeoutMs, signal });

@@ -64,8 +64,11 @@ export const entities: View = {
   async render(scene) {
     const { system, place, timeoutMs } = scene;
     if (place.items) return await storedCards(scene, place.name);
-    const classes = await entityClasses(system, { timeoutMs });
-    const list = card("Entities", table(CLASS_COLUMNS, classes, "No node hosts entities."));
+    const unreadable: Error[] = [];
+    const classes = await entityClasses(system, { timeoutMs, unreadable });
+    const none = unreadable.length > 0 ? "" : "No node hosts entities.";
+    const errors = unreadable.map(({ message }) => note(message));
+    const list = card("Entities", [table(CLASS_COLUMNS, classes, none), errors]);
     const chosen = place.name ? classes.find((one) => one.name === place.name) : classes[0];
     if (chosen === undefined) return list;
     const details = await Promise.all([

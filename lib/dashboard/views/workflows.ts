@@ -8,7 +8,7 @@ import {
 } from "../../operations/queries/workflow_queries.ts";
 import { holdColumns } from "../page/holds.ts";
 import { markup } from "../page/html.ts";
-import { card, type Column, figure, link, table, toned } from "../page/parts.ts";
+import { card, type Column, figure, link, note, table, toned } from "../page/parts.ts";
 import type { View } from "../view.ts";
 import { runCard } from "./run_card.ts";
 import { runsCard } from "./run_list.ts";
@@ -30,7 +30,9 @@ export const workflows: View = {
   async render(scene) {
     const { system, place, timeoutMs } = scene;
     if (place.name && place.key) return await runCard(scene);
-    const rows = withPausedCounts(await workflowRows(system, { timeoutMs }), scene.snapshot);
+    const unreadable: Error[] = [];
+    const found = await workflowRows(system, { timeoutMs, unreadable });
+    const rows = withPausedCounts(found, scene.snapshot);
     const name = (place.name ? rows.find((one) => one.name === place.name) : rows[0])?.name;
     const hasSchedule = rows.some(({ nextRunAt }) => nextRunAt !== undefined);
     const columns = [
@@ -38,7 +40,9 @@ export const workflows: View = {
       ...hasSchedule ? [NEXT_RUN] : [],
       ...holdColumns<WorkflowRow>(scene, ({ name }) => ({ workflow: name })),
     ];
-    const list = card("Workflows", table(columns, rows, "No node hosts a workflow.", idOf));
+    const none = unreadable.length > 0 ? "" : "No node hosts a workflow.";
+    const errors = unreadable.map(({ message }) => note(message));
+    const list = card("Workflows", [table(columns, rows, none, idOf), errors]);
     return markup`${list}${name !== undefined && await runsCard(scene, name)}`;
   },
 };

@@ -26,7 +26,8 @@ import { hostOf } from "../../actors/system/services/service_host.ts";
 
 export const HOSTS = "system/entities/";
 const MAX_KEYS = 30;
-const STORAGE_FAILURES = ["storage-failed", "storage-corrupt", "storage-in-use"] as const;
+/** The errors of a user's own backend arrive as `"actor-error"`. */
+const STORAGE_FAILURES = ["storage-failed", "storage-corrupt", "storage-in-use", "actor-error"];
 
 /** The entities of one class, on all nodes that answer. */
 export interface EntityClass {
@@ -41,36 +42,55 @@ export interface EntityClass {
   readonly nextRunAt?: number;
 }
 
+/** Options for a list of classes. */
+export interface ListingOptions extends CallOptions {
+  /** Collects the errors of unreadable classes, which are left out. Without it, they are thrown. */
+  readonly unreadable?: Error[];
+}
+
 /** The classes, by name. Without `isWanted`, all but those that keep the runs of workflows. */
-export function entityClasses(
+export async function entityClasses(
   system: ActorSystem,
-  options: CallOptions,
+  { unreadable, ...options }: ListingOptions,
   isWanted = (name: string): boolean => !name.startsWith(WORKFLOW_PREFIX),
 ): Promise<EntityClass[]> {
   const paths = system.allNamedActors().map(({ path }) => path).filter((path) =>
     path.startsWith(HOSTS) && isWanted(path.slice(HOSTS.length))
   );
-  return Promise.all(
-    paths.sort().map(async (path) => {
-      const hosts = await system.resolving().list(path);
-      const all = await answers<HostStats>(
-        hosts.map((host) => host.asAny().$with(options)["stats"]()),
-      );
-      const awake = sum(all, ({ awake }) => awake);
-      const stored = all[0]?.isShared ? all[0].stored : sum(all, ({ stored }) => stored);
-      const nextRunAt = all.find((host) => host.nextRunAt !== undefined)?.nextRunAt;
-      return {
-        name: path.slice(HOSTS.length),
-        backend: all[0]?.backend ?? "",
-        hosts: all.length,
-        awake,
-        asleep: Math.max(0, stored - awake),
-        awakeBytes: sum(all, ({ awakeBytes }) => awakeBytes),
-        writes: sum(all, ({ writes }) => writes),
-        ...(nextRunAt !== undefined && { nextRunAt }),
-      };
-    }),
+  const names = paths.sort().map((path) => path.slice(HOSTS.length));
+  const classes = await Promise.all(
+    names.map((name) =>
+      entityClass(system, name, options).catch((error) => {
+        if (unreadable === undefined || !isStorageFailure(error)) throw error;
+        const message = `Cannot count the keys of "${name}": ${error.message}`;
+        unreadable.push(new PulsingRuntimeError(message, { kind: "storage-failed", cause: error }));
+        return [];
+      })
+    ),
   );
+  return classes.flat();
+}
+
+async function entityClass(
+  system: ActorSystem,
+  name: string,
+  options: CallOptions,
+): Promise<EntityClass> {
+  const hosts = await system.resolving().list(HOSTS + name);
+  const all = await answers<HostStats>(hosts.map((host) => host.asAny().$with(options)["stats"]()));
+  const awake = sum(all, ({ awake }) => awake);
+  const stored = all[0]?.isShared ? all[0].stored : sum(all, ({ stored }) => stored);
+  const nextRunAt = all.find((host) => host.nextRunAt !== undefined)?.nextRunAt;
+  return {
+    name,
+    backend: all[0]?.backend ?? "",
+    hosts: all.length,
+    awake,
+    asleep: Math.max(0, stored - awake),
+    awakeBytes: sum(all, ({ awakeBytes }) => awakeBytes),
+    writes: sum(all, ({ writes }) => writes),
+    ...(nextRunAt !== undefined && { nextRunAt }),
+  };
 }
 
 /** The keys of some entities that are awake, as {@link parseKey} reads them. */
@@ -197,7 +217,11 @@ export async function* keysMatching(
 async function answers<T>(calls: readonly Promise<T>[]): Promise<T[]> {
   return (await Promise.allSettled(calls)).flatMap((call) => {
     if (call.status === "fulfilled") return [call.value];
-    if (STORAGE_FAILURES.some((kind) => isPulsingError(call.reason, kind))) throw call.reason;
+    if (isStorageFailure(call.reason)) throw call.reason;
     return [];
   });
+}
+
+function isStorageFailure(error: unknown): boolean {
+  return isPulsingError(error) && STORAGE_FAILURES.includes(error.kind);
 }

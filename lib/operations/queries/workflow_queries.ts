@@ -5,7 +5,6 @@
  * @module
  */
 
-import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
@@ -17,7 +16,7 @@ import type {
   StepStatus,
 } from "../../services/workflow/workflow_types.ts";
 import { approvalStepOf } from "./agent_steps.ts";
-import { entityClasses, findClass } from "./entity_queries.ts";
+import { entityClasses, findClass, type ListingOptions } from "./entity_queries.ts";
 import type { ActorSearch } from "./node_lookup.ts";
 import { age, ago, duration } from "./number_formats.ts";
 import { runsIn, type Snapshot } from "./snapshot.ts";
@@ -64,7 +63,7 @@ export interface Stateful {
 /** All workflows, by name. */
 export async function workflowRows(
   system: ActorSystem,
-  options: CallOptions,
+  options: ListingOptions,
 ): Promise<WorkflowRow[]> {
   const classes = await entityClasses(system, options, (name) => name.startsWith(WORKFLOW_PREFIX));
   return classes.map(({ name, backend, hosts, awake, asleep, nextRunAt }) => ({
