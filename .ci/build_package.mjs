@@ -7,9 +7,9 @@
  * Each entry point of `deno.json` gets a `.js` and a `.d.ts` beside its source, which re-export from
  * `dist/`. Where nothing was built, Bun and TypeScript take the source for the missing `.js`.
  *
- * The build is the script `prepare`, the only one that npm runs for git and folders. `npm pack` also
- * runs `--before-pack` and `--after-pack`. The latter removes what was built, and edits the tarball
- * with `finish_tarball.mjs`. No step writes a file that git tracks.
+ * Two scripts build it: npm runs only `prepare` for git and folders, while pnpm and Yarn pack what
+ * `prepack` leaves. `npm pack` also runs `--after-pack`, which removes what was built, and edits the
+ * tarball with `finish_tarball.mjs`. No step writes a file that git tracks.
  *
  * @module
  */

@@ -234,6 +234,15 @@ export const WAYS: readonly Way[] = [
       assert.deepEqual(builtIn(checkout.path), []);
     },
   },
+  {
+    name: "git, the script prepack leaves a built package, which pnpm and Yarn pack",
+    short: "none",
+    async check(sources) {
+      const checkout = sources.checkout();
+      await checkout.run("npm", "run", "prepack");
+      assert.ok(builtIn(checkout.path).includes("mod.js"));
+    },
+  },
 ];
 
 function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"]): Way {
