@@ -1,6 +1,9 @@
 /** Calls of `start` and `send` whose node dies before it answers. */
 
 import assert from "node:assert/strict";
+import { Envelope } from "../../lib/actors/actor/calls/envelope.ts";
+import { TraceChain } from "../../lib/actors/actor/calls/trace_chain.ts";
+import { runAcrossTurns } from "../../lib/actors/actor/current_call.ts";
 import { startNew } from "../../lib/services/workflow/run_handle.ts";
 import type * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
@@ -58,6 +61,14 @@ for (const moment of ["before", "after"] as const) {
     assert.equal(await rig.at().start(), false);
   });
 }
+
+test("a repeated start has the user of its caller", async () => {
+  await using rig = await startRig((run) => run.user);
+  const ann = new Envelope(undefined, undefined);
+  ann.chain = new TraceChain(undefined, '"ann"');
+  await rig.cutOff("before", () => runAcrossTurns(ann, () => rig.at().start()));
+  assert.equal(await rig.at().result(), "ann");
+});
 
 test("send without an id is not repeated", async () => {
   await using rig = await startRig(twoEvents);
