@@ -8,7 +8,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { createMCPClient } from "@ai-sdk/mcp";
 import { Experimental_StdioMCPTransport as Stdio } from "@ai-sdk/mcp/mcp-stdio";
 import * as ai from "ai";
-import { MockLanguageModelV4 } from "ai/test";
+import { convertArrayToReadableStream, MockLanguageModelV4 } from "ai/test";
 import { z } from "zod";
 import * as pul from "../../mod.ts";
 import { chat, durable, readAnswer } from "../../lib/ai/mod.ts";
@@ -182,13 +182,15 @@ test("the recipe for child runs finds each open approval of a tree, with its inp
 });
 
 test("the recipe for a mock model passes for a right tool, and fails for a wrong one", async () => {
-  const { isStepCount, streamText, simulateStreamingMiddleware, wrapLanguageModel } = ai;
-  const loadMock = await recipe("// mock.ts", { MockLanguageModelV4 });
+  const { isStepCount, streamText } = ai;
+  const loadMock = await recipe("// mock.ts", {
+    convertArrayToReadableStream,
+    MockLanguageModelV4,
+  });
   async function runWith(tool: (given: ai.Tool) => object) {
     const load = await recipe("// support.ts", { chat, durable, isStepCount, streamText, tool, z });
     const modules = { declareSupport: await load(), mock: await loadMock() };
-    const scope = { ...modules, assert, simulateStreamingMiddleware, wrapLanguageModel };
-    const run = await recipe("doGenerateCalls", scope);
+    const run = await recipe("doStreamCalls", { ...modules, assert });
     await run();
   }
 
