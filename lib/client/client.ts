@@ -96,6 +96,11 @@ export interface Client extends AsyncDisposable {
  * When the connection is lost, calls that were sent fail with `"node-lost"`, since they may have run.
  * Other calls wait for a new connection, and resumable streams continue on it.
  *
+ * The arguments of calls may not hold cycles, regular expressions, text matches, errors, iterators
+ * of collections, `Message`s or zero-copy descriptors, so that decoding cannot block the gateway. A
+ * map or set may have 4 096 entries, or fewer if there are several large ones. Results have no such
+ * restrictions.
+ *
  * @param addresses The URL at which the gateway is mounted, or several to try in order, once each.
  * @param options The token, the transport and timeouts.
  * @throws {PulsingRuntimeError} Kind `"node-unreachable"`: no address has answered. Kind

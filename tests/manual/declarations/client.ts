@@ -1,7 +1,7 @@
 import type * as pul from "@pulsing/core";
 import type { connect } from "@pulsing/core/client";
 
-export { connect } from "@pulsing/core/client";
+export { connect, isPulsingError } from "@pulsing/core/client";
 export { useEffect } from "react";
 
 declare class Chat {
@@ -15,6 +15,7 @@ export declare class Room {
 export declare const Refund: pul.Workflow<[cents: number], string>;
 export declare const cluster: Awaited<ReturnType<typeof connect>>;
 export declare const chat: Awaited<ReturnType<typeof cluster.resolve<typeof Chat>>>;
+export declare const room: { follow(from: number): AsyncIterable<string> };
 export declare const file: File;
 export declare const key: string;
 export declare const signal: AbortSignal;
