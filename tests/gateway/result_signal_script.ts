@@ -1,6 +1,6 @@
 /**
- * Waits for a run's result through a gateway, and survives its own SIGTERM. It prints the statuses
- * of that wait, of a later one, and of another call.
+ * Waits for a run's result through a gateway, and sends itself a SIGTERM. With the argument
+ * `handled` it survives, and prints the statuses of that wait, of a later one, and of another call.
  *
  * @module
  */
@@ -25,7 +25,7 @@ const app = gateway({
 });
 const get = async (method: string) => (await app.request(`/workflows/slow/1/${method}`)).status;
 
-process.once("SIGTERM", () => {});
+if (process.argv[2] === "handled") process.once("SIGTERM", () => {});
 const waiting = get("result");
 await allowed.promise;
 process.kill(process.pid, "SIGTERM");

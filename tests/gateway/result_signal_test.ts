@@ -9,9 +9,18 @@ test("gateway: a SIGTERM ends and refuses waits for a result, and no other call"
   await using child = new ChildProcess({
     command: await runtimeCommand(runtime),
     script: new URL("result_signal_script.ts", import.meta.url),
-    args: [],
+    args: ["handled"],
     onLine: (line, stream) => stream === "stdout" && statuses.resolve(line),
   });
   assert.equal(await statuses.promise, "503 503 200");
   assert.equal(await child.ended, "with code 0");
+});
+
+test("gateway: a wait for a result does not catch a SIGTERM that the program leaves alone", async () => {
+  await using child = new ChildProcess({
+    command: await runtimeCommand(runtime),
+    script: new URL("result_signal_script.ts", import.meta.url),
+    onLine: () => {},
+  });
+  assert.equal(await child.ended, "by SIGTERM");
 });

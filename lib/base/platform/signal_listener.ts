@@ -73,6 +73,11 @@ export class SignalListener implements Disposable {
   }
 }
 
+/** Whether the process listens for a signal. On Deno, a listener of any other signal counts too. */
+export function isListenedFor(signal: Signal): boolean {
+  return process.listenerCount(signal) > 0 || countDenoSignals() > 0;
+}
+
 /** How many signals Deno listens to; 0 on other runtimes, and if its internals have changed. */
 function countDenoSignals(): number {
   const core = propertiesOf(denoCore());

@@ -6,6 +6,7 @@
  */
 
 import { traceContextOf } from "../../actors/actor/calls/trace_chain.ts";
+import { isListenedFor } from "../../base/platform/signal_listener.ts";
 import { EndlessRequests } from "../../http/endless_requests.ts";
 import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest, HttpError } from "../../http/http_error.ts";
@@ -35,7 +36,7 @@ export async function answerCall(
   const { headers } = request;
   // A server may hand over such a request without its body.
   if (wantsWebSocket(request)) throw badRequest('only "/connect" accepts a WebSocket');
-  // A server can leave out a stream when it waits for its requests, but this looks like a slow one.
+  // A run may take days, and a server that shuts down cannot tell this wait from a slow request.
   const endless = target.kind === "workflow" && target.method === "result"
     ? gatewayState.resources.service(EndlessRequests)
     : undefined;
@@ -55,7 +56,10 @@ export async function answerCall(
   const stopIdentifying = followsRun(target)
     ? keepIdentifying({ gatewayState, operation, caller }, (error) => operation.abort(error))
     : undefined;
-  const waiting = endless?.add(() => operation.abort(terminated()));
+  // An unhandled SIGTERM ends the wait anyway, and a listener that comes and goes could lose it.
+  const waiting = endless && isListenedFor("SIGTERM")
+    ? endless.add(() => operation.abort(terminated()))
+    : undefined;
   const outcome = await operation.run().finally(() => {
     timer.cancel();
     stopIdentifying?.();
