@@ -172,3 +172,22 @@ for (const event of ["a node joins", "another node leaves", "the gateway's node 
     assert.deepEqual(warnings.filter((one) => !one.includes("was blocked")), []);
   });
 }
+
+test("gateway: a stream that calls a stopped actor has failed, and has not moved", async () => {
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
+  await using system = await pul.actorSystem({ logger, storage: "memory" });
+  const stopped = await system.spawn({ receive: () => {} }, { name: "stopped" });
+  await system.stop("stopped");
+  class Relay {
+    async *follow(): AsyncGenerator<unknown> {
+      yield "welcome";
+      yield await stopped.ask("next");
+    }
+  }
+  pul.entity(Relay, { system });
+  const app = gateway({ system, entities: { Relay: ["follow"] } });
+  const response = await app.request("/entities/Relay/a/follow", { method: "POST", body: "[]" });
+  assert.match(await response.text(), /"actor-stopped".*it failed on the server/);
+  assert.ok(warnings.includes("the request of a client failed"));
+});

@@ -162,6 +162,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/wire/codec_hooks.ts",
     "lib/actors/wire/decoder.ts",
     "lib/services/entity/entity.ts",
+    "lib/services/entity/errors.ts",
     "lib/services/entity/key.ts",
     "lib/services/workflow/workflow.ts",
     "lib/services/workflow/run_handle.ts",

@@ -16,6 +16,8 @@ import { isPulsingError, PulsingTimeoutError } from "../../base/errors.ts";
 import { ClientCall } from "../../http/client_call.ts";
 import { badRequest, decide, HttpError, notHandled } from "../../http/http_error.ts";
 import type { Timer } from "../../base/platform/clock.ts";
+import { labelOf } from "../../services/entity/errors.ts";
+import { keyText } from "../../services/entity/key.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
@@ -318,7 +320,7 @@ export class Operation<T extends Encoded> implements Work {
       this.#end();
       return next;
     } catch (error) {
-      this.abort(asMove(error) ?? error);
+      this.abort(asMove(error, this.#request.target) ?? error);
       throw this.#failure;
     }
   }
@@ -345,9 +347,11 @@ export class Operation<T extends Encoded> implements Work {
 }
 
 /** What a client is told if its stream has ended with a move, as in a deploy. That is no failure. */
-function asMove(cause: unknown): HttpError | undefined {
-  const isGone = isPulsingError(cause, "not-owner") || isPulsingError(cause, "actor-stopped");
-  if (!isGone || !cause.retryable) return undefined;
+function asMove(cause: unknown, { name, key }: Target): HttpError | undefined {
+  if (!isPulsingError(cause) || !cause.retryable) return undefined;
+  // A stream that has called another actor, and found it stopped, has failed.
+  const isOwn = key !== undefined && cause.actor === labelOf(name, keyText(key));
+  if (cause.kind !== "not-owner" && !(cause.kind === "actor-stopped" && isOwn)) return undefined;
   const message = "Cannot continue the stream: its actor has moved or stopped, call it again";
   return new HttpError(503, cause.kind, message, { cause });
 }
