@@ -47,7 +47,12 @@ type TelemetryOptions<Tools extends ToolSet> = ai.TelemetryOptions<ApprovalConte
  * @typeParam Tools The tools by their names.
  */
 export interface DurableOptions<Tools extends ToolSet> {
-  /** The model of a provider, such as `openai("gpt-5")`. An id alone is refused. */
+  /**
+   * The model of a provider, such as `openai("gpt-5")`. An id alone is refused.
+   *
+   * DeepSeek's thinking mode needs reasoning with each earlier tool call. So it refuses a chat with
+   * imported calls that have none, or with both tool calls and another provider's web search.
+   */
   readonly model: ModelObject;
   /**
    * The name of the model's steps.

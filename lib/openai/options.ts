@@ -112,6 +112,11 @@ export interface ModelOptions {
    * With discovered models, a conversation stays on its server without this option. The option also
    * keeps other chats together that begin alike, apart from their system messages.
    *
+   * A request continues a conversation if it has an earlier answer or a `prompt_cache_key`. The
+   * router identifies the conversation by its user, model and key. Without a key, it uses the
+   * messages up to and including the first user message. It remembers 65 536 conversations. To
+   * reach its cache, a request may overtake a few others in the queue.
+   *
    * @default false
    */
   readonly prefixAffinity?: boolean;

@@ -2,6 +2,9 @@
  * Gives each part of a `TestCluster`, such as a node or the network, its own random numbers. All
  * are derived from the cluster's seed, so a run can be repeated.
  *
+ * All faults of a `chaos` are drawn before the first one begins. That is why shrinking can remove
+ * some faults without changing the others.
+ *
  * @module
  */
 

@@ -112,6 +112,9 @@ export interface RateLimit {
 /**
  * Options of a worker. A writer's options are accepted too, so both can share one object.
  *
+ * A job worker warns of failed attempts and of dead letters at most once a minute each. It logs the
+ * others at the level `info`, and counts them as `unsaid`.
+ *
  * @category Jobs
  */
 export interface QueueWorkOptions extends QueueWriteOptions, LeaseOptions {

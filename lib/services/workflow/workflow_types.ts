@@ -364,6 +364,8 @@ export interface StepOptions {
    * `attempts` then counts only attempts that die with their process. The run keeps its slot during
    * pauses of up to a minute, so queued runs do not meet the outage.
    *
+   * The log repeats its warning only now and then, and counts the rest as `unsaid`.
+   *
    * @default none: `attempts` bounds all failures
    */
   readonly retryForMs?: number;
@@ -449,7 +451,9 @@ export interface RetryOptions extends ForceOptions {
    * needs version 0.6.0 on all hosts of the workflow. Once a retry has found that such a child is
    * gone, `force` starts only that item anew.
    *
-   * A child refuses, since its parent has its outcome. So does the done run of a chat's answer.
+   * A child refuses, since its parent has its outcome, so retry the parent from that child. The done
+   * run of a chat's answer refuses too. A stream of `chatTransport` ends with an error if a retry
+   * goes back before the model's latest call.
    *
    * @default the step whose failure has ended the run
    */

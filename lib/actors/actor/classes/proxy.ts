@@ -114,6 +114,9 @@ export interface ProxyEnding extends AsyncDisposable {
   /**
    * Stops the actor: running calls may finish, waiting ones fail, and `onStop` runs.
    *
+   * A cycle through an interleaved actor of another thread or node is not detected. A stop then
+   * waits for `limits.shutdownTimeoutMs`, and a drain forever.
+   *
    * @param options Whether the waiting messages are handled first.
    * @returns Resolves when the actor has ended and its name is free on its node. Also resolves if
    * the actor had ended before, or its node has left or is declared dead.

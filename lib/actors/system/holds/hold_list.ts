@@ -9,6 +9,9 @@
  * A list has the holds, a `version`, and in `restore` the id of an unfinished restore from a
  * backup. A change raises the version to at least its own time, so the later of two lists wins.
  *
+ * While all work is held, a node that still runs some keeps raising the version. That is how
+ * `backup --hold` waits for replicas, which it cannot ask.
+ *
  * @module
  */
 

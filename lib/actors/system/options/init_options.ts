@@ -105,6 +105,9 @@ export interface InitOptions {
    * Behind an HTTP proxy it is the URL that the proxy passes to `/pulsing` on this node, such as
    * `wss://example.com/cluster/a`. Each node needs an address of its own.
    *
+   * A node on `0.0.0.0` prefers IPv4 seeds. If it meets one over IPv6, it advertises that
+   * interface's IPv4 address, or warns. On Deno this needs `--allow-sys=networkInterfaces`.
+   *
    * @default `addr` with the port that was bound
    */
   readonly advertise?: string;
