@@ -7,7 +7,7 @@
 
 import type { StorageOptions } from "../base/contracts/storage_options.ts";
 import { asError } from "../base/errors.ts";
-import { readStorage } from "../actors/system/options/default_storage.ts";
+import { discoveryFault, readStorage } from "../actors/system/options/default_storage.ts";
 import { type Environment, settingOf } from "../base/platform/environment.ts";
 import { postgresOptions } from "../databases/postgres/options.ts";
 import { type Arguments, type Flags, misused } from "./arguments.ts";
@@ -46,18 +46,22 @@ export async function storageIn(
 }
 
 /**
- * A note about a PostgreSQL URL whose schema is ignored; `undefined` if there is none. A node logs
- * this as a warning, but commands show no log.
+ * A note about a PostgreSQL schema that the command ignores; `undefined` if there is none. A node
+ * logs this as a warning, but commands show no log.
  */
 export async function schemaNote(
   args: Arguments,
   environment: Environment,
 ): Promise<string | undefined> {
   try {
+    const database = args.has("storage") ? undefined : databaseIn(args, environment);
     const { backend, backendOptions = {} } = args.has("storage")
       ? await storageIn(args, environment)
-      : await readStorage(databaseIn(args, environment) ?? "memory");
-    return backend === "postgres" ? postgresOptions(backendOptions).schemaWarning : undefined;
+      : await readStorage(database ?? "memory");
+    if (backend !== "postgres") return undefined;
+    const stored = settingOf(environment, "PULSING_STORAGE");
+    return postgresOptions(backendOptions).schemaWarning ??
+      (database === stored ? undefined : discoveryFault(await readStorage(stored), database));
   } catch {
     return undefined; // the visit that follows reports wrong options
   }

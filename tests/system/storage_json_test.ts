@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { readStorage } from "../../lib/actors/system/options/default_storage.ts";
+import { readStorage, storageOf } from "../../lib/actors/system/options/default_storage.ts";
 import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
 import * as pul from "../../mod.ts";
@@ -89,4 +89,30 @@ test("storage: init warns of the schema in a URL, and starts", async () => {
   const warnings = logged.filter(({ message }) => message.includes('"schema"'));
   assert.deepEqual(warnings.map(({ level }) => level), ["warn"]);
   assert.doesNotMatch(inspect(warnings), /hunter2/);
+});
+
+test("storage: with its own schema, it does not join the nodes of a URL in discovery in silence", async () => {
+  const url = "postgresql://app:hunter2@127.0.0.1:1/shop";
+  const storage = { backend: "postgres", backendOptions: { url, schema: "staging" } } as const;
+  const variables = { PULSING_STORAGE: JSON.stringify(storage), PULSING_DISCOVERY: url };
+  const fault = /has the schema \\?"staging.*PULSING_DISCOVERY.*PULSING_SEEDS/;
+  const environment = new Map(Object.entries(variables));
+  await assert.rejects(pul.init({ environment, addr: "127.0.0.1:0" }), fault);
+
+  const notesOf = async (flags: string) => {
+    const command = inThisProcess(variables)(`status --timeout 1ms ${flags}`);
+    await command.code;
+    return command.stderr;
+  };
+  assert.match(await notesOf("--json"), fault);
+  assert.doesNotMatch(await notesOf("--seed storage"), fault);
+
+  const warningsOf = async (options: pul.InitOptions) => {
+    const logged: LogEntry[] = [];
+    await storageOf(options, loggerOf((entry) => logged.push(entry)));
+    return logged.map(({ message }) => message).join();
+  };
+  assert.match(await warningsOf({ storage, discovery: url }), fault);
+  assert.equal(await warningsOf({ storage: variables.PULSING_STORAGE, discovery: storage }), "");
+  assert.equal(await warningsOf({ storage: url, discovery: url }), "");
 });

@@ -162,10 +162,7 @@ export class ActorSystem implements AsyncDisposable {
   ): Promise<ActorSystem> {
     const resolved = { ...resolveOptions(options) };
     if (options.storage !== undefined) {
-      resolved.storage = await (await storageCode.load()).readStorage(
-        options.storage,
-        resolved.logger,
-      );
+      resolved.storage = await (await storageCode.load()).storageOf(options, resolved.logger);
     }
     const { transport: named = transport() } = resolved;
     const chosen = typeof named === "string" ? namedTransport(named) : named;

@@ -19,7 +19,8 @@ import {
 import { checkFolderPath } from "../../../base/platform/folder_path.ts";
 import { LateModule } from "../../../base/platform/late_module.ts";
 import { type Logger, silentLogger } from "../../../base/platform/logger.ts";
-import { isPostgresUrl } from "./discovery_options.ts";
+import { type Discovery, isPostgresUrl } from "./discovery_options.ts";
+import type { InitOptions } from "./init_options.ts";
 
 const OPTIONS = {
   backend: secret(oneOf("memory", "sqlite", "nats", "postgres")),
@@ -54,6 +55,35 @@ export async function readStorage(
     (await schemas.load()).logIgnoredSchema(options, logger);
   }
   return storage;
+}
+
+/**
+ * Reads the `storage` of a system's options, and checks it against their `discovery`.
+ *
+ * @throws {TypeError | RangeError} As {@link readStorage}, or a text has a {@link discoveryFault}.
+ * An object with that fault only gets a warning, since released programs run with it.
+ */
+export async function storageOf(options: InitOptions, logger: Logger): Promise<StorageOptions> {
+  const storage = await readStorage(options.storage, logger);
+  const fault = discoveryFault(storage, options.discovery);
+  if (fault === undefined) return storage;
+  if (isText(options.storage)) throw new TypeError(`Cannot start the system: ${fault}`);
+  logger.warn(fault);
+  return storage;
+}
+
+/**
+ * Why a storage with its own schema does not go with a URL in `discovery`. Staging would join
+ * production there, and the cluster would keep the data of both in the storage of its first node.
+ */
+export function discoveryFault(
+  { backendOptions: { schema = "pulsing" } = {} }: StorageOptions,
+  discovery: Discovery | undefined,
+): string | undefined {
+  if (schema === "pulsing" || !isText(discovery)) return undefined;
+  return `the storage has the schema "${schema}", but a URL in "discovery" or PULSING_DISCOVERY ` +
+    'finds the nodes of the schema "pulsing", which may be another app\'s. Use PULSING_SEEDS or ' +
+    'PULSING_ADDR=storage instead, or give "discovery" an object with a "schema"';
 }
 
 function fromObject(given: StorageOptions): StorageOptions {
