@@ -45,7 +45,8 @@ export function startWatched(onExit: () => void, onError: (error: Error) => void
   const env = { ...process.env, [WATCHER]: String(process.pid) };
   const child = spawn(process.execPath, args, { env, stdio: ["pipe", "inherit", "inherit"] });
   const ended = new Promise((resolve) => child.once("exit", resolve).once("error", resolve));
-  child.once("error", onError).once("exit", onExit).stdin.on("error", () => {}); // the child has ended already
+  child.once("error", onError).once("exit", onExit);
+  child.stdin.on("error", () => {}); // the child has ended already
   return {
     async [Symbol.asyncDispose]() {
       child.off("exit", onExit).stdin.end();
@@ -63,6 +64,7 @@ export function startWatched(onExit: () => void, onError: (error: Error) => void
 export function watchSources(
   modules: readonly string[],
   onChange: (file: string) => void,
+  maxFolders: number = MAX_FOLDERS,
 ): Disposable & { readonly gap: string | undefined } {
   const roots = modules.map((module) => dirname(resolve(module)));
   const folders = new Set(roots);
@@ -71,7 +73,10 @@ export function watchSources(
   const onEvent = (_: string, file: string | null) => file && SOURCE.test(file) && onChange(file);
   let gap: string | undefined;
   for (const folder of folders) {
-    if (watchers.length === MAX_FOLDERS) break;
+    if (watchers.length === maxFolders) {
+      gap ??= `"${folder}" and perhaps others are not watched: the limit is ${maxFolders} folders`;
+      break;
+    }
     try {
       for (const entry of readdirSync(folder, { withFileTypes: true })) {
         const isSkipped = SKIPPED_FOLDER.test(entry.name);
