@@ -23,6 +23,7 @@ import {
   CommandError,
   dialFailures,
   EXIT,
+  FINISHED,
   isCutShort,
   type Outcome,
   outcomeOf,
@@ -48,7 +49,6 @@ const NO_LISTED_NODE =
 
 const UNCERTAIN = "The change may be made in full, in part or not at all. " +
   "Check that before you repeat the command.";
-const ONLY_UNREPORTED = "The command has finished its work. Only its report is missing.";
 
 /** Runs a command line and returns its exit code. Failures are printed, not thrown. */
 export async function runCommandLine(
@@ -64,6 +64,7 @@ export async function runCommandLine(
   const name = first === "help" ? second : first;
   const command = COMMANDS.find((one) => one.name === name);
   const output = new Output(terminal, has("json") ? "json" : has("text") ? "text" : undefined);
+  terminal.beforeForcedExit?.(() => output.leftBehind && report(stopped(), output));
   let args: Arguments | undefined;
   try {
     // After `--passphrase`, the unknown name may be the secret. `Arguments` refuses that flag.
@@ -77,7 +78,7 @@ export async function runCommandLine(
     } else await output.lines(command ? helpOf(command, width) : overview(COMMANDS, width));
     const failure = terminal.outputFailure?.();
     if (failure === undefined || failure === OUTPUT_CLOSED) return EXIT[outcome];
-    output.leftBehind &&= outcome === "ok" ? ONLY_UNREPORTED : UNCERTAIN;
+    output.leftBehind &&= outcome === "ok" ? FINISHED : UNCERTAIN;
     return EXIT[report(failure, output)];
   } catch (error) {
     if (terminal.signal.aborted) return EXIT[reportStop(error, terminal, output)];
@@ -95,9 +96,12 @@ function reportStop(error: unknown, { signal: { reason } }: Terminal, output: Ou
   const isReading = output.leftBehind === undefined;
   if (reason === OUTPUT_CLOSED && isReading) return "ok";
   if (reason.name !== "AbortError") return report(isReading ? reason : error, output);
-  const interrupted = new CommandError("interrupted", "Cannot finish the command: it was stopped");
-  if (!isReading) report(error instanceof CommandError ? error : interrupted, output);
+  if (!isReading) report(error instanceof CommandError ? error : stopped(), output);
   return "interrupted";
+}
+
+function stopped(): CommandError {
+  return new CommandError("interrupted", "Cannot finish the command: it was stopped");
 }
 
 /** Prints an error with the state that the command leaves behind. */

@@ -6,7 +6,7 @@
 
 import { untilAborted } from "../actors/system/services/waiting.ts";
 import type { Invocation } from "./command.ts";
-import { CommandError } from "./exit_codes.ts";
+import { CommandError, FINISHED } from "./exit_codes.ts";
 import { kindOf, withFile, writeInto, writeWhole } from "./machine/files.ts";
 
 /** What a command leaves behind in a pipe. */
@@ -20,15 +20,17 @@ export async function writeTo(
 ): Promise<void> {
   const kind = path === "-" ? "standard output" : kindOf(path);
   output.leftBehind = kind === "file" ? `"${path}" is as it was before.` : INCOMPLETE;
-  if (kind === "file") return await withFile("write", path, writeWhole(path, chunks));
-  if (kind === "stream") {
+  if (kind === "file") await withFile("write", path, writeWhole(path, chunks));
+  else if (kind === "stream") {
     // Opening a pipe waits for its reader.
-    return await withFile("write", path, untilAborted(writeInto(path, chunks), terminal.signal));
+    await withFile("write", path, untilAborted(writeInto(path, chunks), terminal.signal));
+  } else {
+    for await (const chunk of chunks) {
+      await terminal.write(chunk);
+      terminal.signal.throwIfAborted();
+    }
   }
-  for await (const chunk of chunks) {
-    await terminal.write(chunk);
-    terminal.signal.throwIfAborted();
-  }
+  output.leftBehind = FINISHED;
 }
 
 /**

@@ -23,6 +23,9 @@ export const OUTPUT_CLOSED: Error = new Error("Cannot write the output: its read
 /** What a command leaves behind before its first change. */
 export const UNCHANGED = "Nothing has been changed.";
 
+/** What a command leaves behind after its last change. */
+export const FINISHED = "The command has finished its work. Only its report may be missing.";
+
 const OUTCOMES: ReadonlyMap<ErrorKind, Outcome> = new Map<ErrorKind, Outcome>([
   ["join-failed", "unreachable"],
   ["node-unreachable", "unreachable"],

@@ -20,6 +20,8 @@ export interface Terminal {
   readonly environment: Environment;
   /** Aborts at Ctrl+C, at SIGTERM, and when the output cannot be written. */
   readonly signal: AbortSignal;
+  /** Sets what is called just before a second signal ends the process. */
+  beforeForcedExit?(listener: () => void): void;
   /** The current size of the window; `undefined` if the output goes to a pipe or a file. */
   size(): WindowSize | undefined;
   /** Writes to the standard output. It waits for a slow reader, and never rejects. */

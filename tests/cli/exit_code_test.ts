@@ -39,7 +39,7 @@ interface Fault {
   begin?(app: App, stack: DisposableStack): readonly string[];
   readonly ctrlC?: "at the start" | "during the work";
   /** Runs after each command that opens a storage itself. */
-  check?(app: App): void;
+  check?(app: App, stderr: string): void;
 }
 
 const NOBODY = 65_534;
@@ -70,13 +70,14 @@ const FAULTS: Readonly<Record<string, Fault>> = {
     ctrlC: "during the work",
   },
   "root in a folder of another user": {
-    short: { deno: ["backup --hold"], bun: ["restore"] },
+    short: { deno: ["backup --hold"] },
     needsRoot: true,
     begin({ folder }) {
       execFileSync("chown", ["-R", `${NOBODY}`, folder]);
       return [];
     },
-    check({ folder }) {
+    check({ folder }, stderr) {
+      if (stderr.includes("Only root can use new files")) return;
       const ofRoot = readdirSync(folder, { recursive: true, encoding: "utf8" })
         .filter((name) => name.endsWith(".sqlite") && statSync(`${folder}/${name}`).uid === 0);
       assert.deepEqual(ofRoot, []);
@@ -116,6 +117,16 @@ test("each command is in the table of changes, or is known to make none", () => 
   }
 });
 
+test("a second Ctrl+C ends a stuck command, which still says what is left", async () => {
+  const { command, args } = await runtimeCommand(ownRuntime);
+  const script = fileURLToPath(new URL("./stuck_script.ts", import.meta.url));
+  await using sql = asProgram([command, ...args, script], {})("sql");
+  await sql.noted("stuck");
+  using stack = new DisposableStack();
+  stack.adopt(setInterval(() => sql.signal("SIGINT"), 50), clearInterval);
+  assert.match((await sql.error(130)).hint, /output is incomplete/);
+}, { tier: "slow", needs: ["POSIX signals"] });
+
 // Each test starts processes of both runtimes, so one runtime is enough to run them.
 for (const [faultName, fault] of ownRuntime === "deno" ? Object.entries(FAULTS) : []) {
   const cases = (["deno", "bun"] as const).flatMap((runtime) =>
@@ -146,7 +157,7 @@ async function checkCase(scene: App & Scene, fault: Fault, runtime: Runtime, nam
   mkdirSync(`${scene.seenFolder}/${scene.id}`);
   const prepared = await CHANGES[name]!(scene);
   const { code, stdout, stderr } = await runUnder(fault, runtime, scene, prepared);
-  if (prepared.line.includes("--storage")) fault.check?.(scene);
+  if (prepared.line.includes("--storage")) fault.check?.(scene, stderr);
   if (fault.short[runtime]?.includes(name)) assert.notEqual(code, 0, "the fault had no effect");
   const [state, isDone] = code === 0
     ? [/^/, true]

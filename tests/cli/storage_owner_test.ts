@@ -43,15 +43,16 @@ asRoot(
 );
 
 asRoot(
-  "root restores into a new folder of another user with a warning, and not into an existing one",
+  "root restores into a new or empty folder of another user with a warning",
   async (folder) => {
     const input = await backUpShop("memory");
     mkdirSync(`${folder}/empty`);
     giveAway("-R", folder);
-    await pulsing(`restore - --storage sqlite:${folder}/empty`, { input }).error(2);
-    const restore = pulsing(`restore - --storage sqlite:${folder}/new`, { input });
-    await restore.values();
-    assert.match(restore.stderr, /Only root can use new files/);
+    for (const name of ["new", "empty"]) {
+      const restore = pulsing(`restore - --storage sqlite:${folder}/${name}`, { input });
+      await restore.values();
+      assert.match(restore.stderr, /Only root can use new files/);
+    }
   },
 );
 

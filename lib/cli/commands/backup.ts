@@ -13,6 +13,7 @@ import { hostOf } from "../../actors/system/services/service_host.ts";
 import { untilAborted } from "../../actors/system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";
 import { isStandardOutput, writeTo } from "../destination.ts";
+import { FINISHED } from "../exit_codes.ts";
 import { openInput, withFile } from "../machine/files.ts";
 import type { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
@@ -85,6 +86,7 @@ export const restore: Command = {
       onProgress: (now) => progress.show(described(now), now.bytes / (file?.size ?? 0)),
     });
     const done = await withFile("read", path, restoring).finally(() => progress.clear());
+    output.leftBehind = FINISHED;
     const from = new Date(done.createdAt).toISOString();
     await output.result(done, () => [[`Restored ${described(done)}, as of ${from}.`]]);
     noteLeftOut(output, done);

@@ -33,11 +33,15 @@ export async function runAsProcess(
   };
   stdout.on("error", onOutputError);
   stderr.on("error", () => {}); // there is no other place to report it
-  abortAtSignals(end);
+  let onForcedExit = () => {};
+  abortAtSignals(end, () => onForcedExit());
   const code = await program(process.argv.slice(2), {
     clock: systemClock,
     environment: systemEnvironment,
     signal: end.signal,
+    beforeForcedExit(listener) {
+      onForcedExit = listener;
+    },
     size: () =>
       stdout.isTTY ? { columns: stdout.columns || 80, rows: stdout.rows || 24 } : undefined,
     async write(text) {
@@ -66,13 +70,14 @@ export function isMainScript(url: string, script: string = process.argv[1] ?? ""
 }
 
 /** The first signal asks the command to end. A second one ends the process at once. */
-function abortAtSignals(end: AbortController): void {
+function abortAtSignals(end: AbortController, onForcedExit: () => void): void {
   let firstAt: number | undefined;
   for (const name of ["SIGINT", "SIGTERM"] as const) {
     process.on(name, () => {
       firstAt ??= systemClock.now();
-      if (systemClock.now() - firstAt > SAME_SIGNAL_MS) process.exit(EXIT.interrupted);
-      end.abort();
+      if (systemClock.now() - firstAt <= SAME_SIGNAL_MS) return end.abort();
+      onForcedExit();
+      process.exit(EXIT.interrupted);
     });
   }
   onWatcherRequest(() => end.abort());

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { existsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import process from "node:process";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
@@ -21,7 +21,7 @@ import { CommandError } from "../exit_codes.ts";
  * node (`"serve"`). The app's user is the owner of the stored files, or of the folder if it has
  * none.
  *
- * @returns A warning for a node, and for a new folder, where root may be the only user.
+ * @returns A warning for a node, and for a folder without data, where the app may run as root.
  * @throws {CommandError} Root would make files in a storage of another user.
  */
 export async function checkOwner(
@@ -41,7 +41,7 @@ export async function checkOwner(
   const holds = files.find(({ className }) => className === HOLDS_CLASS);
   if (use === "write" && holds && ownerOf(holds.path) !== 0) return undefined;
   const advice = `run the command with "sudo -u '#${owner}'"`;
-  if (use === "serve" || files.length === 0 && !existsSync(folder)) {
+  if (use === "serve" || files.length === 0) {
     return `Only root can use new files in "${folder}". For an app of user ${owner}, ${advice}.`;
   }
   throw new CommandError(
