@@ -208,14 +208,15 @@ export class ChatPage<Chat extends SdkChat> {
   async #load(signal: AbortSignal): Promise<void> {
     const { version } = this.#known;
     const { streamCount } = this.#transport;
-    const path = `${this.#path}/messages${version === undefined ? "" : `?since=${version}`}`;
-    let view = await this.#server.call<ChatView<ChatMessage>>({ path, signal });
-    while (true) {
-      const oldestId = this.#known.lacksBefore(view);
-      if (oldestId === undefined) break;
-      const { messages, hasEarlier } = await this.#pageBefore(oldestId, signal);
-      if (messages.length === 0) break; // they have been removed
+    let view = await this.#messages(version === undefined ? "" : `?since=${version}`, signal);
+    // A page that is several turns behind gets only the newest messages, and must not shrink.
+    let oldest = view.messages[0];
+    while (
+      oldest && !view.keptId && view.hasEarlier && view.messages.length < this.chat.messages.length
+    ) {
+      const { messages, hasEarlier } = await this.#pageBefore(oldest.id, signal);
       view = { ...view, messages: [...messages, ...view.messages], hasEarlier };
+      oldest = messages[0];
     }
     const isCurrent = !this.#isBusy && this.#transport.streamCount === streamCount;
     if (isCurrent && this.#known.update(view)) {
@@ -263,8 +264,11 @@ export class ChatPage<Chat extends SdkChat> {
   }
 
   #pageBefore(id: string, signal?: AbortSignal): Promise<MessagePage<ChatMessage>> {
-    const path = `${this.#path}/messages?before=${encodeURIComponent(id)}`;
-    return this.#server.call({ path, signal });
+    return this.#messages(`?before=${encodeURIComponent(id)}`, signal);
+  }
+
+  #messages(query: string, signal?: AbortSignal): Promise<ChatView<ChatMessage>> {
+    return this.#server.call({ path: `${this.#path}/messages${query}`, signal });
   }
 
   /**

@@ -49,15 +49,6 @@ export class KnownMessages {
   }
 
   /**
-   * Returns the id before which more has to be loaded, so that these changes do not shrink the copy.
-   * The server sends only its newest messages to a page that is more than a few turns behind.
-   */
-  lacksBefore({ messages, keptId, hasEarlier }: MessagePage<ChatMessage>): string | undefined {
-    const isShorter = !keptId && hasEarlier && messages.length < this.#stored.length;
-    return isShorter ? messages[0]?.id : undefined;
-  }
-
-  /**
    * Applies the changes since {@link version}. Returns false if they begin before the copy does, so
    * that the messages have to be loaded anew.
    */

@@ -71,7 +71,7 @@ test("a page loads only the turns that have changed, and keeps the earlier ones"
 
 test("a page keeps its earlier messages after many questions in a row", async () => {
   await using browser = new Browser(await Site.start(agent()));
-  await browser.site.handle.append(turns(60));
+  await browser.site.handle.append(turns(100));
   const tab = await browser.open();
   void tab.chat.loadEarlier();
   await browser.advance(200);
@@ -80,7 +80,7 @@ test("a page keeps its earlier messages after many questions in a row", async ()
     for (let count = 0; count < 10; count++) await tab.chat.sendMessage({ text: `new ${count}` });
   })();
   await browser.advance(3_000);
-  assert.deepEqual([tab.lines.length, tab.lines.at(-1)], [140, "re new 9"]);
+  assert.deepEqual([tab.lines.length, tab.lines.at(-1)], [220, "re new 9"]);
   assert.ok(tab.shown.every((lines) => lines.startsWith("q0, ")));
 });
 
