@@ -8,6 +8,7 @@ import assert from "node:assert/strict";
 import { dirname, join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { DEFAULT_LIMITS } from "../../../lib/base/limits.ts";
+import { connect } from "../../../lib/client/mod.ts";
 import type { App, Recipe } from "./app.ts";
 
 /** A chat that needs no model. Its answer to "wait" takes a day. */
@@ -34,10 +35,11 @@ const exposed = gateway({
   topics: { news: ["read"] },
 });
 
-export async function placeOrder(request: Request) {
+export function placeOrder(request: Request) {
   const { pathname } = new URL(request.url);
-  if (pathname.startsWith("/api/chat")) return await Support.fetch(request, { user: "ann" });
-  return await (pathname === "/orders" ? takeOrder(request) : exposed.fetch(request));
+  if (pathname === "/health") return new Response("ok"); // no promise, as in a Hono app
+  if (pathname.startsWith("/api/chat")) return Support.fetch(request, { user: "ann" });
+  return pathname === "/orders" ? takeOrder(request) : exposed.fetch(request);
 }
 
 async function takeOrder`;
@@ -63,6 +65,7 @@ export async function assertEndsStreams(app: App): Promise<void> {
   const ask = (id: string, text: string) =>
     open("/api/chat", { id, messages: [{ id, role: "user", parts: [{ type: "text", text }] }] });
 
+  assert.equal(await (await open("/health")).text, "ok");
   assert.match(await (await ask("quick", "hello")).text, /A colleague will reply soon/);
   assert.match(await (await open("/api/chat")).text, /"title":"hello"/);
   await open("/workflows/slow/1/start", []);
@@ -76,6 +79,8 @@ export async function assertEndsStreams(app: App): Promise<void> {
     await ask("slow", "wait"),
   ];
   for (const { status, text } of streams) if (status !== 200) assert.fail(await text);
+  await using client = await connect(app.url, { transport: "http" });
+  await client.entity("Room").at("lobby").$changes().next();
   app.hold("request");
   const answer = server.order("liz").catch(String);
   await server.printed("request of liz begins");
