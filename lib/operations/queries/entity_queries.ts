@@ -60,7 +60,7 @@ export async function entityClasses(
   const names = paths.sort().map((path) => path.slice(HOSTS.length));
   const classes = await Promise.all(
     names.map((name) =>
-      entityClass(system, name, options).catch((error) => {
+      classOf(system, name, options).catch((error) => {
         if (unreadable === undefined || !isStorageFailure(error)) throw error;
         const message = `Cannot count the keys of "${name}": ${error.message}`;
         unreadable.push(new PulsingRuntimeError(message, { kind: "storage-failed", cause: error }));
@@ -71,13 +71,9 @@ export async function entityClasses(
   return classes.flat();
 }
 
-async function entityClass(
-  system: ActorSystem,
-  name: string,
-  options: CallOptions,
-): Promise<EntityClass> {
+async function classOf(system: ActorSystem, name: string, call: CallOptions): Promise<EntityClass> {
   const hosts = await system.resolving().list(HOSTS + name);
-  const all = await answers<HostStats>(hosts.map((host) => host.asAny().$with(options)["stats"]()));
+  const all = await answers<HostStats>(hosts.map((host) => host.asAny().$with(call)["stats"]()));
   const awake = sum(all, ({ awake }) => awake);
   const stored = all[0]?.isShared ? all[0].stored : sum(all, ({ stored }) => stored);
   const nextRunAt = all.find((host) => host.nextRunAt !== undefined)?.nextRunAt;

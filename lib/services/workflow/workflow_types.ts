@@ -693,7 +693,8 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * Starts the run. Resolves with `true` once it is stored, or `false` if it was started before.
    *
    * If the run's node dies, the call is repeated on the next one, until its timeout or for a minute.
-   * It can still fail with `"node-lost"`, and the run may then have started.
+   * It can still fail with `"node-lost"`, and the run may then have started. A run that is deleted
+   * during that time starts again.
    */
   start(...args: Args): Promise<boolean>;
   /**

@@ -475,16 +475,12 @@ export class RunKeeper implements SideWork {
     const { services, workflow, definition: { version } } = this.env;
     const journal = new Journal(services.clock, 0);
     const uid = randomId(services.random);
-    const optional = { ...(version && { version }), ...(plannedAt !== undefined && { plannedAt }) };
-    journal.add({
-      kind: "start",
-      uid,
-      args,
-      user,
-      traceparent,
-      ...optional,
+    const optional = {
+      ...(version && { version }),
+      ...(plannedAt !== undefined && { plannedAt }),
       ...(callId && { callId }),
-    });
+    };
+    journal.add({ kind: "start", uid, args, user, traceparent, ...optional });
     journal.hasNewFormat = plannedAt !== undefined;
     state.startedAt = services.clock.wallTime();
     if (slot !== undefined) state.slot = slot;
