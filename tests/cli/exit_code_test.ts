@@ -152,6 +152,20 @@ for (const [faultName, fault] of ownRuntime === "deno" ? Object.entries(FAULTS) 
   }
 }
 
+// A command may wait 30 s for the bucket to open again.
+if (isLong && ownRuntime === "deno" && whyNoMount() === undefined) {
+  test("a queue that a full disk has closed is not reported as missing", async () => {
+    const fault = FAULTS["its files on a full disk"]!;
+    await using app = await startApp(fault);
+    await app.pulsing("call depot failJob a").values();
+    using stack = new DisposableStack();
+    fault.begin!(app, stack);
+    await app.pulsing("queue mails --retry a").error(1);
+    assert.match((await app.pulsing("queue mails").error(1)).message, /no room is left/);
+    await app.pulsing("queue").noted("The list may be incomplete");
+  }, { tier: "slow", needs: ["/proc"] });
+}
+
 async function checkCase(scene: App & Scene, fault: Fault, runtime: Runtime, name: string) {
   await eventually(() => scene.pulsing("resume").values());
   mkdirSync(`${scene.seenFolder}/${scene.id}`);

@@ -5,7 +5,11 @@ import { markup } from "../../lib/dashboard/page/html.ts";
 import { placeOf } from "../../lib/dashboard/place.ts";
 import { calls } from "../../lib/dashboard/views/calls.ts";
 import { queues } from "../../lib/dashboard/views/queues.ts";
-import { mayHaveQueue, omittedIn } from "../../lib/operations/queries/queue_queries.ts";
+import {
+  mayHaveQueue,
+  omittedIn,
+  queueFailure,
+} from "../../lib/operations/queries/queue_queries.ts";
 import { Survey } from "../../lib/operations/queries/survey.ts";
 import { TROUBLE_QUERY, troublesIn } from "../../lib/operations/queries/troubles.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
@@ -58,6 +62,16 @@ test("a list of an older node that is as long as it can be counts as cut", () =>
     assert.equal(omittedIn(snapshot) !== undefined, isCut);
     assert.equal(mayHaveQueue(snapshot, "other"), isCut);
   }
+});
+
+test("a queue that no report lists is known by the failure of its storage", () => {
+  const storageTroubles = ["class Chat", "queue mails"].map((subject) => ({
+    subject,
+    error: subject,
+  }));
+  const snapshot = Object({ nodes: [{}, { findings: { storageTroubles } }] });
+  const found = [undefined, "mails", "mail"].map((name) => queueFailure(snapshot, name));
+  assert.deepEqual(found, ["queue mails", "queue mails", undefined]);
 });
 
 test("the command finds a queue beyond the 200th, and lists all queues", async () => {

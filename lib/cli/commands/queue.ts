@@ -7,10 +7,16 @@
 
 import type { QueueDeadLetters } from "../../base/contracts/jobs.ts";
 import type { QueueRecord, QueueStats } from "../../base/contracts/queues.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
 import { hasQueue, type StoredNames } from "../../operations/storage_readers/storage_reader.ts";
 import { compareText } from "../../operations/queries/actor_rows.ts";
 import { ago, counted } from "../../operations/queries/number_formats.ts";
-import { allNames, mayHaveQueue, omittedIn } from "../../operations/queries/queue_queries.ts";
+import {
+  allNames,
+  mayHaveQueue,
+  omittedIn,
+  queueFailure,
+} from "../../operations/queries/queue_queries.ts";
 import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
 import { Survey } from "../../operations/queries/survey.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
@@ -93,6 +99,8 @@ export const queue: Command = {
       const { queues } = snapshot;
       output.note(omittedIn(snapshot, ["queues", "groups"]));
       output.note(hashedQueuesNote(visitor));
+      const failure = queueFailure(snapshot);
+      output.note(failure && `The list may be incomplete. ${failure}`);
       return await output.result(
         queues,
         (width) => queues.length > 0 ? queueTable(queues, width) : [["No queues."]],
@@ -120,6 +128,8 @@ async function statsOf(
     const stats = await reader.stats({ timeoutMs, signal });
     if (stats.numBuckets > 0) return stats;
   }
+  const failure = queueFailure(snapshot, name);
+  if (failure !== undefined) throw new PulsingRuntimeError(failure, { kind: "storage-failed" });
   throw new CommandError("not-found", `Cannot find queue "${name}": no node has opened it`);
 }
 

@@ -42,6 +42,13 @@ export function mayHaveQueue({ nodes, queues }: Snapshot, name: string): boolean
     );
 }
 
+/** The latest storage error of a queue, or of any. Reports lack the queues that cannot be opened. */
+export function queueFailure({ nodes }: Snapshot, name?: string): string | undefined {
+  return nodes.flatMap(({ findings }) => findings?.storageTroubles ?? [])
+    .find(({ subject }) => name ? subject === `queue ${name}` : subject.startsWith("queue "))
+    ?.error;
+}
+
 function isCut(findings: Findings | undefined, kind: Kind): boolean {
   const { omitted, queues = [], topics = [] } = findings ?? {};
   if (omitted !== undefined) return omitted[kind] > 0;
