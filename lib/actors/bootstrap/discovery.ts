@@ -208,7 +208,8 @@ function addressesOf(addr: string, localHost = "127.0.0.1"): string[] {
 }
 
 function joinFailed(cause: Error | undefined, address: string): PulsingRuntimeError {
-  const advice = 'nodes must reach each other, check the network and "advertise"';
+  const advice = 'nodes must reach each other, check the network and "advertise", ' +
+    'or raise "joinTimeoutMs" if they are busy';
   const isOfDatabase = isPulsingError(cause, "storage-failed");
   const isRetryable = cause === undefined || isPulsingError(cause) && cause.retryable;
   const reason = cause?.message ?? "the database or the listed nodes have not answered in time";
