@@ -1,6 +1,8 @@
 /** Plain HTTP requests, in each server. */
 
 import assert from "node:assert/strict";
+import { systemClock } from "../../lib/base/platform/clock.ts";
+import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { eventually, test } from "../harness.ts";
 import { head, RawHttp, settled } from "../transports/raw_http.ts";
 import { Desk } from "./desk.ts";
@@ -150,3 +152,13 @@ for (const server of SERVERS) {
     await eventually(() => site.counts.finished === 1);
   });
 }
+
+test("gateway: quiet server-sent events get a heartbeat before Bun.serve would close them", async () => {
+  const clock = Object.assign(new ManualClock(), { defer: systemClock.defer });
+  await using site = await startSite({}, "node port", { clock });
+  await using events = new RawHttp(site.addr, call("quiet", "[]"));
+  await events.sees(/:\n\n/);
+  await eventually(() => site.counts.waiting === 1);
+  await clock.advance(5_000);
+  await events.sees(/(:\n\n[^]*){2}/);
+});

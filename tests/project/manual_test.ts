@@ -146,3 +146,10 @@ function isThere(target: string): boolean {
   const headings = readFileSync(ROOT + file, "utf8").matchAll(/^#+ (.*)/gm);
   return [...headings].some(([, heading = ""]) => anchorOf(heading) === anchor);
 }
+
+test("each Bun.serve of the manual lets a call or a stream be quiet for long", () => {
+  const servers = [...pages.values()].flatMap((page) => page.match(/Bun\.serve\(.*?\}\)/gs) ?? []);
+  assert.ok(servers.length > 0);
+  // An app lifts the limit itself, but only if it gets the server as its second argument.
+  for (const server of servers) assert.match(server, /idleTimeout: 0|fetch: app\.fetch/);
+});

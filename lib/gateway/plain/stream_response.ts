@@ -19,6 +19,9 @@ const BATCH_LENGTH = 16_384;
 /** A producer that computes without pausing is interrupted this often, so that its items leave. */
 const BATCH_MS = 4;
 
+/** The longest time between heartbeats. `Bun.serve` may close a stream after 8 quiet seconds. */
+const MAX_QUIET_MS = 5_000;
+
 /** How a stream is written. */
 export interface StreamFormat {
   readonly contentType: string;
@@ -155,9 +158,10 @@ class StreamBody {
   async #nextText(): Promise<void> {
     const { gatewayState: { settings, resources: { clock } }, format: { heartbeat } } =
       this.#settings;
+    const quietMs = Math.min(settings.limits.heartbeatMs, MAX_QUIET_MS);
     const timer = heartbeat === ""
       ? undefined
-      : clock.setTimer(() => this.#write(heartbeat), settings.limits.heartbeatMs);
+      : clock.setTimer(() => this.#write(heartbeat), quietMs);
     await new Promise<void>((wake) => this.#wake = wake);
     timer?.cancel();
   }
