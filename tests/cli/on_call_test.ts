@@ -1,6 +1,7 @@
 /** `pulsing calls` and `pulsing log`. `deno task check cli` tries them on a troubled cluster. */
 
 import assert from "node:assert/strict";
+import { problemsOf } from "../../lib/cli/commands/status.ts";
 import { textOf } from "../../lib/cli/text/style.ts";
 import { topScreen } from "../../lib/cli/text/top_screen.ts";
 import { attentionLines } from "../../lib/cli/text/trouble_lines.ts";
@@ -105,4 +106,32 @@ test("pulsing top does not hide a failing queue behind many healthy ones", () =>
   const state = { snapshot, sort: "load", now: 0, alert: undefined } as const;
   const lines = topScreen(state, { columns: 80, rows: 24 }).map((one) => one.map(textOf).join(""));
   assert.deepEqual(lines.join("\n").match(/^q\d+/gm), ["q29", "q20", "q0"]);
+});
+
+test("pulsing log has the warnings of a node's options, storage and authentication", async () => {
+  const passphrase = "short";
+  const storage = `postgresql://app@127.0.0.1:1/${crypto.randomUUID()}?schema=staging`;
+  const labels = { gpu: "a100 zone=eu" };
+  const logged: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (message: string) => void logged.push(message) };
+  await using system = await pul.actorSystem({ ...NODE, logger, storage, labels, passphrase });
+  const expected = [...logged];
+  assert.match(expected.join(), /label.*"schema".*passphrase/);
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr!, PULSING_PASSPHRASE: passphrase });
+  const shown = (await pulsing("log").values()).map(({ message }) => message);
+  assert.deepEqual(expected.filter((message) => !shown.includes(message)), []);
+});
+
+test("status counts a death for five minutes, whether or not the dialled member lists it", () => {
+  const row = (addr: string, state: "alive" | "dead") => (
+    { nodeId: `${state} ${addr}`, addr, state, problem: undefined, findings: undefined }
+  );
+  const [living, dead] = [row("a:1", "alive"), row("b:1", "dead")];
+  const deaths = [{ nodeId: dead.nodeId, addr: dead.addr, at: 0, lost: "" }];
+  for (const nodes of [[living, dead], [living]]) {
+    assert.deepEqual(problemsOf({ nodes, deaths }, 0, 299_999), ["b:1 is dead"]);
+    assert.deepEqual(problemsOf({ nodes, deaths }, 0, 300_000), []);
+    assert.deepEqual(problemsOf({ nodes: [...nodes, row("b:1", "alive")], deaths }, 0, 1), []);
+  }
+  assert.deepEqual(problemsOf({ nodes: [living, dead], deaths: [] }, 0, 1), ["b:1 is dead"]);
 });

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import process from "node:process";
 import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";
 import { isLong } from "../tools/test_length.ts";
@@ -175,3 +176,16 @@ if (isLong) {
     );
   }
 }
+
+test("links: pulsing log has the outage that a node has logged", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  await nodes.start({ addr: "storage", storage: server.url });
+  const isOutage = ({ message }: { message: string }) => message === "no connection to PostgreSQL";
+  await server.kill();
+  await eventually(() => nodes.logged.some(isOutage), PATIENT);
+  await server.restart();
+  const pulsing = inThisProcess({ PULSING_SEEDS: "storage", PULSING_STORAGE: server.url });
+  const entries = await eventually(() => pulsing("log").values(), PATIENT);
+  assert.ok(entries.some(isOutage));
+});

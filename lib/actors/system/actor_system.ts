@@ -48,6 +48,7 @@ import { checkResolveOptions, type ResolveOptions } from "./resolving/resolve_ar
 import { type InstanceEvent, subscribe, type SubscribeOptions } from "./resolving/subscription.ts";
 import type { MakeNetwork, NodeCluster } from "./network.ts";
 import { chooseNetwork } from "./network/network_choice.ts";
+import type { LogEntry } from "../../base/platform/logger.ts";
 import { NodeLog } from "./node_log.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
 
@@ -120,10 +121,10 @@ export class ActorSystem implements AsyncDisposable {
     network: MakeNetwork,
     onShutdown: () => void,
     threads: OtherThreads = new Workers(),
+    log: NodeLog = new NodeLog(given.logger, given.clock),
   ) {
     this.#onShutdown = onShutdown;
     this.#threads = threads;
-    const log = new NodeLog(given.logger, given.clock);
     const options = { ...given, logger: log.logger };
     const nodeOptions = threads instanceof Workers ? options : undefined;
     const plan = { options, nodeOptions, network, threads, log, system: this };
@@ -160,13 +161,19 @@ export class ActorSystem implements AsyncDisposable {
     onShutdown: () => void = () => {},
     signal: AbortSignal = new AbortController().signal,
   ): Promise<ActorSystem> {
-    const resolved = { ...resolveOptions(options) };
+    const early: LogEntry[] = [];
+    const given = resolveOptions(options, early);
+    // The storage and the network get the log's logger, so that the node reports their warnings.
+    const log = new NodeLog(given.logger, given.clock);
+    for (const entry of early) log.remember(entry);
+    const resolved = { ...given, logger: log.logger };
     if (options.storage !== undefined) {
       resolved.storage = await (await storageCode.load()).storageOf(options, resolved.logger);
     }
     const { transport: named = transport() } = resolved;
     const chosen = typeof named === "string" ? namedTransport(named) : named;
-    const system = new ActorSystem(resolved, await chooseNetwork(resolved, chosen), onShutdown);
+    const network = await chooseNetwork(resolved, chosen);
+    const system = new ActorSystem(resolved, network, onShutdown, new Workers(), log);
     try {
       if (system.#lifecycle.handlesSignals) await system.#lifecycle.endOnSignal(system);
       await system.#lifecycle.open();

@@ -167,7 +167,7 @@ export class NodeLog {
   constructor(output: Logger, clock: Clock) {
     this.#clock = clock;
     this.logger = loggerOf((entry) => {
-      this.#remember(entry);
+      this.remember(entry);
       entry.nodeId = this.nodeId;
       writeEntry(output, entry);
     }, "system");
@@ -230,7 +230,7 @@ export class NodeLog {
   }
 
   /** Records an entry as text only, since an error could keep any amount of memory alive. */
-  #remember({ level, message, fields }: LogEntry): void {
+  remember({ level, message, fields }: LogEntry): void {
     if (level !== "warn" && level !== "error") return;
     this.counts[level]++;
     const texts = Object.entries(withPlace(fields) ?? {}).map((

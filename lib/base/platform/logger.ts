@@ -185,6 +185,14 @@ export function inRoom(logger: Logger, room: LogRoom): Logger {
   return write === undefined ? logger : loggerOf(write, room);
 }
 
+/** Returns a logger that also adds each entry to `copies`. */
+export function copyingLogger(logger: Logger, copies: LogEntry[]): Logger {
+  return loggerOf((entry) => {
+    copies.push(entry);
+    writeEntry(logger, entry);
+  });
+}
+
 /** Writes an entry. A logger of the user gets its message and fields. */
 export function writeEntry(logger: Logger, entry: LogEntry): void {
   const write = writers.get(logger);

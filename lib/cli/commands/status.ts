@@ -8,7 +8,7 @@
 import { labelsText } from "../../actors/link/handshake/labels.ts";
 import { runningGap } from "../../operations/queries/causes.ts";
 import { heldWork } from "../../operations/queries/holds.ts";
-import type { NodeRow } from "../../operations/queries/snapshot.ts";
+import type { NodeRow, Snapshot } from "../../operations/queries/snapshot.ts";
 import { Survey } from "../../operations/queries/survey.ts";
 import { TROUBLE_QUERY, troublesIn, uncheckedIn } from "../../operations/queries/troubles.ts";
 import { sleep } from "../../base/platform/clock.ts";
@@ -22,6 +22,8 @@ import { storedStatus } from "./stored_status.ts";
 
 /** How long the nodes measure their calls. */
 const MEASURE_MS = 600;
+/** How long a node that has died makes the cluster unhealthy. */
+const DEATH_MS = 300_000;
 
 const COLUMNS: readonly Column<NodeRow>[] = [
   ...NODE_COLUMNS,
@@ -40,7 +42,7 @@ export const status: Command = {
   usage: "",
   summary: "List the members and their health",
   details:
-    "Also lists what needs attention: holds, an unfinished restore, nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, failed and paused runs, steps that wait for a rate limit, and work that has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or is dead and not replaced by a node at the same address. With --storage, counts the stored entities, runs and jobs instead.",
+    "Also lists what needs attention: holds, an unfinished restore, nodes that died within a day, blocked event loops, hot and failing actors, failed jobs, failed and paused runs, steps that wait for a rate limit, and work that has run for over 30 s. Exits with 1 if a member is suspect, does not answer, or died within 5 minutes and is not replaced by a node at the same address. With --storage, counts the stored entities, runs and jobs instead.",
   flags: {
     expect: { value: "n", help: "Exit with 1 only if fewer than n members are alive" },
     ...STORAGE_FLAG,
@@ -67,7 +69,7 @@ export const status: Command = {
     const { nodes, deaths, blocks } = snapshot;
     const now = clock.wallTime();
     const troubles = [...heldWork(snapshot, now), ...troublesIn(snapshot, now)];
-    const problems = problemsOf(nodes, expected);
+    const problems = problemsOf(snapshot, expected, now);
     const isHealthy = problems.length === 0;
     const json = { isHealthy, problems, nodes: nodes.map(nodeJson), troubles, deaths, blocks };
     const columns = nodes.some(({ labels }) => labels) ? [...COLUMNS, LABELS] : COLUMNS;
@@ -92,14 +94,28 @@ export function nodeJson({ findings, ...node }: NodeRow): object {
   return { ...node, ...findings?.metrics, ...findings?.process, actors: findings?.matched };
 }
 
-function problemsOf(nodes: readonly NodeRow[], expected: number): readonly string[] {
+/**
+ * Lists why the cluster is unhealthy. Deaths come from the reports of all nodes, since the member
+ * that the command has dialled may have joined too late to list the dead one.
+ *
+ * @param now Milliseconds since 1970.
+ */
+export function problemsOf(
+  { nodes, deaths }: Pick<Snapshot, "nodes" | "deaths">,
+  expected: number,
+  now: number,
+): readonly string[] {
   const alive = nodes.filter(({ state }) => state === "alive").map(({ addr }) => addr);
   if (expected > 0) {
     return alive.length < expected ? [`expected ${expected} alive, found ${alive.length}`] : [];
   }
-  return nodes
-    .filter(({ state, addr }) =>
-      state === "suspect" || state === "silent" || state === "dead" && !alive.includes(addr)
-    )
+  const unwell = nodes.filter(({ state }) => state === "suspect" || state === "silent")
     .map(({ addr, state, problem }) => `${addr} is ${state}${problem ? `: ${problem}` : ""}`);
+  const unreported = nodes.filter(({ state, nodeId }) =>
+    state === "dead" && !deaths.some((death) => death.nodeId === nodeId)
+  );
+  const dead = [...deaths.filter(({ at }) => now - at < DEATH_MS), ...unreported]
+    .filter(({ addr }) => !alive.includes(addr))
+    .map(({ addr }) => `${addr} is dead`);
+  return [...unwell, ...new Set(dead)];
 }

@@ -11,7 +11,7 @@ import {
   systemEnvironment,
 } from "../../../base/platform/environment.ts";
 import { DEFAULT_LIMITS, type Limits, resolveLimits } from "../../../base/limits.ts";
-import { completeLogger } from "../../../base/platform/logger.ts";
+import { completeLogger, copyingLogger, type LogEntry } from "../../../base/platform/logger.ts";
 import {
   anything,
   boolean,
@@ -105,10 +105,11 @@ const INIT_OPTIONS = {
 /**
  * Checks options and fills in the defaults. It leaves out `storage`, whose check loads code.
  *
+ * @param early Gets the warnings about the options, which are also logged.
  * @throws {TypeError} An option is unknown, malformed, or contradicts another one.
  * @throws {RangeError} A number is out of range.
  */
-export function resolveOptions(options: InitOptions): SystemOptions {
+export function resolveOptions(options: InitOptions, early: LogEntry[] = []): SystemOptions {
   checkRuntime();
   const { isHeadNode: _, storage: _storage, mailboxCapacity, labels, ...read } = readOptions(
     "",
@@ -140,11 +141,14 @@ export function resolveOptions(options: InitOptions): SystemOptions {
       'the option "logger" is a function, so nothing is logged: call it, as in consoleLogger()',
     );
   }
+  const earlyLogger = copyingLogger(logger, early);
   for (const label of miswrittenLabels(labels)) {
-    logger.warn("a label's value has quotes or other labels: write gpu=a100,zone=eu", { label });
+    earlyLogger.warn("a label's value has quotes or other labels: write gpu=a100,zone=eu", {
+      label,
+    });
   }
   const hasDenoTelemetry = /^(true|1)$/i.test(environment.get("OTEL_DENO") ?? "");
-  const variables = zeroCopyVariables(environment, logger);
+  const variables = zeroCopyVariables(environment, earlyLogger);
   const { gossip = hasStorageLinks(options) ? STORAGE_GOSSIP : undefined } = read;
   const workers = read.workers ?? defaultWorkers(read.clock);
   return {
