@@ -2,13 +2,14 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { mkdirSync, readdirSync } from "node:fs";
+import { chmodSync, mkdirSync, readdirSync } from "node:fs";
 import process from "node:process";
 import { checkOwner } from "../../lib/cli/machine/storage_owner.ts";
+import { ownRuntime } from "../../lib/testing/processes/child_process.ts";
 import { backUpShop } from "../backup/shop.ts";
 import { skip, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
-import { inThisProcess } from "./running_command.ts";
+import { asProgram, commandOn, inThisProcess } from "./running_command.ts";
 
 const pulsing = inThisProcess();
 const giveAway = (...args: string[]) => execFileSync("chown", ["65534", ...args]);
@@ -52,6 +53,7 @@ asRoot(
       const restore = pulsing(`restore - --storage sqlite:${folder}/${name}`, { input });
       await restore.values();
       assert.match(restore.stderr, /Only root can use new files/);
+      assert.ok(restore.stderr.includes(`chown -R 65534 '${folder}/${name}'`), restore.stderr);
     }
   },
 );
@@ -70,3 +72,20 @@ asRoot(
     }
   },
 );
+
+asRoot("a restore into a folder that it may not write has changed nothing", async (folder) => {
+  const input = await backUpShop("memory");
+  giveAway(folder);
+  chmodSync(folder, 0o755);
+  // Without this capability, root has only the permissions of other users.
+  const program = [
+    "setpriv",
+    "--bounding-set=-dac_override",
+    ...await commandOn(ownRuntime),
+  ] as const;
+  const restore = asProgram(program, {})(`restore - --storage sqlite:${folder}`, { input });
+  const { message, hint } = await restore.error(1);
+  assert.match(message, /may not be written|cannot be made there/);
+  assert.equal(hint, "Nothing has been changed.");
+  assert.deepEqual(readdirSync(folder), []);
+});

@@ -6,14 +6,16 @@
  */
 
 import type { BackupSummary } from "../../base/contracts/backups.ts";
+import { isPulsingError } from "../../base/errors.ts";
 import { bytes, counted } from "../../operations/queries/number_formats.ts";
 import { holdUntilIdle } from "../../actors/system/holds/holding.ts";
+import { NodeHolds } from "../../actors/system/holds/node_holds.ts";
 import { backupCode } from "../../actors/system/services/lazy_backups.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
 import { untilAborted } from "../../actors/system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";
 import { isStandardOutput, writeTo } from "../destination.ts";
-import { FINISHED } from "../exit_codes.ts";
+import { FINISHED, UNCHANGED } from "../exit_codes.ts";
 import { openInput, withFile } from "../machine/files.ts";
 import type { Output } from "../output.ts";
 import { Progress } from "../progress.ts";
@@ -81,9 +83,18 @@ export const restore: Command = {
     await using visitor = await visit({ kind: "create" });
     output.leftBehind = "The restore has not finished. Run it again before the app starts.";
     const progress = new Progress(invocation);
+    let hasWritten = false;
     const restoring = visitor.system.restore(file?.chunks ?? terminal.input(), {
       signal: terminal.signal,
-      onProgress: (now) => progress.show(described(now), now.bytes / (file?.size ?? 0)),
+      onProgress(now) {
+        hasWritten = true;
+        progress.show(described(now), now.bytes / (file?.size ?? 0));
+      },
+    }).catch((error) => {
+      const isMarked = hostOf(visitor.system).service(NodeHolds).list.restore !== undefined;
+      const isRefused = isPulsingError(error) && !error.retryable;
+      if (isRefused && !hasWritten && !isMarked) output.leftBehind = UNCHANGED;
+      throw error;
     });
     const done = await withFile("read", path, restoring).finally(() => progress.clear());
     output.leftBehind = FINISHED;

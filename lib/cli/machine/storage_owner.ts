@@ -41,8 +41,10 @@ export async function checkOwner(
   const holds = files.find(({ className }) => className === HOLDS_CLASS);
   if (use === "write" && holds && ownerOf(holds.path) !== 0) return undefined;
   const advice = `run the command with "sudo -u '#${owner}'"`;
-  if (use === "serve" || files.length === 0) {
-    return `Only root can use new files in "${folder}". For an app of user ${owner}, ${advice}.`;
+  const warning = `Only root can use new files in "${folder}". For an app of user ${owner}`;
+  if (use === "serve") return `${warning}, ${advice}.`;
+  if (files.length === 0) {
+    return `${warning}, run "chown -R ${owner} '${folder}'" after the restore.`;
   }
   throw new CommandError(
     "usage",
