@@ -1,6 +1,8 @@
 /** `pulsing hold` and `pulsing resume`, and holds in `status` and the metrics. */
 
 import assert from "node:assert/strict";
+import { changeOwnHolds } from "../../lib/actors/system/holds/holding.ts";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { allOf, App, runAt } from "../system/holds/app.ts";
@@ -96,8 +98,32 @@ test(
     const list = live("workflow order --text");
     await list.text();
     assert.match(list.stderr, reason);
+    for (const piped of [live("workflow order a"), live("workflow order")]) {
+      assert.equal((await piped.values())[0].state, "running");
+      assert.match(JSON.parse(piped.stderr).note, reason);
+    }
     const stored = inThisProcess({})(["workflow", "order", "a", "--text", "--storage", storage]);
     assert.match(await stored.text(), reason);
   },
   { tier: "slow" },
 );
+
+test("pulsing resume says so if there was no hold to lift, with a node and with --storage", async () => {
+  await using folder = await temporaryFolder();
+  const storage = `sqlite:${folder.path}`;
+  await using system = await pul.actorSystem({ ...QUIET, storage });
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const notesOf = async (line: string) => {
+    const command = pulsing(line);
+    await command.values();
+    return command.stderr;
+  };
+  for (const resume of ["resume", `resume --storage ${storage}`]) {
+    await changeOwnHolds(hostOf(system), { kind: "hold", queue: "mail", at: 1 });
+    const lifted = await notesOf(resume);
+    assert.doesNotMatch(lifted, /no hold/);
+    const liftedAt = Date.now();
+    await eventually(() => Date.now() > liftedAt + 1);
+    assert.match(await notesOf(resume), /There was no hold to lift/);
+  }
+});

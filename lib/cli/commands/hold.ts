@@ -32,6 +32,8 @@ export const MAY_BE_HELD =
 
 const HOLDING = "Holding, which takes up to 5 s. The hold stays, also after Ctrl+C.";
 const NOT_STORED = 'The nodes have no "storage" to keep the hold in, so it ends with the last one.';
+const NONE_LIFTED =
+  "There was no hold to lift. If you expected one, check the name, and the cluster or storage.";
 const ONLY_THE_VARIABLE = "The stored hold is lifted, so a node that starts without PULSING_HOLD " +
   'does this work. If that is not wanted, run "pulsing hold".';
 
@@ -81,10 +83,14 @@ export const resume: Command = {
     const options = optionsIn(invocation);
     await using visitor = await visit({ kind: "update" });
     output.leftBehind = "Work may still be held, on some nodes or on all. Run the command again.";
-    const answers = await untilAborted(holding.resume(hostOf(visitor.system), options), signal);
+    const host = hostOf(visitor.system);
+    const began = Math.floor(host.clock.wallTime());
+    const answers = await untilAborted(holding.resume(host, options), signal);
     await show(output, answers, visitor);
     const hasHeldProcess = answers.some(({ isProcessHeld }) => isProcessHeld);
     if (hasHeldProcess && visitor.stored === undefined) output.note(ONLY_THE_VARIABLE);
+    // Lifting a hold raises the list's version to at least the time of the call.
+    else if (answers.every(({ version }) => version < began)) output.note(NONE_LIFTED);
   },
 };
 

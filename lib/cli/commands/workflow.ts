@@ -201,8 +201,12 @@ async function list(found: Found): Promise<void> {
   const limit = limitOf(found);
   const runs = runRows(system, name, { ...filterOf(found), limit, showsPauses: !output.isJson });
   if (output.isJson) {
-    for await (const row of runs) await output.value(row);
-    return;
+    let running: Stateful[] = [];
+    for await (const row of runs) {
+      if (row.state === "running") running = [row];
+      await output.value(row);
+    }
+    return output.note(await holdOf(found, running));
   }
   const rows = await Array.fromAsync(runs);
   await output.lines(runTable(rows, clock.wallTime(), output.width));
@@ -237,12 +241,13 @@ async function show(found: Found): Promise<void> {
     ...familyCommands(status, tree),
     ...sendCommands({ workflow: name, id: parseKey(id) }, status),
   ]);
+  if (output.isJson) output.note(held);
 }
 
 /** The hold that keeps the running ones among some runs from their next step. */
 async function holdOf(found: Found, runs: readonly Stateful[]): Promise<string | undefined> {
-  const { system, visitor, name, output, timeoutMs, terminal: { signal } } = found;
-  if (output.isJson || !runs.some(({ state }) => state === "running")) return undefined;
+  const { system, visitor, name, timeoutMs, terminal: { signal } } = found;
+  if (!runs.some(({ state }) => state === "running")) return undefined;
   if (visitor.stored) {
     return holdOfRuns(name, { holds: (await storedHolds(visitor)).holds, processes: [] });
   }
