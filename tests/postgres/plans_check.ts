@@ -54,9 +54,9 @@ const FILL = `SET auto_explain.log_min_duration = -1; SET session_replication_ro
     SELECT 'job', 'jobs', n, '{}', now() + interval '1 day' FROM ${MANY};`;
 
 /** Uses each statement of entities and of the index of runs that should read only a few rows. */
-async function useEntities(storage: Storage & IndexingStorage, name: string): Promise<void> {
+async function useEntities(storage: Storage & IndexingStorage, name: string, count = 3) {
   const index = storage.runIndex!;
-  const keys = [1, 2, 3].map((n) => `["t","${name}${n}"]`);
+  const keys = Array.from({ length: count }, (_, n) => `["t","${name}${n}"]`);
   const bytes = Uint8Array.of(1);
   const commit = (...changes: ItemChange[]) =>
     Promise.all(keys.map(async (key) => {
@@ -84,7 +84,11 @@ async function useEntities(storage: Storage & IndexingStorage, name: string): Pr
   await index.counts('["t"');
   for (const prefix of ["", '["t"']) {
     await index.newest({ prefix, states: ["completed", "failed"], after: undefined, limit: 5 });
-    await index.newest({ prefix, states: ["failed"], after: undefined, limit: 5 }, 2);
+    const due = (state: string) =>
+      index.newest({ prefix, states: [state], after: undefined, limit: 5 }, 2);
+    const newest = keys.toSorted().reverse().slice(0, 5);
+    assert.deepEqual((await due("failed")).map(({ key }) => key), newest);
+    assert.deepEqual(await due("completed"), []);
   }
   await commit({ kind: "drop", collection });
   await storage.fence(keys[0]!);
@@ -146,5 +150,98 @@ for (const [state, analyse] of Object.entries(STATISTICS).slice(isLong ? 0 : -1)
     const costly = plans.filter((plan) => pagesOf(plan) > MAX_PAGES || MANY_ROWS.test(plan));
     const byQuery = new Map(costly.map((plan) => [plan.slice(0, 150), plan]));
     assert.ok(costly.length === 0, [...byQuery.values()].join("\n"));
+  });
+}
+
+/** How many keys or requests a statement gets at once. */
+const LISTED = 100;
+
+/** Rows of another class in each table that is joined with a list. */
+const fewRows = (count: number) =>
+  `SET search_path = pulsing; SET session_replication_role = replica;
+  CREATE TEMP VIEW few AS SELECT n, 'Old' AS class, int4send(n) AS key FROM generate_series(1, ${count}) n;
+  INSERT INTO entities (class, key, due_at, record) SELECT class, key, 1e12, '' FROM few;
+  INSERT INTO entity_collections SELECT class, key, gen_random_uuid() FROM few;
+  INSERT INTO entity_items SELECT 0, key, '' FROM few;
+  INSERT INTO entity_imports SELECT class, key, 0 FROM few;
+  INSERT INTO runs SELECT class, key, key, 'completed', n FROM few;
+  INSERT INTO run_counts SELECT class, key, 'completed', 1 FROM few;
+  INSERT INTO changed_runs SELECT class, key, 1 FROM few;
+  INSERT INTO requests (kind, name, target, value, due_at)
+    SELECT 'job', class, n, '{}', now() + interval '1 day' FROM few;
+  INSERT INTO nodes (id, seen_at) SELECT n, now() - interval '1 day' FROM few;`;
+
+const EMPTY = `DELETE FROM entities; DELETE FROM entity_collections; DELETE FROM entity_items;
+  DELETE FROM entity_imports; DELETE FROM runs; DELETE FROM run_counts; DELETE FROM changed_runs;
+  DELETE FROM requests; DELETE FROM nodes;`;
+
+/** With a page but no row in its statistics, a table counts as empty however much it grows. */
+const LIST_STATISTICS = {
+  ...isLong && {
+    "were never analysed": "",
+    "were analysed when they were empty": "VACUUM ANALYZE",
+    "were analysed with one row": `${fewRows(1)} ANALYZE`,
+    "were analysed with another class": `${fewRows(50)} ANALYZE`,
+  },
+  "were analysed after their rows were deleted": `${fewRows(8)} ${EMPTY} ANALYZE`,
+};
+
+/** Whether a plan has a step that is repeated for a list, and reads many rows or pages each time. */
+function isQuadratic(plan: string): boolean {
+  return plan.split("->").some((step) => {
+    const [, rows = 0, loops = 0] = /actual rows=([\d.]+) loops=(\d+)/.exec(step) ?? [];
+    const [, removed = 0] = /Rows Removed by .*: (\d+)/.exec(step) ?? [];
+    const isRepeated = Number(loops) >= LISTED / 4;
+    return isRepeated &&
+      (Number(rows) + Number(removed) > 10 || pagesOf(step) > 10 * Number(loops));
+  });
+}
+
+for (const [state, analyse] of Object.entries(LIST_STATISTICS)) {
+  test(`postgres: each row of a list is looked up in tables that ${state}`, async () => {
+    await using server = await PostgresProcess.start({
+      ...EXPLAINING,
+      "auto_explain.log_nested_statements": "off",
+      "auto_explain.log_parameter_max_length": 0,
+    });
+    await using storages = new Storages();
+    const options = { url: server.url, maxConnections: 1 };
+    const storage: Storage & IndexingStorage = await storages.open(options, CLASS);
+    await storage.runIndex!.catchUp(() => undefined, "");
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await system.queue.write("jobs", { ...storageAt(server.url, options), numBuckets: 1 });
+    await server.psql(analyse);
+    await useEntities(storage, "early");
+    await server.psql(`${FILL}
+      INSERT INTO entity_imports SELECT class, key, 0 FROM ${MANY};
+      INSERT INTO nodes (id, seen_at) SELECT 'n' || n, now() - interval '1 day' FROM ${MANY}
+        WHERE n <= ${LISTED};
+      INSERT INTO requests (kind, name, target, value)
+        SELECT kind, name, to_json(n::text), value FROM ${MANY},
+          (VALUES ('job', 'jobs', '{}'), ('start', 'large', '[]')) v (kind, name, value)
+        WHERE n <= ${LISTED};`);
+    await server.sql("SELECT 'filled'");
+
+    await useEntities(storage, "late", LISTED);
+    let requests = 0;
+    {
+      using _ = storage.takeRequests("large", () => {
+        requests++;
+        return Promise.resolve(new Error("refused"));
+      });
+      await system.queue.work("jobs", () => {});
+      const due = "SELECT FROM pulsing.requests WHERE due_at < now() + interval '1 h' LIMIT 1";
+      await eventually(async () => (await server.sql(due)).length === 0, PATIENT);
+    }
+    assert.ok(requests >= LISTED);
+    await system.shutdown();
+    await storage.close();
+    await server.sql("SELECT 'ended'");
+    await eventually(() => server.log.includes("'ended'"), PATIENT);
+
+    const plans = server.log.slice(server.log.indexOf("'filled'")).split("plan:\n");
+    assert.match(plans[0]!, /^'filled'/, "the log is whole");
+    const byQuery = new Map(plans.filter(isQuadratic).map((plan) => [plan.slice(0, 150), plan]));
+    assert.ok(byQuery.size === 0, [...byQuery.values()].join("\n"));
   });
 }

@@ -93,9 +93,9 @@ export class NodeList {
   async leave(): Promise<void> {
     const table = `${this.#client.options.schema}.nodes`;
     await this.#client.write([[
-      `DELETE FROM ${table} WHERE id IN (
+      `DELETE FROM ${table} WHERE id = ANY (ARRAY(
         SELECT id FROM ${table} WHERE id = $1 OR seen_at < now() - interval '1 h' FOR UPDATE SKIP LOCKED
-      )`,
+      ))`,
       this.#node.nodeId,
     ]]);
   }

@@ -76,7 +76,7 @@ export class RequestRelay implements Disposable {
     this.#poll = heartbeat.add({
       sql: `SELECT poll FROM unnest($1::bool[], $2::bytea[]) WITH ORDINALITY w (is_job, name, poll),
         LATERAL (SELECT FROM ${this.#table} r
-          WHERE ${isFor("w.is_job", "w.name")} AND due_at <= now() LIMIT 1) found`,
+          WHERE ${isFor("w.is_job", "w.name")} AND due_at <= now() ORDER BY due_at LIMIT 1) found`,
       values: () => this.#values(),
       onRows: (rows) => {
         if (rows.length > 0 && !this.#isRunning) void this.#run();
@@ -146,7 +146,7 @@ export class RequestRelay implements Disposable {
    * Takes due requests, and reads the open ones of their targets. A start goes before all events.
    *
    * The targets take turns, so that a run with very many waiting events cannot fill the result.
-   * `IS TRUE` makes the planner use the index of targets, and not that of all requests of a name.
+   * `BETWEEN` with an order leaves the planner only the index of targets, whatever its statistics.
    */
   #takeStatement(): Statement {
     const table = this.#table;
@@ -158,8 +158,10 @@ export class RequestRelay implements Disposable {
     ) SELECT id, kind, target, event, value FROM (
       SELECT r.*, sum(octet_length(value)) OVER (ORDER BY turn, id) AS total
       FROM (SELECT DISTINCT target FROM taken) t, LATERAL (
-        SELECT *, row_number() OVER (ORDER BY kind = 'event', serial, id) AS turn FROM ${table} r
-        WHERE target = t.target AND due_at IS NOT NULL AND (${isFor("$1", "$2")}) IS TRUE
+        SELECT *, row_number() OVER (ORDER BY kind = 'event', serial, id) AS turn FROM (
+          SELECT * FROM ${table} WHERE target BETWEEN t.target AND t.target AND due_at IS NOT NULL
+          ORDER BY target OFFSET 0
+        ) r WHERE ${isFor("$1", "$2")}
       ) r
     ) open WHERE total - octet_length(value) < ${MAX_BYTES} ORDER BY total LIMIT ${MAX_REQUESTS}`;
     return [sql, ...this.#values()];
@@ -174,8 +176,9 @@ export class RequestRelay implements Disposable {
     const kept = outcomes.filter(({ state }) => state !== "done");
     return [[`DELETE FROM ${table} WHERE id = ${free}`, done.map(({ id }) => id)], [
       `UPDATE ${table} r SET error = w.error, due_at = CASE WHEN w.waits THEN now() + ${PAUSE} END
-      FROM unnest($1::uuid[], $2::bool[], $3::text[]) w (id, waits, error)
-      WHERE r.id = w.id AND r.id = ${free} AND r.due_at IS NOT NULL`,
+      FROM unnest($1::uuid[], $2::bool[], $3::text[]) w (id, waits, error), LATERAL (
+        SELECT id, due_at FROM ${table} WHERE id = w.id OFFSET 0 FOR UPDATE SKIP LOCKED
+      ) free WHERE r.id = ANY (ARRAY[free.id]) AND free.due_at IS NOT NULL`,
       kept.map(({ id }) => id),
       kept.map(({ state }) => state === "waiting"),
       kept.map(({ error }) => error?.replaceAll("\0", "")),
@@ -183,7 +186,11 @@ export class RequestRelay implements Disposable {
   }
 }
 
-/** The condition for the requests `r` of one addressee. A name can be longer than an index allows. */
+/**
+ * The condition for the requests `r` of one addressee. A name can be longer than an index allows.
+ * Without the `SELECT`, the planner turns `= false` into `<>`, which the index does not have.
+ */
 function isFor(isJob: string, name: string): string {
-  return `(r.kind = 'job') = ${isJob} AND md5(r.name) = md5(convert_from(${name}, 'UTF8'))`;
+  return `(r.kind = 'job') = (SELECT ${isJob}::bool)
+    AND md5(r.name) = md5(convert_from(${name}, 'UTF8'))`;
 }

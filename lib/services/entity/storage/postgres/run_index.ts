@@ -82,19 +82,19 @@ export class PostgresRunIndex implements RunIndex {
     const { schema, name } = this.#target;
     const tenant = tenantOf(prefix);
     const ofTenant = tenant === "" ? "$2::bytea = ''" : "tenant = $2 AND tenant <> ''";
-    const isDue = dueBy === undefined
-      ? "$7::int8 = 0"
-      : `key IN (SELECT key FROM ${schema}.entities WHERE class = $1 AND due_at <= $7)`;
+    const due = `(
+      SELECT key AS due FROM ${schema}.entities WHERE class = $1 AND due_at <= $7 ORDER BY due_at
+    ) e, LATERAL (SELECT * FROM ${schema}.runs WHERE ${byKey("$1", "due")} OFFSET 0) r`;
     const newest = "started_at DESC, key DESC";
     const sql = `SELECT ${COLUMNS} FROM unnest($3::text[]) s (wanted), LATERAL (
-        SELECT * FROM ${schema}.runs
+        SELECT * FROM ${dueBy === undefined ? `${schema}.runs` : due}
         WHERE class = $1 AND ${ofTenant} AND state = wanted AND (started_at, key) < ($4, $5)
-          AND ${isDue}
         ORDER BY ${newest} LIMIT $6
       ) r ORDER BY ${newest} LIMIT $6`;
     const { startedAt = Infinity, key = "" } = after ?? {};
     const position = [startedAt, bytesOfName(key)];
-    return this.#runs([sql, name, bytesOfName(tenant), states, ...position, limit, dueBy ?? 0]);
+    const bounds = dueBy === undefined ? [limit] : [limit, dueBy];
+    return this.#runs([sql, name, bytesOfName(tenant), states, ...position, ...bounds]);
   }
 
   within(prefix: string, after: string | undefined): Promise<readonly IndexedRun[]> {
@@ -176,10 +176,11 @@ export class PostgresRunIndex implements RunIndex {
       page,
       { writes: ["int8", ({ writes }) => writes] },
       (rows) =>
-        `DELETE FROM ${schema}.changed_runs d USING (
-          SELECT c.class, c.key FROM ${rows} JOIN ${schema}.changed_runs c
-          ON (c.class, c.key, c.writes) = (w.class, w.entity, w.writes) FOR UPDATE OF c SKIP LOCKED
-        ) free WHERE (d.class, d.key) = (free.class, free.key)`,
+        deleteEach(
+          `${schema}.changed_runs`,
+          rows,
+          "(class, key, writes) = (w.class, w.entity, w.writes) FOR UPDATE SKIP LOCKED",
+        ),
     );
     await send(...indexStatements(this.#target, page), ...unmark);
     return page[INDEX_PAGE - 1]?.key;
@@ -212,13 +213,12 @@ function indexStatements(target: Target, page: readonly Found[]): Statement[] {
     FROM changed, LATERAL (SELECT ''::bytea UNION ALL SELECT tenant WHERE tenant <> '') s (scope)
     GROUP BY class, scope, state
     ON CONFLICT (class, tenant, state) DO UPDATE SET runs = c.runs + excluded.runs`;
+  const isOutdated = `(state, started_at, ended_at, parent) IS DISTINCT FROM
+    (w.state, w.started_at, w.ended_at, nullif(w.parent, '')) AND ${byKey("w.class", "w.entity")}`;
   return [
     ...statements((rows) =>
       `WITH changed AS (
-        DELETE FROM ${schema}.runs r USING ${rows} WHERE (r.class, r.key) = (w.class, w.entity)
-        AND (r.state, r.started_at, r.ended_at, r.parent) IS DISTINCT FROM
-          (w.state, w.started_at, w.ended_at, nullif(w.parent, ''))
-        RETURNING r.class, r.tenant, r.state
+        ${deleteEach(`${schema}.runs`, rows, isOutdated)} RETURNING class, tenant, state
       ) ${count("-")}`
     ),
     ...statements((rows) =>
@@ -229,8 +229,22 @@ function indexStatements(target: Target, page: readonly Found[]): Statement[] {
       ) ${count("+")}`
     ),
     ...statements((rows) =>
-      `DELETE FROM ${schema}.run_counts c USING ${rows}
-      WHERE (c.class, c.tenant, c.runs) = (w.class, w.tenant, 0)`
+      deleteEach(`${schema}.run_counts`, rows, "(class, tenant, runs) = (w.class, w.tenant, 0)")
     ),
   ];
+}
+
+/** Finds a run. With `=` and no order, the planner may search the whole index of states for it. */
+function byKey(name: string, key: string): string {
+  return `class = ${name} AND key BETWEEN ${key} AND ${key} ORDER BY key`;
+}
+
+/**
+ * Deletes what a condition finds for each of the rows `w`. `OFFSET 0` forces one lookup for each. A
+ * join may compare all rows with the whole table, if the statistics say that the table is empty.
+ */
+function deleteEach(table: string, rows: string, condition: string): string {
+  return `DELETE FROM ${table} WHERE ctid = ANY (ARRAY(
+    SELECT found.ctid FROM ${rows}, LATERAL (SELECT ctid FROM ${table} WHERE ${condition} OFFSET 0) found
+  ))`;
 }
