@@ -186,6 +186,27 @@ test("an outage gets the whole timeout, also after a wait for a program that is 
   );
 });
 
+test("first writers that open a queue at the same time store its definition once", async () => {
+  const stored: string[] = [];
+  pul.registerBackend("counted commits", ({ bucketId }) => ({
+    end: 0,
+    append() {},
+    read: () => [],
+    flush() {},
+    async commit(name) {
+      if (bucketId === 0) stored.push(name);
+      await new Promise((resolve) => setTimeout(resolve));
+    },
+    committed: () => 0,
+    close() {},
+  }));
+  await using system = await pul.actorSystem();
+  const options = { backend: "counted commits" };
+  await system.queue.read("mails", options);
+  await Promise.all(Array.from({ length: 20 }, () => system.queue.write("mails", options)));
+  assert.deepEqual(stored, ["$numBuckets", "$bucketColumn"]);
+});
+
 test("opening a queue with conflicting options leaves its files free for others", async () => {
   await using folder = await temporaryFolder();
   const options: Options = { backend: "sqlite", storagePath: folder.path };

@@ -329,6 +329,7 @@ export class Ownership {
 
   /** Fills the gaps in the definition of the queue with what is requested. */
   async #define(requested: QueueDefinition): Promise<OwnedBucket> {
+    if (isComplete(this.owned.definition)) return this.owned; // by a call that was ahead in line
     const definition = await withStoredDefinition(this.owned, this.#name, requested);
     this.#open = { ...this.owned, definition };
     return this.#open;
