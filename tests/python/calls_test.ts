@@ -7,6 +7,7 @@ import { pageApp } from "../../lib/dashboard/dashboard.ts";
 import { gateway } from "../../lib/gateway/mod.ts";
 import { openai } from "../../lib/openai/mod.ts";
 import * as pul from "../../mod.ts";
+import { assertStreamMethods } from "../actor/stream_methods.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
@@ -141,6 +142,13 @@ test("a def sees its cancellation in the context, and a generator is closed at i
   const log = await rig.worker.log();
   assert.deepEqual(log.slice(0, 3), ["on_start", "saw the cancel", 0]);
   assert.ok(log.length < 100, `${log}`);
+});
+
+test("a streaming call of a Python actor has the methods of a stream, also by name alone", async () => {
+  await using rig = await start();
+  for (const worker of [rig.worker, (await rig.system.resolve("worker")).asAny()]) {
+    await assertStreamMethods(() => worker.chat({ messages: [{ content: "" }] }), "You said: ");
+  }
 });
 
 test("a Python method runs in batches, and one bad input fails one caller", async () => {

@@ -7,7 +7,7 @@
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
-import { type AnyProxy, standInProxy, typedProxy } from "../actor/classes/proxy.ts";
+import { type AnyProxy, anyProxy, typedProxy } from "../actor/classes/proxy.ts";
 import type { Sender } from "../actor/current_call.ts";
 import { ReplyStream, whenStreamEnds } from "../actor/reply_stream.ts";
 import type { EndMode } from "../actor/stop_options.ts";
@@ -122,7 +122,7 @@ export class RunningPool {
   /** Makes a proxy of the pool's class. */
   proxyOf(ref: ActorRef, options: CallOptions | undefined): AnyProxy {
     const { cls } = this.settings;
-    if (isPython(cls)) return standInProxy(ref, options);
+    if (isPython(cls)) return anyProxy(ref, options);
     return typedProxy(ref, cls.cls, cls.methods, options) as AnyProxy; // it has the class's methods
   }
 

@@ -5,9 +5,9 @@ import { observeWait } from "../actor/calls/await_detection.ts";
 import {
   type ActorClass,
   type ActorProxy,
+  anyProxy,
   DECLARATION,
   owning,
-  standInProxy,
 } from "../actor/classes/proxy.ts";
 import {
   CLASS_OPTIONS,
@@ -329,8 +329,8 @@ export function python<
   resolveSupervision(options);
   const declaration = { file, className, options };
   declarePython(declaration);
-  // A stand-in has every method.
-  const proxyOf = (ref: ActorRef) => standInProxy(ref) as ActorProxy<T>;
+  // An untyped proxy has every method.
+  const proxyOf = (ref: ActorRef) => anyProxy(ref) as ActorProxy<T>;
   const cls: PythonClass<T, A> = {
     spawn: (given: PythonSpawnOptions<A> = {}) =>
       observeWait(async () => {

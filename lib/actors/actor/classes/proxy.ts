@@ -23,7 +23,7 @@ import {
 } from "./methods.ts";
 import type { ReplyStream } from "../reply_stream.ts";
 import { type EndMode, endModeOf, type StopOptions } from "../stop_options.ts";
-import { type AnyCall, makeIterable, makeStreamLike, StreamCall } from "./stream_call.ts";
+import { type AnyCall, makeStreamLike, StreamCall } from "./stream_call.ts";
 import { TEXT_METHODS, TextCall } from "./to_string_call.ts";
 
 /**
@@ -171,7 +171,8 @@ export type ProxyMethod<F> = F extends (...args: infer A) => infer R
  * A proxy with exactly the public methods of `T`, with the types of {@link ProxyMethod}.
  *
  * A call is sent at once. Only the call of a generator method waits until it is iterated or
- * awaited. Other names are `undefined`, so that tools can look at a proxy.
+ * awaited, if the proxy knows the class. Other names are `undefined`, so that tools can look at a
+ * proxy.
  *
  * A call reaches the same function as `this.method()` would, even if that is a wrapper set by the
  * constructor or a mock on the prototype.
@@ -193,8 +194,8 @@ export type ActorProxy<T> =
 /**
  * A proxy that accepts any method name. The call fails if the actor has no such method.
  *
- * The result of a call can be awaited or iterated. Awaiting a name without calling it reads the
- * attribute of that name, which may be a getter.
+ * The result of a call can be awaited or read as a stream. Awaiting a name without calling it reads
+ * the attribute of that name, which may be a getter.
  *
  * @category Calls
  */
@@ -307,14 +308,11 @@ class AnyProxyBase extends ProxyBase {
   }
 }
 
-/** The target of the ES proxy for a class that has types here, but no code. */
-class StandInProxyBase extends AnyProxyBase {}
-
 showAs(AnyProxyBase.prototype, "ActorProxy");
 
 /** Makes the proxy for a class, or for what `python` returns. */
 export function proxyOfClass(ref: ActorRef, given: object, options?: CallOptions): unknown {
-  if (Object.hasOwn(given, DECLARATION)) return standInProxy(ref, options);
+  if (Object.hasOwn(given, DECLARATION)) return anyProxy(ref, options);
   const cls = given as ActorClass; // the callers accept only these two kinds
   return typedProxy(ref, cls, methodsOf(cls), options);
 }
@@ -352,15 +350,8 @@ export function anyProxy(ref: ActorRef, options?: CallOptions): AnyProxy {
   return answeringAllNames(new AnyProxyBase(ref, options));
 }
 
-/** Makes an untyped proxy that can stand for a typed one: each call has the methods of a stream. */
-export function standInProxy(ref: ActorRef, options?: CallOptions): AnyProxy {
-  return answeringAllNames(new StandInProxyBase(ref, options));
-}
-
 function answeringAllNames(base: AnyProxyBase): AnyProxy {
   const { $ref: ref, [OPTIONS]: options } = base;
-  const isStandIn = base instanceof StandInProxyBase || ref.target.entityKey !== undefined;
-  const adapt = isStandIn ? makeStreamLike : makeIterable;
   const get = (target: ProxyBase, name: string | symbol): unknown => {
     if (ref.target.entityKey !== undefined && name === CHANGES) {
       return () => new StreamCall(ref.target, name, [], options);
@@ -375,7 +366,7 @@ function answeringAllNames(base: AnyProxyBase): AnyProxy {
       return isMethod ? (...args: unknown[]) => operation.apply(target, args) : operation;
     }
     if (isForTools(name)) return undefined;
-    return name[0] === "_" ? privateMember(name) : anyMethod(ref.target, name, options, adapt);
+    return name[0] === "_" ? privateMember(name) : anyMethod(ref.target, name, options);
   };
   return new Proxy(base, { get }) as unknown as AnyProxy; // `get` answers every name
 }
@@ -447,7 +438,7 @@ function proxyMethod(name: string, form: MethodForm): (...args: unknown[]) => un
       };
     case "plain":
       return function (this: ProxyBase, ...args) {
-        return makeIterable(targetOf(this, name).ask(name, args, this[OPTIONS]));
+        return makeStreamLike(targetOf(this, name).ask(name, args, this[OPTIONS]));
       };
   }
 }
@@ -474,13 +465,13 @@ function anyMethod(
   target: ActorTarget,
   name: string,
   options: CallOptions | undefined,
-  adapt: (reply: Promise<unknown>) => AnyCall,
 ): unknown {
-  const call = (...args: unknown[]) => adapt(target.ask(name, args, options));
+  const call = (...args: unknown[]) => makeStreamLike(target.ask(name, args, options));
   // Called only when the method itself is awaited without a call, which reads the attribute.
   const then: PromiseLike<unknown>["then"] = (onValue, onError) =>
     target.ask(READ_ATTRIBUTE, [name], options).then(onValue, onError);
-  return Object.assign(call, { then });
+  call.then = then; // `Object.assign` would slow down every call
+  return call;
 }
 
 /** Returns the value of a private name on an untyped proxy. It throws when called or awaited. */

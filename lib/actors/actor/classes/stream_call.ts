@@ -14,6 +14,9 @@ import { IteratorSource, ReplyStream, streamMethods, type StreamSource } from ".
 /**
  * A call that returns a stream. It is sent once, when it is first iterated or awaited.
  *
+ * If the proxy does not know the class, or the method is not a generator, the call is sent at once.
+ * It is then a promise with the methods of this class.
+ *
  * Awaiting it gives the open stream, or the error of opening it.
  *
  * @typeParam T The type of an item.
@@ -66,44 +69,44 @@ export class StreamCall<T> extends ReplyStream<T> implements PromiseLike<ReplySt
  */
 export type AnyCall<T = unknown> = Promise<T> & AsyncIterable<T>;
 
-/**
- * Makes the promise of a call iterable.
- *
- * The method is added to the promise itself, because `await` is slower for subclasses of `Promise`.
- */
-export function makeIterable(reply: Promise<unknown>): AnyCall {
-  const call = reply as Promise<unknown> & { [Symbol.asyncIterator]: typeof iterateReply };
-  call[Symbol.asyncIterator] = iterateReply; // adds what the type above promises
-  return call;
-}
-
-/**
- * Gives the promise of a call all methods of a stream.
- *
- * The proxy of an entity may be typed with a class that is not loaded, so any of its calls may
- * return a stream.
- */
-export function makeStreamLike(reply: Promise<unknown>): AnyCall {
-  return Object.assign(reply, STREAM_METHODS) as AnyCall; // the methods make it iterable too
-}
+/** The methods of a stream, as members of another object. */
+type StreamMethods = Record<Exclude<keyof ReplyStream<unknown>, "source">, unknown>;
 
 const streams = new WeakMap<Promise<unknown>, ReplyStream<unknown>>();
 
-const STREAM_METHODS = streamMethods((reply: Promise<unknown>) =>
-  streams.get(reply) ?? streamOf(reply)
-);
+const METHODS = streamMethods(streamOf) as StreamMethods; // it makes one for each name
 
+/**
+ * Gives the promise of a call all methods of a stream, since its answer may be one.
+ *
+ * Most calls come through here, so the methods are stored one by one. That adds up to 10 % to a
+ * call within a thread. Another prototype adds about 30 %, and `Object.assign` over 100 %.
+ */
+export function makeStreamLike(reply: Promise<unknown>): AnyCall {
+  const call = reply as Promise<unknown> & StreamMethods; // from the next lines on
+  call.next = METHODS.next;
+  call.return = METHODS.return;
+  call.throw = METHODS.throw;
+  call.cancel = METHODS.cancel;
+  call.toReadableStream = METHODS.toReadableStream;
+  call.getReader = METHODS.getReader;
+  call.pipeTo = METHODS.pipeTo;
+  call.pipeThrough = METHODS.pipeThrough;
+  call.tee = METHODS.tee;
+  call[Symbol.asyncIterator] = METHODS[Symbol.asyncIterator];
+  call[Symbol.asyncDispose] = METHODS[Symbol.asyncDispose];
+  return call as AnyCall; // the methods make it iterable too
+}
+
+/** Returns the stream of a call's promise, the same one each time. */
 function streamOf(reply: Promise<unknown>): ReplyStream<unknown> {
+  const known = streams.get(reply);
+  if (known !== undefined) return known;
   const source = new LazySource<unknown>(undefined, () => reply);
   const stream = new ReplyStream(source);
   source.open().catch(() => {}); // the call is under way, so a cancel must reach its stream
   streams.set(reply, stream);
   return stream;
-}
-
-function iterateReply(this: Promise<unknown>): AsyncIterator<unknown, undefined> {
-  const source = new LazySource<unknown>(undefined, () => this);
-  return new ReplyStream(source)[Symbol.asyncIterator]();
 }
 
 class LazySource<T> implements StreamSource<T> {
