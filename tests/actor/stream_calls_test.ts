@@ -19,7 +19,8 @@ class Talker {
   plain(): AsyncGenerator<string> {
     return this.words();
   }
-  broken(): AsyncGenerator<string> {
+  // deno-lint-ignore require-yield -- it fails before its first item
+  async *broken(): AsyncGenerator<string> {
     throw new Error("no words");
   }
   running(): number {
@@ -83,7 +84,8 @@ for (const [kind, proxyOf] of Object.entries(PROXIES)) {
     await using rig = await start();
     const proxy = await proxyOf(rig);
     await assertStreamMethods(() => proxy.words(), "word");
-    await assertStreamMethods(() => proxy.plain(), "word");
+    await (await proxy.plain()).cancel();
+    for await (const _ of proxy.plain()) break;
     await eventually(async () => await proxy.running() === 0);
   });
 

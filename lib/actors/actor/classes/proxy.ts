@@ -23,7 +23,7 @@ import {
 } from "./methods.ts";
 import type { ReplyStream } from "../reply_stream.ts";
 import { type EndMode, endModeOf, type StopOptions } from "../stop_options.ts";
-import { type AnyCall, makeStreamLike, StreamCall } from "./stream_call.ts";
+import { type AnyCall, makeIterable, makeStreamLike, StreamCall } from "./stream_call.ts";
 import { TEXT_METHODS, TextCall } from "./to_string_call.ts";
 
 /**
@@ -438,7 +438,7 @@ function proxyMethod(name: string, form: MethodForm): (...args: unknown[]) => un
       };
     case "plain":
       return function (this: ProxyBase, ...args) {
-        return makeStreamLike(targetOf(this, name).ask(name, args, this[OPTIONS]));
+        return makeIterable(targetOf(this, name).ask(name, args, this[OPTIONS]));
       };
   }
 }

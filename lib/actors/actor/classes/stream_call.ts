@@ -14,8 +14,8 @@ import { IteratorSource, ReplyStream, streamMethods, type StreamSource } from ".
 /**
  * A call that returns a stream. It is sent once, when it is first iterated or awaited.
  *
- * If the proxy does not know the class, or the method is not a generator, the call is sent at once.
- * It is then a promise with the methods of this class.
+ * If the proxy does not know the class, the call is sent at once, and is a promise with the methods
+ * of this class. If the method is no generator but returns one, await the call before you use them.
  *
  * Awaiting it gives the open stream, or the error of opening it.
  *
@@ -77,10 +77,21 @@ const streams = new WeakMap<Promise<unknown>, ReplyStream<unknown>>();
 const METHODS = streamMethods(streamOf) as StreamMethods; // it makes one for each name
 
 /**
- * Gives the promise of a call all methods of a stream, since its answer may be one.
+ * Makes the promise of a plain method's call iterable. Few such methods return a stream, and all
+ * methods of one would add a tenth to each call within a thread.
  *
- * Most calls come through here, so the methods are stored one by one. That adds up to 10 % to a
- * call within a thread. Another prototype adds about 30 %, and `Object.assign` over 100 %.
+ * The method is added to the promise itself, because `await` is slower for subclasses of `Promise`.
+ */
+export function makeIterable(reply: Promise<unknown>): AnyCall {
+  const call = reply as Promise<unknown> & StreamMethods; // only the next line's method is used
+  call[Symbol.asyncIterator] = METHODS[Symbol.asyncIterator];
+  return call as AnyCall;
+}
+
+/**
+ * Gives the promise of a call all methods of a stream, for a proxy that does not know the class.
+ *
+ * The methods are stored one by one, since another prototype and `Object.assign` are much slower.
  */
 export function makeStreamLike(reply: Promise<unknown>): AnyCall {
   const call = reply as Promise<unknown> & StreamMethods; // from the next lines on
