@@ -192,8 +192,9 @@ function isQuadratic(plan: string): boolean {
     const [, rows = 0, loops = 0] = /actual rows=([\d.]+) loops=(\d+)/.exec(step) ?? [];
     const [, removed = 0] = /Rows Removed by .*: (\d+)/.exec(step) ?? [];
     const isRepeated = Number(loops) >= LISTED / 4;
-    return isRepeated &&
-      (Number(rows) + Number(removed) > 10 || pagesOf(step) > 10 * Number(loops));
+    // The pages of any other step are the sum of all steps below it.
+    const pages = /^ *(Seq|Index|Bitmap)\b/.test(step) ? pagesOf(step) : 0;
+    return isRepeated && (Number(rows) + Number(removed) > 10 || pages > 10 * Number(loops));
   });
 }
 
