@@ -65,6 +65,8 @@ const REPEATED: Record<RepeatingCaller, string> = {
   "chat.route":      "yes   yes        yes      yes     yes    yes   yes  if        if     if",
   "chat.client":     "if    -          if       if      if     if    if   if        if     if",
   "chat.poll":       "if    if         if       if      if     if    if   if        if     if",
+  "run.start":       "-     -          -        -       -      yes   yes  -         -      -",
+  "run.send":        "-     -          -        -       -      yes   yes  -         -      -",
   "run.stream":      "yes   yes        yes      yes     yes    yes   yes  yes       if     if",
   "run.status":      "yes   -          -        -       yes    yes   yes  -         -      -",
   "run.cancel":      "-     -          -        -       -      yes   yes  -         -      -",
