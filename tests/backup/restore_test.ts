@@ -88,10 +88,6 @@ test("a backup or an export that was compressed or saved as text is refused with
     [(bytes) => Buffer.from(`\ufeff${asText(bytes)}`, "utf16le"), /as text.*UTF-16/],
     [(bytes) => Buffer.from(`\ufeff${asText(bytes)}`, "utf16le").swap16(), /as text.*UTF-16/],
     [(bytes) => Buffer.from(`\ufeff${asText(bytes)}`), /as text.*byte order mark/],
-    [() => Buffer.from("28b52ffd0458", "hex"), /zstd/],
-    [() => Buffer.from("fd377a585a00", "hex"), /xz/],
-    [() => Buffer.from("425a68393141", "hex"), /bzip2/],
-    [() => Buffer.from("504b03041400", "hex"), /zip archive/],
   ];
   const exported = await bytesOf(notes.export());
   for (const [change, message] of forms) {

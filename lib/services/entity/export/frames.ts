@@ -26,10 +26,6 @@ const BINARY = 'use a binary copy, or write it again with a file name instead of
 /** What has happened to a file, by its first bytes. */
 const WRONG_FORMS: readonly (readonly [start: string, cause: string])[] = [
   ["\x1f\x8b", "is compressed with gzip, unpack it first"],
-  ["\x28\xb5\x2f\xfd", "is compressed with zstd, unpack it first"],
-  ["\xfd7zXZ", "is compressed with xz, unpack it first"],
-  ["BZh", "is compressed with bzip2, unpack it first"],
-  ["PK\x03\x04", "is a zip archive, unpack it first"],
   ["\xff\xfep\0", `${AS_TEXT} to UTF-16, ${BINARY}`],
   ["\xfe\xff\0p", `${AS_TEXT} to UTF-16, ${BINARY}`],
   ["\xef\xbb\xbfpulsing ", `${AS_TEXT} and added a byte order mark, ${BINARY}`],
