@@ -24,10 +24,11 @@ test("run --watch says why its node has not started, and still ends at Ctrl+C", 
 test("run --watch names the first folder that it does not watch", async () => {
   await using folder = await temporaryFolder();
   mkdirSync(`${folder.path}/near/far`, { recursive: true });
-  const gapWith = (maxFolders: number) => {
-    using watched = watchSources([`${folder.path}/main.ts`], () => {}, maxFolders);
+  const gap = () => {
+    using watched = watchSources([`${folder.path}/main.ts`], () => {});
     return watched.gap;
   };
-  assert.match(gapWith(2) ?? "", /far" and perhaps others are not watched/);
-  assert.equal(gapWith(3), undefined);
+  assert.equal(gap(), undefined);
+  for (let count = 2; count < 1_000; count++) mkdirSync(`${folder.path}/${count}`);
+  assert.match(gap() ?? "", /far" and perhaps others are not watched/);
 });

@@ -64,7 +64,6 @@ export function startWatched(onExit: () => void, onError: (error: Error) => void
 export function watchSources(
   modules: readonly string[],
   onChange: (file: string) => void,
-  maxFolders: number = MAX_FOLDERS,
 ): Disposable & { readonly gap: string | undefined } {
   const roots = modules.map((module) => dirname(resolve(module)));
   const folders = new Set(roots);
@@ -73,8 +72,8 @@ export function watchSources(
   const onEvent = (_: string, file: string | null) => file && SOURCE.test(file) && onChange(file);
   let gap: string | undefined;
   for (const folder of folders) {
-    if (watchers.length === maxFolders) {
-      gap ??= `"${folder}" and perhaps others are not watched: the limit is ${maxFolders} folders`;
+    if (watchers.length === MAX_FOLDERS) {
+      gap ??= `"${folder}" and perhaps others are not watched: the limit is ${MAX_FOLDERS} folders`;
       break;
     }
     try {
