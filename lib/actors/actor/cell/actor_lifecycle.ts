@@ -400,7 +400,8 @@ export class ActorLifecycle {
     if (await endsWithin(clock, ended, timeoutMs)) return;
     logger.error("actor's onStop was abandoned", {
       actor: cell.label,
-      shutdownTimeoutMs: timeoutMs,
+      waitedMs: Math.round(timeoutMs), // in a shutdown, what was left of its timeout
+      shutdownTimeoutMs: cell.node.limits.shutdownTimeoutMs,
     });
     runner.interruptCalls("was stopped"); // in a worker they still run
   }
