@@ -9,6 +9,7 @@ import { uncheckedIn } from "../../lib/operations/queries/troubles.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { freePort } from "../transports/loopback.ts";
 import { Desk } from "./desk.ts";
 import { inThisProcess } from "./running_command.ts";
 
@@ -110,7 +111,7 @@ test("pulsing top does not hide a failing queue behind many healthy ones", () =>
 
 test("pulsing log has the warnings of a node's options, storage and authentication", async () => {
   const passphrase = "short";
-  const storage = `postgresql://app@127.0.0.1:1/${crypto.randomUUID()}?schema=staging`;
+  const storage = `postgresql://app@127.0.0.1:${await freePort()}/shop?schema=staging`;
   const labels = { gpu: "a100 zone=eu" };
   const logged: string[] = [];
   const logger = { ...pul.silentLogger, warn: (message: string) => void logged.push(message) };

@@ -9,6 +9,7 @@ import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { freePort } from "../transports/loopback.ts";
 
 const URL = "postgresql://app:hunter2@db/shop";
 
@@ -84,7 +85,7 @@ test("storage: each way to name a schema in a URL gets a warning, unless that is
 test("storage: init warns of the schema in a URL, and starts", async () => {
   const logged: LogEntry[] = [];
   const logger = loggerOf((entry) => logged.push(entry));
-  const url = `postgresql://app:hunter2@127.0.0.1:1/${crypto.randomUUID()}?schema=staging`;
+  const url = `postgresql://app:hunter2@127.0.0.1:${await freePort()}/shop?schema=staging`;
   await using _system = await pul.init({ ...variable(url), logger });
   const warnings = logged.filter(({ message }) => message.includes('"schema"'));
   assert.deepEqual(warnings.map(({ level }) => level), ["warn"]);
@@ -92,7 +93,7 @@ test("storage: init warns of the schema in a URL, and starts", async () => {
 });
 
 test("storage: with its own schema, it does not join the nodes of a URL in discovery in silence", async () => {
-  const url = "postgresql://app:hunter2@127.0.0.1:1/shop";
+  const url = `postgresql://app:hunter2@127.0.0.1:${await freePort()}/shop`;
   const storage = { backend: "postgres", backendOptions: { url, schema: "staging" } } as const;
   const variables = { PULSING_STORAGE: JSON.stringify(storage), PULSING_DISCOVERY: url };
   const fault = /has the schema \\?"staging.*PULSING_DISCOVERY.*PULSING_SEEDS/;
