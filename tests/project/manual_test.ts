@@ -1,13 +1,13 @@
 /** The pages are complete, name files that are there, and promise what tests hold. */
 
 import assert from "node:assert/strict";
-import { existsSync, globSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { posix } from "node:path";
 import { DEFAULT_LIMITS } from "../../lib/base/limits.ts";
 import { Ext } from "../../lib/actors/wire/codec_hooks.ts";
 import { FrameKind } from "../../lib/actors/wire/frame.ts";
 import { test } from "../harness.ts";
-import { anchorOf, faultsOf, findTests, readPages, readTests } from "./promises.ts";
+import { faultsOf, findTests, isThere, readPages, readTests } from "./promises.ts";
 import { ROOT } from "../tools/source_file.ts";
 
 const pages = readPages();
@@ -72,7 +72,9 @@ test("all pages name files, folders and headings that are there", () => {
         (file ? posix.join(posix.dirname(path), file) : path) + anchor
       ),
     ];
-    return targets.filter((target) => !isThere(target)).map((target) => `${path}: ${target}`);
+    return targets.filter((target) => !isThere(ROOT + target)).map((target) =>
+      `${path}: ${target}`
+    );
   });
   assert.deepEqual(missing, []);
 });
@@ -89,7 +91,7 @@ test("error messages and comments name pages and headings that are there", () =>
     return [...targets].map(([target]) => ({ path, target }));
   });
   assert.ok(links.length > 20, `${links.length} links were found`);
-  assert.deepEqual(links.filter(({ target }) => !isThere(target)), []);
+  assert.deepEqual(links.filter(({ target }) => !isThere(ROOT + target)), []);
 });
 
 test("docs/README.md leads to every page", () => {
@@ -137,15 +139,6 @@ test("faultsOf follows a renamed test only if one name clearly matches", () => {
   assert.equal(newNameAmong(unrelated), undefined);
   assert.equal(newNameAmong(renamed, "asks to one actor kept their order"), undefined);
 });
-
-/** Whether a file exists, and has the heading that follows a `#`. */
-function isThere(target: string): boolean {
-  const [file = "", anchor] = target.split("#");
-  if (!existsSync(ROOT + file)) return false;
-  if (anchor === undefined) return true;
-  const headings = readFileSync(ROOT + file, "utf8").matchAll(/^#+ (.*)/gm);
-  return [...headings].some(([, heading = ""]) => anchorOf(heading) === anchor);
-}
 
 test("each Bun.serve of the manual lets a call or a stream be quiet for long", () => {
   const servers = [...pages.values()].flatMap((page) => page.match(/Bun\.serve\(.*?\}\)/gs) ?? []);

@@ -16,7 +16,7 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { globSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync, writeFileSync } from "node:fs";
 import { ROOT, sourceFiles } from "../tools/source_file.ts";
 
 /** The command that runs this check. */
@@ -103,9 +103,21 @@ export function faultsOf(pages: Pages, tests: TestsOfPromises, files: TestFiles)
   return faults;
 }
 
+/** A fenced block of a page, also an indented one. */
+export const CODE_BLOCK = /^ *(`{3,})[^]*?^ *\1/gm;
+
 /** The anchor that GitHub gives a heading. */
-export function anchorOf(heading: string): string {
+function anchorOf(heading: string): string {
   return heading.toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-");
+}
+
+/** Whether a file exists, and has the heading that follows a `#`. */
+export function isThere(target: string): boolean {
+  const [path = "", anchor] = target.split("#");
+  if (!existsSync(path)) return false;
+  if (anchor === undefined) return true;
+  const headings = readFileSync(path, "utf8").replace(CODE_BLOCK, "").match(/(?<=^#+ ).*/gm) ?? [];
+  return headings.map(anchorOf).includes(anchor);
 }
 
 function boldNames(text: string, prefix: string): string[] {

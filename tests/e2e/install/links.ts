@@ -5,11 +5,10 @@
  */
 
 import assert from "node:assert/strict";
-import { existsSync, globSync, readFileSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { anchorOf } from "../../project/promises.ts";
+import { CODE_BLOCK, isThere } from "../../project/promises.ts";
 
-const CODE_BLOCK = /^ *(`{3,})[^]*?^ *\1/gm;
 const CODE_SPAN = /(`+)[^]*?\1/g;
 
 /** What precedes a target: in a link or a picture, in the definition of a reference, and in HTML. */
@@ -29,7 +28,9 @@ export function assertLinks(installed: string, checkout: string): void {
     const path = join(installed, page);
     const packed = readFileSync(path, "utf8");
     const original = readFileSync(join(checkout, page), "utf8");
-    const isAlive = (target: string) => URL.canParse(target) || isThere(path, target);
+    const isAlive = (target: string) =>
+      URL.canParse(target) ||
+      isThere(target.startsWith("#") ? path + target : join(dirname(path), target));
     const dead = targetsOf(packed).filter((target) => !isAlive(target));
     assert.deepEqual(dead, [], `${page} has dead links: ${dead.join(", ")}`);
     assert.deepEqual(targetsOf(packed), targetsOf(original).filter(isAlive), `links of ${page}`);
@@ -39,13 +40,4 @@ export function assertLinks(installed: string, checkout: string): void {
 
 function targetsOf(page: string): string[] {
   return page.replace(CODE_BLOCK, "").replace(CODE_SPAN, "").match(TARGET) ?? [];
-}
-
-function isThere(from: string, target: string): boolean {
-  const [file = "", anchor] = target.split("#");
-  const path = file === "" ? from : join(dirname(from), file);
-  if (!existsSync(path)) return false;
-  if (anchor === undefined) return true;
-  const headings = readFileSync(path, "utf8").replace(CODE_BLOCK, "").match(/(?<=^#+ ).*/gm) ?? [];
-  return headings.map(anchorOf).includes(anchor);
 }
