@@ -97,6 +97,23 @@ for (const [kind, proxyOf] of Object.entries(PROXIES)) {
   });
 }
 
+test("a second loop over the call of a plain method continues where the first one stopped", async () => {
+  await using system = await pul.actorSystem();
+  const counter = await system.spawnClass(
+    class Counter {
+      count() {
+        return (async function* () {
+          yield* [1, 2, 3];
+        })();
+      }
+    },
+  );
+  const call = counter.count();
+  assert.equal((await call[Symbol.asyncIterator]().next()).value, 1);
+  assert.deepEqual(await Array.fromAsync(call), [2, 3]);
+  assert.deepEqual(await Array.fromAsync(call), []);
+});
+
 test("a streaming call by type is a real promise, and is sent at once", async () => {
   await using rig = await start();
   const proxy = await byType(rig.home);
