@@ -87,7 +87,10 @@ async function measureJsr(): Promise<void> {
 }
 
 async function measurePackage(): Promise<void> {
-  await measureNode("Node, npm package", await sources.installed("npm", "tarball"));
+  const npm = await sources.installed("npm", "tarball");
+  await printTime("Deno, npm package", npm, [DENO, "run"]);
+  await printTime("Deno, npm package, as a node", npm, [DENO, "run", "--allow-net"], asNode(npm));
+  await measureNode("Node, npm package", npm);
   const bun = await sources.installed("bun", "tarball");
   await printTime("Bun, npm package", bun, [BUN]);
   await printTime("Bun, npm package, as a node", bun, [BUN], asNode(bun));
