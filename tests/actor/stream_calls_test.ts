@@ -19,9 +19,9 @@ class Talker {
   plain(): AsyncGenerator<string> {
     return this.words();
   }
-  // deno-lint-ignore require-yield -- it fails before its first item
-  async *broken(): AsyncGenerator<string> {
-    throw new Error("no words");
+  /** The default value fails the call itself. An error in the body would wait for `next()`. */
+  async *broken(word: string = assert.fail("no words")): AsyncGenerator<string> {
+    yield await Promise.resolve(word);
   }
   running(): number {
     return this.#running;
