@@ -104,7 +104,7 @@ export function faultsOf(pages: Pages, tests: TestsOfPromises, files: TestFiles)
 }
 
 /** A fenced block of a page, also an indented one. */
-export const CODE_BLOCK = /^ *(`{3,})[^]*?^ *\1/gm;
+export const CODE_BLOCK: RegExp = /^ *(`{3,})[^]*?^ *\1/gm;
 
 /** The anchor that GitHub gives a heading. */
 function anchorOf(heading: string): string {
