@@ -15,7 +15,7 @@ import { IteratorSource, ReplyStream, streamMethods, type StreamSource } from ".
  * A call that returns a stream. It is sent once, when it is first iterated or awaited.
  *
  * If the proxy does not know the class, the call is sent at once, and is a promise with the methods
- * of this class. If the method is no generator but returns one, await the call before you use them.
+ * of this class. If the method returns a stream but is no generator, await the call first.
  *
  * Awaiting it gives the open stream, or the error of opening it.
  *
