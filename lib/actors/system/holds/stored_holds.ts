@@ -143,5 +143,6 @@ export class StoredHolds {
     this.#isClosed = true;
     this.#timer?.cancel();
     await this.#record.then((record) => record.close()).catch(() => {}); // nothing is unwritten
+    await this.firstTry; // it may be loading the storage's code, and timers wait for it
   }
 }
