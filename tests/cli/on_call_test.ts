@@ -111,7 +111,8 @@ test("pulsing top does not hide a failing queue behind many healthy ones", () =>
 
 test("pulsing log has the warnings of a node's options, storage and authentication", async () => {
   const passphrase = "short";
-  const storage = `postgresql://app@127.0.0.1:${await freePort()}/shop?schema=staging`;
+  const database = crypto.randomUUID(); // a process warns once for each URL
+  const storage = `postgresql://app@127.0.0.1:${await freePort()}/${database}?schema=staging`;
   const labels = { gpu: "a100 zone=eu" };
   const logged: string[] = [];
   const logger = { ...pul.silentLogger, warn: (message: string) => void logged.push(message) };

@@ -85,7 +85,8 @@ test("storage: each way to name a schema in a URL gets a warning, unless that is
 test("storage: init warns of the schema in a URL, and starts", async () => {
   const logged: LogEntry[] = [];
   const logger = loggerOf((entry) => logged.push(entry));
-  const url = `postgresql://app:hunter2@127.0.0.1:${await freePort()}/shop?schema=staging`;
+  const database = crypto.randomUUID(); // a process warns once for each URL
+  const url = `postgresql://app:hunter2@127.0.0.1:${await freePort()}/${database}?schema=staging`;
   await using _system = await pul.init({ ...variable(url), logger });
   const warnings = logged.filter(({ message }) => message.includes('"schema"'));
   assert.deepEqual(warnings.map(({ level }) => level), ["warn"]);
