@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
-import { posix } from "node:path";
 import { DEFAULT_LIMITS } from "../../lib/base/limits.ts";
 import { Ext } from "../../lib/actors/wire/codec_hooks.ts";
 import { FrameKind } from "../../lib/actors/wire/frame.ts";
@@ -65,16 +64,11 @@ test("all pages name files, folders and headings that are there", () => {
   const missing = ["README.md", ".github/CONTRIBUTING.md", ...tours, ...paths].flatMap((path) => {
     const text = readFileSync(ROOT + path, "utf8");
     const quoted = text.matchAll(/`((?:lib|tests|transports|examples|bench)\/[\w./-]*)`/g);
-    const linked = text.matchAll(/\]\(([\w./-]*)(#[\w-]*)?\)/g);
-    const targets = [
-      ...[...quoted].map(([, file = ""]) => file),
-      ...[...linked].map(([, file, anchor = ""]) =>
-        (file ? posix.join(posix.dirname(path), file) : path) + anchor
-      ),
-    ];
-    return targets.filter((target) => !isThere(ROOT + target)).map((target) =>
-      `${path}: ${target}`
-    );
+    const linked = text.matchAll(/\]\(([\w./-]*(?:#[\w-]*)?)\)/g);
+    return [
+      ...[...quoted].filter(([, file = ""]) => !isThere(file)),
+      ...[...linked].filter(([, target = ""]) => !isThere(target, ROOT + path)),
+    ].map(([, target]) => `${path}: ${target}`);
   });
   assert.deepEqual(missing, []);
 });
@@ -91,7 +85,7 @@ test("error messages and comments name pages and headings that are there", () =>
     return [...targets].map(([target]) => ({ path, target }));
   });
   assert.ok(links.length > 20, `${links.length} links were found`);
-  assert.deepEqual(links.filter(({ target }) => !isThere(ROOT + target)), []);
+  assert.deepEqual(links.filter(({ target }) => !isThere(target)), []);
 });
 
 test("docs/README.md leads to every page", () => {

@@ -17,6 +17,7 @@
 // deno-lint-ignore-file no-console -- a command-line tool
 
 import { existsSync, globSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { ROOT, sourceFiles } from "../tools/source_file.ts";
 
 /** The command that runs this check. */
@@ -111,9 +112,10 @@ function anchorOf(heading: string): string {
   return heading.toLowerCase().replaceAll(/[^\p{L}\p{N} _-]/gu, "").replaceAll(" ", "-");
 }
 
-/** Whether a file exists, and has the heading that follows a `#`. */
-export function isThere(target: string): boolean {
-  const [path = "", anchor] = target.split("#");
+/** Whether a link on `page` leads to a file, and to the heading that follows a `#`. */
+export function isThere(target: string, page: string = `${ROOT}README.md`): boolean {
+  const [file, anchor] = target.split("#");
+  const path = file ? join(dirname(page), file) : page;
   if (!existsSync(path)) return false;
   if (anchor === undefined) return true;
   const headings = readFileSync(path, "utf8").replace(CODE_BLOCK, "").match(/(?<=^#+ ).*/gm) ?? [];

@@ -6,7 +6,7 @@
 
 import assert from "node:assert/strict";
 import { globSync, readFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import { CODE_BLOCK, isThere } from "../../project/promises.ts";
 
 const CODE_SPAN = /(`+)[^]*?\1/g;
@@ -28,9 +28,7 @@ export function assertLinks(installed: string, checkout: string): void {
     const path = join(installed, page);
     const packed = readFileSync(path, "utf8");
     const original = readFileSync(join(checkout, page), "utf8");
-    const isAlive = (target: string) =>
-      URL.canParse(target) ||
-      isThere(target.startsWith("#") ? path + target : join(dirname(path), target));
+    const isAlive = (target: string) => URL.canParse(target) || isThere(target, path);
     const dead = targetsOf(packed).filter((target) => !isAlive(target));
     assert.deepEqual(dead, [], `${page} has dead links: ${dead.join(", ")}`);
     assert.deepEqual(targetsOf(packed), targetsOf(original).filter(isAlive), `links of ${page}`);
