@@ -12,6 +12,8 @@ export class CountedClock implements Clock {
   now: Clock["now"] = systemClock.now;
   wallTime: Clock["wallTime"] = systemClock.wallTime;
   defer: Clock["defer"] = systemClock.defer;
+  /** Taken at construction, so that a test can replace the machine's method with this clock's. */
+  readonly #setTimer = systemClock.setTimer;
   setTimer(callback: () => void, delayMs: number): Timer {
     this.pendingTimers++;
     let isPending = true;
@@ -19,7 +21,7 @@ export class CountedClock implements Clock {
       if (isPending) this.pendingTimers--;
       isPending = false;
     };
-    const timer = systemClock.setTimer(() => {
+    const timer = this.#setTimer(() => {
       over();
       callback();
     }, delayMs);

@@ -1,6 +1,6 @@
 /**
  * Shuts a system down while the code of its storage, the first argument, is still being loaded.
- * Prints the delays of the timers that are left. Only a new process has that code yet to load.
+ * Prints how many timers are left. Only a new process has that code yet to load.
  *
  * @module
  */
@@ -10,25 +10,13 @@ import { NodeHolds } from "../../../lib/actors/system/holds/node_holds.ts";
 import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 import { systemClock } from "../../../lib/base/platform/clock.ts";
 import * as pul from "../../../mod.ts";
+import { CountedClock } from "./counted_clock.ts";
 
-const delays = new Map<object, number>();
-const { setTimer } = systemClock;
-systemClock.setTimer = (callback, delayMs) => {
-  const timer = setTimer(() => {
-    delays.delete(timer);
-    callback();
-  }, delayMs);
-  delays.set(timer, delayMs);
-  return {
-    cancel() {
-      delays.delete(timer);
-      timer.cancel();
-    },
-  };
-};
+const clock = new CountedClock();
+systemClock.setTimer = (callback, delayMs) => clock.setTimer(callback, delayMs);
 
 await import("../../../lib/services/entity/storage/hold_record.ts");
 const system = await pul.actorSystem({ storage: process.argv[2]!, logger: pul.silentLogger });
 hostOf(system).service(NodeHolds); // begins to read the holds
 await system.shutdown();
-process.stdout.write(JSON.stringify([...delays.values()]));
+process.stdout.write(String(clock.pendingTimers));

@@ -18,6 +18,6 @@ test("a shutdown while the code of the storage is being loaded leaves no timer",
     const storage of [`sqlite:${folder.path}`, `postgres://a@${nowhere}/b`, `nats://${nowhere}`]
   ) {
     const { stdout } = await promisify(execFile)(command, [...args, script, storage]);
-    assert.equal(stdout, "[]", `timers with ${storage}: ${stdout}`);
+    assert.equal(stdout, "0", `timers with ${storage}: ${stdout}`);
   }
 });
