@@ -309,8 +309,8 @@ export interface Limits {
   /**
    * Silence after which the other side of a link is pinged, in milliseconds.
    *
-   * One timer checks all links of a node this often. A link between two members is skipped
-   * while nothing is pending on it, because members probe each other anyway.
+   * One timer checks all links of a node this often. An idle link between two members is not
+   * pinged, because members probe each other anyway.
    *
    * @default 5_000
    */

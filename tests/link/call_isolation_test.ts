@@ -349,8 +349,8 @@ test("a link that only listens is not given up while it is sent to slowly", asyn
   const options = {
     transport: slow(pul.memory(new pul.MemoryNetwork(clock)), clock),
     limits: { linkIdleMs: 250, linkTimeoutMs: 750 },
-    // As by default, a member probes the others several times in linkTimeoutMs.
-    gossip: { probeIntervalMs: 250, probeTimeoutMs: 225, suspicionMultiplier: 100 },
+    // As in a large cluster or after a pause, probes are too rare to keep the link alive.
+    gossip: { probeIntervalMs: 60_000, probeTimeoutMs: 30_000 },
   };
   await (await all.add(options)).spawnClass(Subject, { name: "subject" });
   const client = await all.add(options);

@@ -1,8 +1,8 @@
 /**
  * Detects links whose peer does not answer, with one timer for all links of a node.
  *
- * A link is not pinged while nothing is pending on it and the cluster part probes its node: a node
- * with hundreds of links would otherwise ping each of them to learn what the probes already show.
+ * An idle link is not pinged while the cluster part probes its node: a node with hundreds of links
+ * would otherwise ping each of them to learn what the probes already show.
  *
  * @module
  */
@@ -21,10 +21,12 @@ export type KeepAliveLimits = Pick<Limits, "linkIdleMs" | "linkTimeoutMs">;
 export class Silence {
   #ms = 0;
   #sentBefore = 0;
+  #hasHeard = false;
 
   /** Called for each read that brings bytes. */
   end(): void {
     this.#ms = 0;
+    this.#hasHeard = true;
   }
 
   /**
@@ -40,9 +42,12 @@ export class Silence {
   ): KeepAliveAction {
     const silentMs = this.#ms;
     const hasSentNothing = sentBytes === this.#sentBefore;
+    const onlyListens = hasSentNothing && this.#hasHeard;
     this.#sentBefore = sentBytes;
+    this.#hasHeard = false;
     this.#ms = isNeeded ? silentMs + linkIdleMs : 0;
-    if (!isNeeded) return "none";
+    // The peer may be waiting for the reply to a call that has not fully arrived here.
+    if (!isNeeded) return onlyListens ? "ping" : "none";
     if (silentMs >= linkTimeoutMs) return "give-up";
     // A side that has sent nothing sends a ping to show that it is alive. On a slow link the peer's
     // own ping, and so the answer to it, may wait behind megabytes.

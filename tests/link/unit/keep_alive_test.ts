@@ -31,11 +31,16 @@ test("Silence: the whole table", () => {
       [true, 9, true, "none"],
       [true, 9, false, "ping"],
     ],
-    "a link that is not needed is left alone": [
+    "a silent link that is not needed is left alone": [
       [false, 0, false, "none"],
       [false, 9, false, "none"],
       [false, 0, false, "none"],
       [false, 0, false, "none"],
+      [false, 0, false, "none"],
+    ],
+    "a side that only listens pings, also on a link that is not needed": [
+      [false, 0, true, "ping"],
+      [false, 9, true, "none"],
       [false, 0, false, "none"],
     ],
     "silence counts from when the link is needed": [
@@ -84,7 +89,7 @@ test("Silence: a link is given up after linkTimeoutMs in which it was needed (pr
       if (isHeard || !isNeeded) silentMs = 0;
       const action = silence.check(isNeeded, sentBytes += sent, LIMITS);
       assert.equal(action === "give-up", isNeeded && silentMs >= LIMITS.linkTimeoutMs);
-      if (!isNeeded) assert.equal(action, "none");
+      if (!isNeeded) assert.equal(action, isHeard && sent === 0 ? "ping" : "none");
       if (isNeeded) silentMs += LIMITS.linkIdleMs;
     }
   }));
