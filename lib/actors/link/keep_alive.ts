@@ -42,16 +42,16 @@ export class Silence {
   ): KeepAliveAction {
     const silentMs = this.#ms;
     const hasSentNothing = sentBytes === this.#sentBefore;
-    const onlyListens = hasSentNothing && this.#hasHeard;
+    const hasHeard = this.#hasHeard;
     this.#sentBefore = sentBytes;
     this.#hasHeard = false;
     this.#ms = isNeeded ? silentMs + linkIdleMs : 0;
-    // The peer may be waiting for the reply to a call that has not fully arrived here.
-    if (!isNeeded) return onlyListens ? "ping" : "none";
-    if (silentMs >= linkTimeoutMs) return "give-up";
-    // A side that has sent nothing sends a ping to show that it is alive. On a slow link the peer's
-    // own ping, and so the answer to it, may wait behind megabytes.
-    return hasSentNothing || silentMs >= linkIdleMs ? "ping" : "none";
+    if (isNeeded && silentMs >= linkTimeoutMs) return "give-up";
+    if (isNeeded && silentMs >= linkIdleMs) return "ping";
+    // A side that has sent nothing pings to show that it is alive: on a slow link, the peer's own
+    // ping may wait behind megabytes. Bytes that arrive are reason enough, since they may be the
+    // start of a call whose reply the peer waits for.
+    return hasSentNothing && (isNeeded || hasHeard) ? "ping" : "none";
   }
 }
 
