@@ -11,31 +11,40 @@ import * as pul from "@pulsing/core";
 await using system = await pul.actorSystem({ logger: pul.silentLogger });
 const letters = system.deadLetters[Symbol.asyncIterator]();
 
-/** Starts an actor that handles one message at a time, while at most two others wait. */
-async function start(name: string, mailboxOverflow: pul.MailboxOverflow) {
+/** Starts an actor that is busy with message 0 until `release()`. At most two others can wait. */
+async function startBusy(name: string, mailboxOverflow: pul.MailboxOverflow) {
+  const begun = Promise.withResolvers<void>();
+  const released = Promise.withResolvers<void>();
   const done: unknown[] = [];
   const receive = async (message: unknown) => {
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    begun.resolve();
+    await released.promise;
     done.push(message);
     return [...done];
   };
   const ref = await system.spawn({ receive }, { name, mailboxCapacity: 2, mailboxOverflow });
-  await ref.tell(0);
-  return ref;
+  await ref.tell(0); // resolves when the message is in the mailbox
+  await begun.promise; // now the actor has taken it out
+  return { ref, release: released.resolve };
 }
 
-const patient = await start("patient", "wait");
-for (const n of [1, 2, 3, 4]) await patient.tell(n); // resolves when the mailbox has room
-console.log("wait:", await patient.ask("all"));
+const patient = await startBusy("patient", "wait");
+const sent = [1, 2, 3, 4].map((n) => patient.ref.tell(n)); // 3 and 4 wait for room
+patient.release();
+await Promise.all(sent);
+console.log("wait:", await patient.ref.ask("all"));
 
-const strict = await start("strict", "reject");
-await strict.tell(1);
-await strict.tell(2);
-await strict.tell(3).catch((error) => console.log("reject:", error.kind, error.retryable));
+const strict = await startBusy("strict", "reject");
+await strict.ref.tell(1);
+await strict.ref.tell(2);
+await strict.ref.tell(3).catch((error) => console.log("reject:", error.kind, error.retryable));
+strict.release();
 
-const fresh = await start("fresh", "drop-oldest");
-for (const n of [1, 2, 3, 4, 5]) await fresh.tell(n);
-console.log("drop-oldest:", await fresh.ask("all"));
+const fresh = await startBusy("fresh", "drop-oldest");
+for (const n of [1, 2, 3, 4, 5]) await fresh.ref.tell(n);
+const all = fresh.ref.ask("all"); // takes the place of 4
+fresh.release();
+console.log("drop-oldest:", await all);
 
 for (let read = 0; read < system.deadLetters.count; read++) {
   const { value } = await letters.next();
