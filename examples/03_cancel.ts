@@ -27,7 +27,7 @@ await using system = await pul.actorSystem();
 const job = await Job.spawn({ system });
 
 try {
-  await job.$with({ timeoutMs: 50 }).work("late");
+  await job.$with({ timeoutMs: 500 }).work("late");
 } catch (error) {
   console.log("timeout:", pul.isPulsingError(error, "timeout"), String(error));
 }

@@ -36,7 +36,7 @@ const traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01";
 for (const line of await a.$with({ timeoutMs: 5_000, traceparent }).pass([b])) console.log(line);
 
 // When the deadline of the first call is over, all calls made during it are cancelled.
-await a.$with({ timeoutMs: 50 }).hang(b).catch((error) => console.log("late:", error.operation));
+await a.$with({ timeoutMs: 500 }).hang(b).catch((error) => console.log("late:", error.operation));
 
 // Sequential actors that wait for each other would wait for ever. Such a call fails at once.
 const cycle = await a.pass([b, a]).catch((error: unknown) => error);
