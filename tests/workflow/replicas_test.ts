@@ -3,9 +3,11 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
+import { outsideCalls } from "../../lib/actors/actor/current_call.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { callRun } from "../../lib/services/workflow/messages/run_calls.ts";
+import { SHORTEST_LEASE_MS } from "../../lib/services/workflow/run/lease.ts";
 import { sleep } from "../../lib/base/platform/clock.ts";
 import { test } from "../harness.ts";
 import { type Body, never, ONCE, pause } from "./rig.ts";
@@ -20,6 +22,8 @@ class Replicas implements AsyncDisposable {
   /** Whether the next writes are stored, and then fail. */
   losesAnswers = false;
   canFence = true;
+  /** Whether requests take no time. */
+  isInstant = false;
   /** How much longer a read of items takes. */
   pageMs = 0;
   /** By how much a loaded revision is below the stored one. */
@@ -64,11 +68,12 @@ class Replicas implements AsyncDisposable {
   #open(system: pul.ActorSystem): pul.EntityStorage {
     const records = this.#records;
     const { clock, random } = hostOf(system);
+    const travel = () => this.isInstant || sleep(clock, 1 + random.next() % 3);
     const request = async <T>(work: () => T) => {
-      await sleep(clock, 1 + random.next() % 3);
+      await travel();
       while (this.stalled.has(system)) await sleep(clock, 10);
       const answer = work();
-      await sleep(clock, 1 + random.next() % 3);
+      await travel();
       return answer;
     };
     const delayPage = () => this.pageMs > 0 && sleep(clock, this.pageMs);
@@ -176,6 +181,48 @@ test("a flood of events from other replicas repeats no running step", async () =
   await replicas.cluster.advance(5_000);
   assert.deepEqual([seen.attempts, seen.aborts, seen.events.length], [1, 0, 800]);
 });
+
+for (const finder of ["its write", "a reader"]) {
+  test(`a replay that another replica interrupts is no crash, if ${finder} notices`, async () => {
+    await using replicas = await Replicas.start();
+    const { cluster, stalled } = replicas;
+    replicas.isInstant = finder === "a reader"; // so that the reader comes before the write
+    let executions = 0;
+    const interrupt = async (system: pul.ActorSystem) => {
+      const { clock } = hostOf(system);
+      const holder = cluster.nodes.findIndex((node) => node.system === system);
+      const other = cluster.nodes.findIndex((node) =>
+        node.system !== system && !stalled.has(node.system)
+      );
+      // Another replica stores an event before this one can store that it has survived the replay.
+      if (finder === "its write") stalled.add(system);
+      await runs[other]!.send("noise");
+      stalled.delete(system);
+      if (finder === "a reader") await runs[holder]!.status();
+      // If its lease runs out, another replica is the first to notice.
+      await sleep(clock, SHORTEST_LEASE_MS - 500);
+      stalled.add(system);
+      await sleep(clock, 1_000);
+      stalled.delete(system);
+    };
+    const runs: pul.WorkflowRun<[], string>[] = await replicas.declare((options) =>
+      pul.workflow("w", async (run) => {
+        if (++executions > 1 && executions < 8) void outsideCalls(() => interrupt(options.system!));
+        await run.waitFor("go");
+        await run.sleep("nap", { afterMs: 20_000 });
+        return "done";
+      }, options).at("r")
+    );
+    await cluster.run(runs[0]!.start());
+    await cluster.advance(100);
+    await cluster.run(runs[1]!.send("go"));
+    await cluster.advance(1_000);
+    assert.ok(executions <= 6, `${executions} executions in a second`);
+    await cluster.advance(60_000);
+    assert.equal(await cluster.run(runs[2]!.result()), "done");
+    assert.ok(executions >= 8, `${executions} executions`);
+  });
+}
 
 test("another replica reads a run that is written without a break", async () => {
   await using replicas = await Replicas.start();

@@ -60,6 +60,7 @@ import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
 import { Pause } from "./pause.ts";
 import { Relations } from "./relations.ts";
+import { wakeAfterInterruptedReplay } from "./replay_wake.ts";
 import { dropEarlierRounds, hasEndedForGood, type RunFields, TIMER } from "./run_fields.ts";
 import { RunOutput } from "./run_output.ts";
 import type { RunReader } from "./run_reader.ts";
@@ -120,6 +121,8 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   #isWriteDue = false;
   /** Whether the next `write` unloads the run, provided that the run is idle then. */
   #isEvictionDue = false;
+  /** Whether the last `write` was made during a replay, which the lease counts as a crash. */
+  #isReplayStored = false;
   #writes = 0;
   /** The time of the stored timer, if this instance has set it. */
   #wakeAt: number | undefined = undefined;
@@ -311,6 +314,7 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   async write(): Promise<void> {
     let callbacks: (() => void)[] = [];
     let length = 0;
+    let isReplaying = false;
     try {
       await this.env.entity.turn(this.journal.history.start?.user, () => {
         callbacks = this.#afterWrite.splice(0);
@@ -319,12 +323,14 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
         if (this.#isHeldAtRest && this.#execution?.isBlocked) this.#stopCode();
         this.#store();
         length = this.journal.history.length;
+        isReplaying = "guard" in this.#code;
         if (this.#isEvictionDue) this.#unloadIfIdle();
       });
     } catch (error) {
       this.#fail(error);
       return;
     }
+    this.#isReplayStored = isReplaying;
     this.#options.reader.dropDigestsBelow(length);
     if (this.awaitsFirstSlot && this.isInLongQueue) this.env.entity.sleepIfIdle();
     if (callbacks.length === 0) return this.#reportActivity();
@@ -362,6 +368,8 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.attempts.detach();
     this.relations?.outbox.stop();
     this.env.services.service(IdleRuns).delete(this);
+    if (this.#isReplayStored) wakeAfterInterruptedReplay(this.env);
+    this.#isReplayStored = false;
     this.#recheck?.();
   }
 
