@@ -47,6 +47,21 @@ test("a member that dies and comes back is one line each on every other node", a
   for (const { lines } of logs) assert.equal(about(lines, "cannot link to a member").length, 2);
 });
 
+test("a dead member without names or data is not reported as if nothing was lost", async () => {
+  await using town = new Town(1);
+  const lost: unknown[] = [];
+  const warn: pul.Logger["warn"] = (text, fields) => {
+    if (text === "member is dead") lost.push(fields?.lost);
+  };
+  town.start("a:1", { logger: { ...recorder().logger, warn } });
+  await town.clock.settle();
+  town.start("b:1", { seeds: ["a:1"] });
+  await town.clock.advance(1_000);
+  town.divide(["a"], ["b"]);
+  await town.clock.advance(60_000);
+  assert.deepEqual(lost, ["no named actors, and no known data in memory"]);
+});
+
 test("a member that leaves is one line on every other node, and no dead one", async () => {
   await using town = new Town(1);
   const { logger, lines } = recorder();

@@ -85,7 +85,7 @@ export function lossText(load: Load | undefined, names: Iterable<RegistryEntry>)
     load?.entities && `about ${load.entities} entities in memory`,
     paths.length > 0 && paths.slice(0, NAMED_ACTORS).join(", ") + more,
   ];
-  return parts.filter(Boolean).join("; ") || "nothing that it had announced";
+  return parts.filter(Boolean).join("; ") || "no named actors, and no known data in memory";
 }
 
 function fieldsOf({ nodeId, addr, incarnation }: MemberRecord) {
