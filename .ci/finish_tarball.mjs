@@ -1,7 +1,8 @@
 /**
  * Edits the tarball of `npm pack` where the package must differ from the checkout.
  *
- * - A link of the manual to a file that the package lacks becomes plain text.
+ * - A link of the manual to a file that the package lacks becomes plain text, which says where the
+ *   file is in the repository. A name in code font stands alone, since an editor finds it.
  * - The script `prepare` is removed. Installs from git and folders need it, but npm warns of it in
  *   a tarball.
  *
@@ -48,7 +49,10 @@ function withoutDeadLinks(page, path, paths) {
   return page.replace(CODE_OR_LINK, (match, ...rest) => {
     const { picture, text, target } = rest.at(-1);
     if (target === undefined || !leavesPackage(target, path, paths)) return match;
-    return picture === undefined ? text : `(Picture in the repository: ${text})`;
+    if (picture !== undefined) return `(Picture in the repository: ${text})`;
+    if (text.startsWith("`")) return text;
+    const file = posix.relative("package", posix.join(posix.dirname(path), target));
+    return file === text ? `\`${file}\` in the repository` : `${text} [repository: \`${file}\`]`;
   });
 }
 

@@ -16,7 +16,8 @@ const TARGET = /(?<=\]\(|^\[.*\]: +|\b(?:href|src)=")[^\s")]+/gm;
 
 /**
  * Asserts that each link of the installed pages leads to an installed file and to a heading in it.
- * The pages must have kept their code, and all such links.
+ * The pages must have kept their code, and all such links. In place of a link to an example, they
+ * must name its path in the repository.
  */
 export function assertLinks(installed: string, checkout: string): void {
   const pages = globSync("**/*.md", { cwd: installed });
@@ -33,6 +34,9 @@ export function assertLinks(installed: string, checkout: string): void {
     assert.deepEqual(dead, [], `${page} has dead links: ${dead.join(", ")}`);
     assert.deepEqual(targetsOf(packed), targetsOf(original).filter(isAlive), `links of ${page}`);
     assert.deepEqual(packed.match(CODE_BLOCK), original.match(CODE_BLOCK), `code of ${page}`);
+    for (const [example] of targetsOf(original).join(" ").matchAll(/\bexamples\/\S*\w/g)) {
+      assert.ok(packed.includes(`repository: \`${example}`), `${page} does not name ${example}`);
+    }
   }
 }
 
