@@ -30,6 +30,8 @@ class Replicas implements AsyncDisposable {
   lostRevisions = 0;
   /** The replicas whose requests hang. */
   readonly stalled = new Set<pul.ActorSystem>();
+  /** The replicas whose requests fail. */
+  readonly cutOff = new Set<pul.ActorSystem>();
 
   constructor(cluster: TestCluster, warnings: string[]) {
     this.cluster = cluster;
@@ -72,6 +74,7 @@ class Replicas implements AsyncDisposable {
     const request = async <T>(work: () => T) => {
       await travel();
       while (this.stalled.has(system)) await sleep(clock, 10);
+      if (this.cutOff.has(system)) throw new Error("no connection");
       const answer = work();
       await travel();
       return answer;
@@ -182,11 +185,17 @@ test("a flood of events from other replicas repeats no running step", async () =
   assert.deepEqual([seen.attempts, seen.aborts, seen.events.length], [1, 0, 800]);
 });
 
-for (const finder of ["its write", "a reader"]) {
-  test(`a replay that another replica interrupts is no crash, if ${finder} notices`, async () => {
+const INTERRUPTIONS = {
+  write: "another replica interrupts is no crash, if its write notices",
+  reader: "another replica interrupts is no crash, if a reader notices",
+  outage: "a short outage of the storage interrupts is no crash",
+};
+
+for (const [kind, rule] of Object.entries(INTERRUPTIONS)) {
+  test(`a replay that ${rule}`, async () => {
     await using replicas = await Replicas.start();
-    const { cluster, stalled } = replicas;
-    replicas.isInstant = finder === "a reader"; // so that the reader comes before the write
+    const { cluster, stalled, cutOff } = replicas;
+    replicas.isInstant = kind === "reader"; // so that the reader comes before the write
     let executions = 0;
     const interrupt = async (system: pul.ActorSystem) => {
       const { clock } = hostOf(system);
@@ -195,12 +204,15 @@ for (const finder of ["its write", "a reader"]) {
         node.system !== system && !stalled.has(node.system)
       );
       // Another replica stores an event before this one can store that it has survived the replay.
-      if (finder === "its write") stalled.add(system);
-      await runs[other]!.send("noise");
+      if (kind === "write") stalled.add(system);
+      if (kind === "outage") cutOff.add(system);
+      else await runs[other]!.send("noise");
       stalled.delete(system);
-      if (finder === "a reader") await runs[holder]!.status();
+      if (kind === "reader") await runs[holder]!.status();
+      await sleep(clock, 1_000);
+      cutOff.delete(system);
       // If its lease runs out, another replica is the first to notice.
-      await sleep(clock, SHORTEST_LEASE_MS - 500);
+      await sleep(clock, SHORTEST_LEASE_MS - 1_500);
       stalled.add(system);
       await sleep(clock, 1_000);
       stalled.delete(system);
@@ -217,12 +229,43 @@ for (const finder of ["its write", "a reader"]) {
     await cluster.advance(100);
     await cluster.run(runs[1]!.send("go"));
     await cluster.advance(1_000);
-    assert.ok(executions <= 6, `${executions} executions in a second`);
+    assert.equal(executions, 2, "the next replay waits for the end of the lease");
     await cluster.advance(60_000);
     assert.equal(await cluster.run(runs[2]!.result()), "done");
     assert.ok(executions >= 8, `${executions} executions`);
   });
 }
+
+test("a replica whose events interrupt every replay of another one takes the run over", async () => {
+  await using replicas = await Replicas.start();
+  const { cluster, stalled } = replicas;
+  const holder = cluster.nodes[0]!.system;
+  let isSending = false;
+  let isPastNap = false;
+  const interrupt = async () => {
+    stalled.add(holder);
+    await runs[1]!.send("noise");
+    stalled.delete(holder);
+  };
+  const runs: pul.WorkflowRun<[], void>[] = await replicas.declare((options) =>
+    pul.workflow("w", async (run) => {
+      if (isSending && options.system === holder) void outsideCalls(interrupt);
+      await run.waitFor("go");
+      await run.sleep("nap", { afterMs: 10 });
+      isPastNap = true;
+      await run.waitFor("end");
+    }, options).at("r")
+  );
+  await cluster.run(runs[1]!.start());
+  await cluster.advance(100);
+  isSending = true;
+  await cluster.run(runs[0]!.send("go"));
+  for (let n = 0; n < 100 && !isPastNap; n++) {
+    await cluster.advance(100);
+    await cluster.run(runs[1]!.send("noise"));
+  }
+  assert.ok(isPastNap);
+});
 
 test("another replica reads a run that is written without a break", async () => {
   await using replicas = await Replicas.start();

@@ -149,6 +149,9 @@ export function runClass(
     wake() {
       return this.#keeper.wake();
     }
+    clearReplays(nodeId: string) {
+      this.#keeper.clearReplays(nodeId);
+    }
     status(...args: Parameters<RunKeeper["reader"]["status"]>) {
       return this.#keeper.reader.status(...args);
     }

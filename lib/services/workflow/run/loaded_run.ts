@@ -56,11 +56,11 @@ import type { RunEnvironment } from "../run_environment.ts";
 import type { RunHome } from "../run_home.ts";
 import { WARNINGS } from "../warnings.ts";
 import { type IdleRun, IdleRuns } from "./idle_runs.ts";
+import { reportSurvival } from "./interrupted_replay.ts";
 import { Lease } from "./lease.ts";
 import { OpenAttempts } from "./open_attempts.ts";
 import { Pause } from "./pause.ts";
 import { Relations } from "./relations.ts";
-import { wakeAfterInterruptedReplay } from "./replay_wake.ts";
 import { dropEarlierRounds, hasEndedForGood, type RunFields, TIMER } from "./run_fields.ts";
 import { RunOutput } from "./run_output.ts";
 import type { RunReader } from "./run_reader.ts";
@@ -121,8 +121,8 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
   #isWriteDue = false;
   /** Whether the next `write` unloads the run, provided that the run is idle then. */
   #isEvictionDue = false;
-  /** Whether the last `write` was made during a replay, which the lease counts as a crash. */
-  #isReplayStored = false;
+  /** The end of the stored lease, while that may count a replay of this instance as a crash. */
+  #suspectUntil: number | undefined = undefined;
   #writes = 0;
   /** The time of the stored timer, if this instance has set it. */
   #wakeAt: number | undefined = undefined;
@@ -324,13 +324,14 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
         this.#store();
         length = this.journal.history.length;
         isReplaying = "guard" in this.#code;
+        if (isReplaying) this.#suspectUntil = this.#lease.stored?.until; // even if this write fails
         if (this.#isEvictionDue) this.#unloadIfIdle();
       });
     } catch (error) {
       this.#fail(error);
       return;
     }
-    this.#isReplayStored = isReplaying;
+    if (!isReplaying && !("guard" in this.#code)) this.#suspectUntil = undefined;
     this.#options.reader.dropDigestsBelow(length);
     if (this.awaitsFirstSlot && this.isInLongQueue) this.env.entity.sleepIfIdle();
     if (callbacks.length === 0) return this.#reportActivity();
@@ -368,8 +369,8 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     this.attempts.detach();
     this.relations?.outbox.stop();
     this.env.services.service(IdleRuns).delete(this);
-    if (this.#isReplayStored) wakeAfterInterruptedReplay(this.env);
-    this.#isReplayStored = false;
+    if (this.#suspectUntil !== undefined) reportSurvival(this.env, this.#suspectUntil);
+    this.#suspectUntil = undefined;
     this.#recheck?.();
   }
 

@@ -313,6 +313,13 @@ export class RunKeeper implements SideWork {
     return Promise.resolve();
   }
 
+  /** Clears the crashes in the lease of a node that is alive; see `interrupted_replay.ts`. */
+  clearReplays(nodeId: string): void {
+    const { state } = this.fields;
+    if (this.#run !== undefined) return; // a loaded run stores its own lease
+    if (state.lease?.nodeId === nodeId) state.lease = { ...state.lease, replays: 0 };
+  }
+
   /**
    * Records the output and the outcome of a step's attempt that an earlier instance of the entity
    * began, as before the run moved.
