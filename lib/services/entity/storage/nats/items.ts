@@ -229,8 +229,24 @@ export class Items {
       if (found !== null || stream.config.num_replicas <= 1) return found;
       if (await stream.lacks(subject, applied)) return null;
       await this.#expectToReach(applied);
+      const scanned = await stream.mayDrift() ? await this.#scanToLast(subject) : null;
+      if (scanned !== null) return scanned;
     }
     throw notCurrent();
+  }
+
+  /**
+   * Finds the last message of a subject by reading all of them. A replica on NATS 2.9.10 can keep
+   * denying that a subject has a last message, although it lists the subject and has the message.
+   */
+  async #scanToLast(subject: string): Promise<StoredMsg | null> {
+    let last: StoredMsg | null = null;
+    let next = await this.#stream.next(subject, 1);
+    while (next !== null) {
+      last = next;
+      next = await this.#stream.next(subject, last.seq + 1);
+    }
+    return last;
   }
 
   async #expectToReach(sequence: number): Promise<void> {
