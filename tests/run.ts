@@ -129,6 +129,8 @@ async function main(args: readonly string[]): Promise<number> {
   const request = readRequest(positionals, values);
   if (values.long) Deno.env.set("PULSING_TEST_LONG", "1");
   Deno.env.set("PULSING_TEST_ONLY", values.only ?? "");
+  // Deno's update check opens sockets in each process, which upsets tests of descriptors.
+  Deno.env.set("DENO_NO_UPDATE_CHECK", "1");
   await putRuntimesOnPath(folder);
   await runAll(request);
   if (passed + failed.length + skipped.length === 0) {
