@@ -236,6 +236,31 @@ for (const [kind, rule] of Object.entries(INTERRUPTIONS)) {
   });
 }
 
+test("a replay is no crash if the call that plans it is stored, but loses its answer", async () => {
+  await using replicas = await Replicas.start();
+  const { cluster, stalled } = replicas;
+  const runs = await replicas.run(async (run) => {
+    await run.waitFor("go");
+    return "done";
+  });
+  await cluster.run(runs[0].start());
+  await cluster.advance(100);
+  replicas.losesAnswers = true;
+  await assert.rejects(cluster.run(runs[1].send("noise")), { kind: "storage-failed" });
+  // Two replicas take turns, so that the timer of each finds the expired lease of the other.
+  for (const holder of [2, 1, 2]) {
+    await cluster.advance(500);
+    for (const { system } of cluster.nodes) stalled.add(system);
+    await cluster.advance(2 * SHORTEST_LEASE_MS);
+    stalled.delete(cluster.nodes[holder]!.system);
+  }
+  replicas.losesAnswers = false;
+  await cluster.advance(500);
+  stalled.clear();
+  await cluster.run(runs[0].send("go"));
+  assert.equal(await cluster.run(runs[0].result()), "done");
+});
+
 test("a replica whose events interrupt every replay of another one takes the run over", async () => {
   await using replicas = await Replicas.start();
   const { cluster, stalled } = replicas;

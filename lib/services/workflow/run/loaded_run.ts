@@ -324,7 +324,6 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
         this.#store();
         length = this.journal.history.length;
         isReplaying = "guard" in this.#code;
-        if (isReplaying) this.#suspectUntil = this.#lease.stored?.until; // even if this write fails
         if (this.#isEvictionDue) this.#unloadIfIdle();
       });
     } catch (error) {
@@ -576,6 +575,8 @@ export class LoadedRun implements RunHome, SideWork, IdleRun {
     if (leaseAction === "take") this.#lease.take();
     if (leaseAction === "release") this.#lease.release();
     if (state.lease !== this.#lease.stored) state.lease = this.#lease.stored;
+    // A write that fails may still have been stored.
+    if ("guard" in this.#code) this.#suspectUntil = this.#lease.stored?.until;
     if (journal.history.children !== undefined) this.relations ??= new Relations(this, state);
     const resendAt = this.relations?.store(state, activityOf(facts)) ?? Infinity;
     const plan = planWrite(facts, {
