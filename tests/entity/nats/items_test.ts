@@ -4,20 +4,36 @@ import type { EntityStream } from "../../../lib/services/entity/storage/nats/ent
 import { Items } from "../../../lib/services/entity/storage/nats/items.ts";
 import { test } from "../../harness.ts";
 
-// A real server gives these answers only now and then, in "entity-faults" of `cluster_check.ts`.
-test("an item is read from an old NATS replica that denies its last message", async () => {
-  const messages = [3, 8].map((seq) => ({ seq, data: Uint8Array.of(seq) }));
+const messageOf = (seq: number) => ({ seq, data: Uint8Array.of(seq) });
+
+/**
+ * Reads an item from a leader that denies its last message, but has two. A real server does so only
+ * now and then, in "entity-faults" of `cluster_check.ts`.
+ */
+function readDenied({ lastAfterScan }: { lastAfterScan: object | null }) {
+  let last: object | null = null;
   const replica = {
     plan: { root: "items" },
     config: { num_replicas: 3 },
     mayDrift: () => Promise.resolve(true),
     reaches: () => Promise.resolve(true),
-    last: () => Promise.resolve(null),
+    last: () => Promise.resolve(last),
     lacks: () => Promise.resolve(false),
-    next: (_: string, from: number) =>
-      Promise.resolve(messages.find(({ seq }) => seq >= from) ?? null),
+    async *messages() {
+      yield* [3, 8].map(messageOf);
+      last = lastAfterScan;
+    },
   };
   const items = new Items(replica as unknown as EntityStream);
-  const read = items.read("a", { kind: "entry", collection: "c", key: "k" }, NO_BACKLOG);
-  assert.deepEqual(await Array.fromAsync(read), [{ key: "k", bytes: Uint8Array.of(8) }]);
+  return Array.fromAsync(items.read("a", { kind: "entry", collection: "c", key: "k" }, NO_BACKLOG));
+}
+
+test("an item is read from an old NATS replica that denies its last message", async () => {
+  const read = await readDenied({ lastAfterScan: null });
+  assert.deepEqual(read, [{ key: "k", bytes: Uint8Array.of(8) }]);
+});
+
+test("a NATS leader that is elected during the scan for an item decides its value", async () => {
+  const read = await readDenied({ lastAfterScan: messageOf(7) });
+  assert.deepEqual(read, [{ key: "k", bytes: Uint8Array.of(7) }]);
 });

@@ -155,6 +155,17 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     );
   }
 
+  /** Reads the messages that match a filter, oldest first and only below a sequence number. */
+  async *messages(filter: string, before: number = Infinity): AsyncGenerator<StoredMsg> {
+    let from = 1;
+    while (from < before) {
+      const found = await this.next(filter, from);
+      if (found === null || found.seq >= before) return;
+      yield found;
+      from = found.seq + 1;
+    }
+  }
+
   /**
    * Whether the last message of a subject certainly has this sequence number. Does not download it.
    */
@@ -241,14 +252,9 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   async remove(filter: string, before?: number): Promise<void> {
     if (filter.endsWith(">") && await this.run(() => this.purgeIfSafe(filter, before))) return;
     const rollsUp = await this.mayDrift();
-    let from = 1;
-    while (from < (before ?? Infinity)) {
-      const found = await this.next(filter, from);
-      if (found === null || found.seq >= (before ?? Infinity)) return;
-      const { subject, seq, data } = found;
+    for await (const { subject, seq, data } of this.messages(filter, before)) {
       if (!rollsUp) await this.run(() => this.deleteMessage(seq));
       else if (data.length > 0) await this.#rollUp(subject, before);
-      from = seq + 1;
     }
   }
 

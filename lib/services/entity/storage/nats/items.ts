@@ -238,15 +238,15 @@ export class Items {
   /**
    * Finds the last message of a subject by reading all of them. A replica on NATS 2.9.10 can keep
    * denying that a subject has a last message, although it lists the subject and has the message.
+   *
+   * This is only for readers. The server checks a write's condition with the same faulty lookup, so
+   * it would refuse every write that expects the message found here.
    */
   async #scanToLast(subject: string): Promise<StoredMsg | null> {
     let last: StoredMsg | null = null;
-    let next = await this.#stream.next(subject, 1);
-    while (next !== null) {
-      last = next;
-      next = await this.#stream.next(subject, last.seq + 1);
-    }
-    return last;
+    for await (const message of this.#stream.messages(subject)) last = message;
+    // A new leader may number the messages differently, so that the scan has missed some.
+    return await this.#stream.last(subject) ?? last;
   }
 
   async #expectToReach(sequence: number): Promise<void> {
