@@ -132,9 +132,12 @@ test("gateway: random frames leave no call, stream or connection behind", async 
     fc.constantFrom(...METHODS),
     args,
   );
+  // `encode` refuses a key "__proto__", so the test could not send such a frame.
+  const json = fc.jsonValue({ maxDepth: 1 })
+    .filter((value) => !JSON.stringify(value).includes('"__proto__":'));
   const frame = fc.oneof(
     fc.tuple(fc.constant(Frame.call), id, call),
-    fc.tuple(fc.nat(15), id, fc.jsonValue({ maxDepth: 1 })),
+    fc.tuple(fc.nat(15), id, json),
   );
   await fc.assert(
     fc.asyncProperty(fc.array(fc.tuple(frame, fc.nat(30))), async (steps) => {
