@@ -98,7 +98,7 @@ export class NodeLifecycle {
    * If the node has nothing to do, its actors begin to stop before this returns.
    */
   async close(): Promise<void> {
-    const { cluster, watches, network } = this.#parts;
+    const { cluster, watches, network, services } = this.#parts;
     this.#readiness = "shutting down";
     const shutdown = new NodeDrain(this.#parts, this.#threads);
     const { deadline } = shutdown;
@@ -111,7 +111,8 @@ export class NodeLifecycle {
     await leftMeetingPoint;
     cluster.leave();
     watches.close();
-    await network.close(deadline.linksMs);
+    const { linksMs } = deadline;
+    await Promise.all([network.close(linksMs), services.runPhase("close", linksMs)]);
     await this.#parts.closeMonitor();
     this.#lastWork?.[Symbol.dispose]();
   }

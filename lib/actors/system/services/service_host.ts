@@ -54,7 +54,12 @@ export type ShutdownPhase =
    * Once, before the actors of the runtime stop: give other nodes what would be lost. The node is
    * still a member and can be reached. Calls may still be running.
    */
-  | "hand-over";
+  | "hand-over"
+  /**
+   * Once, in the main thread: wait for storages that are still closing. The node has left its
+   * cluster, so the wait delays no other node.
+   */
+  | "close";
 
 /**
  * Work that a shutdown waits for.

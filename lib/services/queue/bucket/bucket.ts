@@ -349,7 +349,7 @@ class Bucket {
   #abandon(): void {
     this.#ownership.open?.log.abandon();
     this.#host.system.kill(bucketActorName(this.#name));
-    this.onStop().catch(() => {}); // a kill skips it, and the storage may never answer
+    this.#host.service(NodeBuckets).addClosing(this.#name, this.onStop()); // a kill skips the hook
   }
 
   #ownersChanged(change: OwnersChange): void {

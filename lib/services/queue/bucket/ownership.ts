@@ -307,7 +307,7 @@ export class Ownership {
     this.#dropped = log && !log.volatile
       ? { end: log.end, generation: served?.generation }
       : undefined;
-    this.#open?.log.close().catch(() => {}); // closing fails if the storage refuses this node
+    if (log !== undefined) this.#host.service(NodeBuckets).addClosing(this.#name, log.close());
     this.#open = undefined;
   }
 
