@@ -349,7 +349,7 @@ class Bucket {
   #abandon(): void {
     this.#ownership.open?.log.abandon();
     this.#host.system.kill(bucketActorName(this.#name));
-    this.#host.service(NodeBuckets).addClosing(this.#name, this.onStop()); // a kill skips the hook
+    this.#host.service(NodeBuckets).addClosing(this.onStop()); // a kill skips the hook
   }
 
   #ownersChanged(change: OwnersChange): void {

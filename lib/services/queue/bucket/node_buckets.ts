@@ -120,13 +120,11 @@ export class NodeBuckets {
    * Makes a shutdown wait for the storage of a bucket that this node has lost. The bucket's actor
    * does not wait: the storage may never answer, and the bucket must be able to open again.
    */
-  addClosing(name: BucketName, closing: Promise<void>): void {
-    const { clock, logger } = this.#host;
+  addClosing(closing: Promise<void>): void {
+    const { clock } = this.#host;
     const closed = closing.catch(() => {}); // closing fails if the storage refuses this node
     const task = this.#host.onShutdown("close", async (timeoutMs) => {
-      if (await endsWithin(clock, closed, timeoutMs)) return;
-      const fields = { ...name, waitedMs: Math.round(timeoutMs) };
-      logger.warn("the storage of a bucket did not close within shutdownTimeoutMs", fields);
+      await endsWithin(clock, closed, timeoutMs);
     });
     void closed.then(() => task[Symbol.dispose]());
   }

@@ -307,7 +307,7 @@ export class Ownership {
     this.#dropped = log && !log.volatile
       ? { end: log.end, generation: served?.generation }
       : undefined;
-    if (log !== undefined) this.#host.service(NodeBuckets).addClosing(this.#name, log.close());
+    if (log !== undefined) this.#host.service(NodeBuckets).addClosing(log.close());
     this.#open = undefined;
   }
 
