@@ -30,16 +30,25 @@ async function loseBucket(all: NamedNodes, cause: typeof CAUSES[number]) {
   return mayClose.resolve;
 }
 
+async function assertShutdownWaitsFor(all: NamedNodes, letClose: () => void) {
+  let isDown = false;
+  const down = all.at(0).shutdown().then(() => isDown = true);
+  await all.clock.advance(5_000);
+  assert.equal(isDown, false);
+  const closedAt = all.clock.now();
+  letClose();
+  await all.soon(down);
+  assert.ok(
+    all.clock.now() - closedAt < 500,
+    "the shutdown ends as soon as the storage has closed",
+  );
+}
+
 for (const cause of CAUSES) {
   test(`a shutdown waits for a storage that is still closing after ${cause}`, async () => {
     await using all = await NamedNodes.start(1, { limits });
     const letClose = await loseBucket(all, cause);
-    let isDown = false;
-    const down = all.at(0).shutdown().then(() => isDown = true);
-    await all.clock.advance(5_000);
-    assert.equal(isDown, false);
-    letClose();
-    await all.soon(down);
+    await assertShutdownWaitsFor(all, letClose);
   });
 
   test(`a shutdown ends in time though a storage never closes after ${cause}`, async () => {
@@ -48,6 +57,23 @@ for (const cause of CAUSES) {
     const began = all.clock.now();
     await all.soon(all.at(0).shutdown());
     assert.ok(all.clock.now() - began <= limits.shutdownTimeoutMs + 500);
+  });
+}
+
+for (const failing of ["records", "jobs"]) {
+  test(`a shutdown waits for a bucket's other storage if that of its ${failing} fails to close`, async () => {
+    await using all = await NamedNodes.start(1, { limits });
+    const mayClose = Promise.withResolvers<void>();
+    const backend = `fails to close ${failing}`;
+    pul.registerBackend(backend, async (bucket) => {
+      const fails = failing === (bucket.purpose === "state" ? "jobs" : "records");
+      const close = () => fails ? Promise.reject(new Error("refused")) : mayClose.promise;
+      return { ...await stuck(bucket), close };
+    });
+    const writer = await all.soon(all.at(0).queue.write("q", { backend, numBuckets: 1 }));
+    await all.soon(writer.put({ id: 1 }, { delayMs: 60_000 })); // opens the storage of jobs
+    hostOf(all.at(0)).service(NodeBuckets).abandon("q");
+    await assertShutdownWaitsFor(all, mayClose.resolve);
   });
 }
 

@@ -622,10 +622,10 @@ export class ActorSystem implements AsyncDisposable {
    * From this call on the node takes no new work: other nodes find its names elsewhere, and readers
    * of queues and topics get nothing more. Running calls and streams end by themselves. Then
    * the actors stop, other nodes take over the queue buckets that this node has in memory, and all
-   * connections and the port close.
+   * connections and the port close. The node also waits for storages that are still closing.
    *
    * All of this takes `limits.shutdownTimeoutMs` at most, and hardly any time on a node without
-   * work. A second call waits for the first one.
+   * work whose storages answer. A second call waits for the first one.
    *
    * @returns Resolves when nothing of the system is left.
    */

@@ -94,6 +94,7 @@ export class NodeLifecycle {
 
   /**
    * Finishes the work of the node, stops its actors, leaves the cluster, and closes links and port.
+   * Also waits for storages that are still closing.
    *
    * If the node has nothing to do, its actors begin to stop before this returns.
    */

@@ -125,10 +125,7 @@ export class RestoreTarget {
     const ofJobs = { ...opening, queue: name.queue + STATE_SUFFIX, purpose: "state" } as const;
     const storage = await this.#open(opening);
     const state = new BucketState(storage, () => this.#open(ofJobs), LARGE_PART_BYTES);
-    const close = async () => {
-      await Promise.all([state.close(), storage.close()]);
-    };
-    return { storage, state, [Symbol.asyncDispose]: close };
+    return { storage, state, [Symbol.asyncDispose]: () => state.closeStorages() };
   }
 
   async #open(opening: BucketOpening): Promise<BucketStorage> {

@@ -306,8 +306,7 @@ export class BucketLog {
     this.#ended.abort();
     await this.#mutex.run(async () => {
       this.#refuse(this.#nodeId);
-      const closeStorage = async () => await this.#storage.close();
-      await Promise.all([closeStorage(), this.state.close()]);
+      await this.state.closeStorages();
     });
   }
 

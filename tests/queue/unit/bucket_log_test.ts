@@ -4,6 +4,7 @@ import { silentLogger } from "../../../lib/base/platform/logger.ts";
 import { BucketLog, isVolatile, KnownBatches } from "../../../lib/services/queue/bucket_log.ts";
 import { openMemoryBucket } from "../../../lib/services/queue/memory_storage.ts";
 import { openSqliteBucket } from "../../../lib/services/queue/sqlite/storage.ts";
+import { BucketState } from "../../../lib/services/queue/state/bucket_state.ts";
 import type * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
@@ -70,3 +71,25 @@ test("two logs that are merged into one at the same time duplicate no record", a
   const numbers = batches.map(({ bytes }) => bytes[0]!).sort((one, other) => one - other);
   assert.deepEqual(numbers, [...common.keys(), 100, 101, 102]);
 });
+
+for (const failing of ["records", "jobs"]) {
+  test(`closing a bucket rejects with the error of the storage of its ${failing}, and closes both`, async () => {
+    const closed: string[] = [];
+    const storageOf = (purpose: string): pul.BucketStorage => ({
+      end: 0,
+      append() {},
+      read: () => [],
+      flush() {},
+      commit() {},
+      committed: () => 0,
+      close() {
+        closed.push(purpose);
+        if (purpose === failing) throw new Error("the disk is full");
+      },
+    });
+    const state = new BucketState(storageOf("records"), () => storageOf("jobs"));
+    await state.open();
+    await assert.rejects(state.closeStorages(), /the disk is full/);
+    assert.deepEqual(closed, ["records", "jobs"]);
+  });
+}

@@ -123,9 +123,7 @@ export class NodeBuckets {
   addClosing(closing: Promise<void>): void {
     const { clock } = this.#host;
     const closed = closing.catch(() => {}); // closing fails if the storage refuses this node
-    const task = this.#host.onShutdown("close", async (timeoutMs) => {
-      await endsWithin(clock, closed, timeoutMs);
-    });
+    const task = this.#host.onShutdown("close", (ms) => endsWithin(clock, closed, ms));
     void closed.then(() => task[Symbol.dispose]());
   }
 

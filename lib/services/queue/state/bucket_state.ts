@@ -73,7 +73,10 @@ export class BucketState {
     await this.#log?.upkeep?.destroy();
   }
 
-  async close(): Promise<void> {
-    await this.#log?.close();
+  /** Closes the storage and the second bucket. Waits for both, even if one of them fails. */
+  async closeStorages(): Promise<void> {
+    const closings = [this.#storage, this.#log].map(async (storage) => await storage?.close());
+    await Promise.allSettled(closings);
+    await Promise.all(closings);
   }
 }
