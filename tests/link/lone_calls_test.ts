@@ -15,10 +15,17 @@ class Recorder {
   }
 }
 
+/** No timer fires, so no gossip is sent. After a write of gossip, the next call would be batched. */
+const stoppedClock: pul.Clock = {
+  ...pul.systemClock,
+  now: () => 0,
+  setTimer: () => ({ cancel() {} }),
+};
+
 /** Two nodes whose calls have come one at a time. `onWrite` runs in place of the caller's writes. */
 async function openPair() {
   const stack = new AsyncDisposableStack();
-  const transport = memory(new MemoryNetwork(pul.systemClock));
+  const transport = memory(new MemoryNetwork(stoppedClock));
   const hooks: { onWrite?(write: () => boolean, end: () => void): boolean } = {};
   const watched = wrapped(transport, (connection) => {
     const { start, write } = connection;
@@ -31,15 +38,15 @@ async function openPair() {
     };
     return connection;
   });
-  const options = { logger: pul.silentLogger };
+  const options = { logger: pul.silentLogger, clock: stoppedClock };
   const server = stack.use(await pul.actorSystem({ ...options, addr: "one:1", transport }));
+  await server.spawnClass(Recorder, { name: "recorder" });
   const seeds = [server.addr!];
   const client = stack.use(
     await pul.actorSystem({ ...options, addr: "two:1", transport: watched, seeds }),
   );
-  await server.spawnClass(Recorder, { name: "recorder" });
-  const recorder = (await client.resolve("recorder", { timeoutMs: 10_000 })).asType(Recorder);
-  /** Calls until a call is written before it returns; gossip may share a write with some. */
+  const recorder = (await client.resolve("recorder")).asType(Recorder);
+  /** Calls until a call is written before it returns. */
   const settle = async () => {
     for (let round = 0, isAtOnce = false; !isAtOnce; round++) {
       assert.ok(round < 100, "no call was written at once");
