@@ -73,6 +73,8 @@ const SETTINGS: Settings = {
 /** A program that listens on a port of the loopback, the same after a restart. */
 abstract class Listener implements AsyncDisposable {
   readonly port: number;
+  /** The signal that ends the program. SIGQUIT needs a handler, since background jobs ignore it. */
+  readonly lastSignal: "SIGKILL" | "SIGQUIT" = "SIGKILL";
   readonly #folder: TemporaryFolder;
   #child: ChildProcess | undefined;
   #ended: Promise<unknown> = Promise.resolve();
@@ -141,9 +143,8 @@ abstract class Listener implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    // Unlike SIGKILL, this lets PostgreSQL give its shared memory back.
     this.thaw();
-    if (this.#pid !== undefined) process.kill(this.#pid, "SIGQUIT");
+    if (this.#pid !== undefined) process.kill(this.#pid, this.lastSignal);
     await this.#ended;
     await this.#folder[Symbol.asyncDispose]();
   }
@@ -190,6 +191,8 @@ abstract class Listener implements AsyncDisposable {
 
 /** A server of its own, with the database "postgres". Its data ends with it. */
 export class PostgresProcess extends Listener {
+  /** Unlike SIGKILL, this lets PostgreSQL give its shared memory back. */
+  override readonly lastSignal = "SIGQUIT";
   #settings: Settings = {};
 
   static async start(settings?: Settings): Promise<PostgresProcess> {

@@ -1,0 +1,6 @@
+/** Starts PostgreSQL and PgBouncer, and ends them again. */
+
+import { startSetup } from "./setup.ts";
+
+const setup = await startSetup({ pgbouncer: true });
+await setup[Symbol.asyncDispose]();
