@@ -69,6 +69,11 @@ jobs:
           .ci/run ${{ matrix.group }}
       - uses: mamba-org/setup-micromamba@v2 # installs llama.cpp for `check models`
         if: runner.os == 'Linux' && env.IS_FULL == 'true'
+      - uses: actions/setup-go@v6 # builds a current server for `check nats`
+        if: matrix.group == 'faults' && env.IS_FULL == 'true'
+        with:
+          go-version: "1.26"
+          cache: false
       - name: Run the full form
         if: runner.os == 'Linux' && env.IS_FULL == 'true'
         run: |

@@ -34,11 +34,15 @@ const FAULTS: readonly Omit<NatsFault, "server">[] = [
 export class NatsCluster implements AsyncDisposable {
   readonly servers: NatsProcess[] = [];
 
-  /** Starts the servers, and waits until they can store a stream with three replicas. */
-  static async start(): Promise<NatsCluster> {
+  /**
+   * Starts the servers, and waits until they can store a stream with three replicas.
+   *
+   * @param program Another `nats-server` than the installed one.
+   */
+  static async start(program?: string): Promise<NatsCluster> {
     const cluster = new NatsCluster();
     try {
-      await cluster.#start();
+      await cluster.#start(program);
       return cluster;
     } catch (error) {
       await cluster[Symbol.asyncDispose]();
@@ -101,14 +105,20 @@ export class NatsCluster implements AsyncDisposable {
   /**
    * Kills, freezes and restarts one server after the other. Nine faults make each combination.
    *
+   * @param only Leaves out the faults of the other kinds.
    * @returns After the signal has aborted, when the cluster is healthy.
    */
-  async rollFaults(signal: AbortSignal, onFault?: (fault: NatsFault) => void): Promise<void> {
+  async rollFaults(
+    signal: AbortSignal,
+    onFault?: (fault: NatsFault) => void,
+    only?: NatsFault["kind"],
+  ): Promise<void> {
+    const faults = FAULTS.filter(({ kind }) => only === undefined || kind === only);
     for (let turn = 0;; turn++) {
       await sleep(systemClock, CALM_MS, signal).catch(() => {}); // the run is over
       if (signal.aborted) return;
       const server = (turn + Math.floor(turn / SIZE)) % SIZE;
-      const fault = { ...FAULTS[turn % FAULTS.length]!, server };
+      const fault = { ...faults[turn % faults.length]!, server };
       onFault?.(fault);
       await this.inflict(fault, signal);
     }
@@ -118,7 +128,7 @@ export class NatsCluster implements AsyncDisposable {
     await Promise.all(this.servers.map((server) => server[Symbol.asyncDispose]()));
   }
 
-  async #start(): Promise<void> {
+  async #start(program?: string): Promise<void> {
     const distinct = new Set<number>();
     while (distinct.size < 2 * SIZE) distinct.add(await freePort());
     const ports = [...distinct];
@@ -126,7 +136,7 @@ export class NatsCluster implements AsyncDisposable {
     for (let index = 0; index < SIZE; index++) {
       const config = `server_name: s${index}
         cluster { name: test, listen: "127.0.0.1:${ports[SIZE + index]}", routes: [${routes}] }`;
-      this.servers.push(await NatsProcess.start(["-js"], config, ports[index]));
+      this.servers.push(await NatsProcess.start(["-js"], config, ports[index], program));
     }
     await this.#until("the cluster form", ({ streams }) => {
       return streams.add({ name: PROBE, num_replicas: SIZE });

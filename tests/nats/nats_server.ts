@@ -18,7 +18,7 @@ const PLACES = ["nats-server", "/usr/sbin/nats-server"];
 
 const MAX_LOG_LENGTH = 100_000;
 
-const program = PULSING_TEST_NATS || PLACES.find((place) => {
+const installed = PULSING_TEST_NATS || PLACES.find((place) => {
   try {
     return execFileSync(place, ["--version"]).length > 0;
   } catch {
@@ -27,12 +27,13 @@ const program = PULSING_TEST_NATS || PLACES.find((place) => {
 });
 
 /** Why there is none; `undefined` where one can be started. */
-export const whyNoNats: string | undefined = program === undefined
+export const whyNoNats: string | undefined = installed === undefined
   ? "no nats-server is installed, apt-get install nats-server"
   : undefined;
 
 /** A server of its own on a free port of the loopback. */
 export class NatsProcess implements AsyncDisposable {
+  readonly #program: string;
   readonly #folder: TemporaryFolder;
   readonly #options: readonly string[];
   #config = "";
@@ -40,7 +41,8 @@ export class NatsProcess implements AsyncDisposable {
   readonly #port: number;
   #log = "";
 
-  constructor(folder: TemporaryFolder, options: readonly string[], port: number) {
+  constructor(program: string, folder: TemporaryFolder, options: readonly string[], port: number) {
+    this.#program = program;
     this.#folder = folder;
     this.#options = options;
     this.#port = port;
@@ -52,14 +54,16 @@ export class NatsProcess implements AsyncDisposable {
    * @param options Its command line.
    * @param config The text of its configuration file.
    * @param port 0 for a free one.
+   * @param program The path of a `nats-server`.
    */
   static async start(
     options: readonly string[] = ["-js"],
     config = "",
     port = 0,
+    program: string = installed ?? "",
   ): Promise<NatsProcess> {
     port ||= await freePort();
-    const server = new NatsProcess(await temporaryFolder(), options, port);
+    const server = new NatsProcess(program, await temporaryFolder(), options, port);
     try {
       await server.restart(config);
       return server;
@@ -96,7 +100,7 @@ export class NatsProcess implements AsyncDisposable {
     const file = join(path, "server.conf");
     await writeFile(file, `listen: "127.0.0.1:${this.#port}"\n${this.#config = config}\n`);
     const args = [...this.#options, "-c", file, "-sd", path];
-    const child = this.#child = spawn(program ?? "", args, { stdio: ["ignore", "ignore", "pipe"] });
+    const child = this.#child = spawn(this.#program, args, { stdio: ["ignore", "ignore", "pipe"] });
     this.#log = "";
     await new Promise<void>((resolve, reject) => {
       child.stderr.on("data", (piece) => {

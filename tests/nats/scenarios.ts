@@ -10,9 +10,17 @@ import type { BucketStorage } from "../../lib/services/queue/storage.ts";
 import { entityStorageChecks } from "../../lib/testing/entity_storage_checks.ts";
 import { sleep, systemClock } from "../../lib/base/platform/clock.ts";
 import { fillAndFree } from "../entity/nats/full_streams.ts";
-import { ITEMS, itemsOf, put, remove, type Storage, Storages } from "../entity/nats/storages.ts";
+import {
+  commit,
+  ITEMS,
+  itemsOf,
+  put,
+  remove,
+  type Storage,
+  Storages,
+} from "../entity/nats/storages.ts";
 import { batchAt, expectWhole } from "../queue/storage_batches.ts";
-import type { NatsCluster } from "./nats_cluster.ts";
+import type { NatsCluster, NatsFault } from "./nats_cluster.ts";
 import { ALL, type Buckets, fill } from "./buckets.ts";
 
 /** Fails by throwing, and returns what it has measured. It has a queue name of its own. */
@@ -145,8 +153,22 @@ const entities: Scenario = async ({ backendOptions }) => {
   return `${checks.length} checks of the contract`;
 };
 
+/** Old replicas can number messages differently, so a deletion by number could hit another one. */
+const replacedItems: Scenario = async ({ backendOptions }, { connect }) => {
+  await using storages = new Storages(backendOptions);
+  const storage = await storages.open();
+  // Small changes would stay in the record.
+  for (const value of [1, 2, 3]) await commit(storage, put(0, value, 70_000));
+  assert.equal(await itemsOf(storage, 1), "0:3");
+  const { manager, mayBeOldCluster } = await connect();
+  const { state } = await manager.streams.info(ITEMS, { subjects_filter: ">" });
+  const kept = Math.max(...Object.values(state.subjects ?? {}));
+  assert.equal(kept, mayBeOldCluster ? 3 : 1);
+  return `${kept} of an item's 3 messages kept`;
+};
+
 /** Two nodes race to change a list and a map while servers fail. No replica may lose a commit. */
-const entityFaults: Scenario = async (cluster) => {
+const entityFaults = (only?: NatsFault["kind"]): Scenario => async (cluster, { connect }) => {
   await using storages = new Storages(cluster.backendOptions);
   const nodes = [await storages.open(), await storages.open()];
   const over = AbortSignal.timeout(ROLLING_MS);
@@ -160,7 +182,7 @@ const entityFaults: Scenario = async (cluster) => {
   };
   await write(nodes[0]!);
   await Promise.all([
-    cluster.rollFaults(over),
+    cluster.rollFaults(over, undefined, only),
     ...nodes.map(async (storage) => {
       while (!over.aborted) {
         await write(storage).catch((error) => assert.ok(error.retryable, error));
@@ -171,8 +193,10 @@ const entityFaults: Scenario = async (cluster) => {
   const length = Number(new TextDecoder().decode((await reader.load("a"))?.bytes));
   assert.ok(length >= acknowledged);
   const list = Array.from({ length }, (_, n) => `${n}:${n % 256}`);
-  // Old replicas number differently. One that is behind the records by its numbers would be refused.
-  await reader.stageItems("b", Array.from({ length: 1_000 }, (_, n) => put(n, 1)));
+  if ((await connect()).mayBeOldCluster) {
+    // Its replicas number differently. One that is behind the records by its numbers is refused.
+    await reader.stageItems("b", Array.from({ length: 1_000 }, (_, n) => put(n, 1)));
+  }
   const leaders = new Set<unknown>();
   for (let turn = 0; turn < ROUNDS && leaders.size < cluster.servers.length; turn++) {
     await cluster.stepDown(ITEMS);
@@ -187,17 +211,28 @@ export const SHORT_SCENARIOS: Readonly<Record<string, Scenario>> = {
   "racing-owners": racingOwners,
   "full-stream": fullStream,
   "entities": entities,
+  "replaced-items": replacedItems,
 };
 
-/** All scenarios, by name. */
-export const SCENARIOS: Readonly<Record<string, Scenario>> = {
+/** The scenarios that the long form runs on the installed server, which may be an old one. */
+export const LONG_SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...SHORT_SCENARIOS,
   "trim-and-restart": trimAndRestart,
   "leader-killed": leaderFails("SIGKILL"),
   "leader-frozen": leaderFails("SIGSTOP"),
   "silent-server": silentServer,
   "rolling-faults": rollingFaults,
-  "entity-faults": entityFaults,
+  "entity-freezes": entityFaults("freeze"),
+};
+
+/**
+ * All scenarios. Before NATS 2.10.3, replicas can drift apart after a restart and lose entries of a
+ * collection, so "entity-faults" fails there now and then. See "Older servers" in
+ * `docs/reference/nats.md`.
+ */
+export const CURRENT_SCENARIOS: Readonly<Record<string, Scenario>> = {
+  ...LONG_SCENARIOS,
+  "entity-faults": entityFaults(),
 };
 
 /** Appends some batches, and returns the milliseconds that the slowest one took. */

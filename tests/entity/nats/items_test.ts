@@ -7,8 +7,8 @@ import { test } from "../../harness.ts";
 const messageOf = (seq: number) => ({ seq, data: Uint8Array.of(seq) });
 
 /**
- * Reads an item from a leader that denies its last message, but has two. A real server does so only
- * now and then, in "entity-faults" of `cluster_check.ts`.
+ * Reads an item from a leader that denies its last message, but has two. NATS 2.9.10 does so only
+ * now and then, under the faults of "entity-faults" in `tests/nats/scenarios.ts`.
  */
 function readDenied({ lastAfterScan }: { lastAfterScan: object | null }) {
   let last: object | null = null;
