@@ -8,10 +8,10 @@
 
 import { spawnSync } from "node:child_process";
 import { existsSync, writeFileSync } from "node:fs";
-import { homedir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { skip, test, type TestOptions } from "../harness.ts";
+import { CACHE_FOLDER } from "../tools/cache_folder.ts";
 
 /** On a busy machine, importing torch alone can take a minute. */
 const TIMEOUT_MS = 300_000;
@@ -56,7 +56,7 @@ const USED_MODULES: Readonly<Record<PythonPackage, string>> = {
 
 /** Where the packages are installed, once for all checkouts. */
 export const PYTHON_FOLDER: string = join(
-  process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache"),
+  CACHE_FOLDER,
   `pulsing-test-python-${PYTHON_VERSIONS.ray}-${PYTHON_VERSIONS.torch}`,
 );
 

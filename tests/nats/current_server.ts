@@ -5,16 +5,15 @@
  */
 
 import { execFile } from "node:child_process";
-import { homedir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { promisify } from "node:util";
 import { printedBy } from "../../lib/testing/processes/child_process.ts";
+import { CACHE_FOLDER } from "../tools/cache_folder.ts";
 
 /** `docs/reference/nats.md` names this version as tested. */
 const VERSION = "2.15.3";
 const MIN_GO_MINOR = 26;
-const CACHE = process.env.XDG_CACHE_HOME || join(homedir(), ".cache");
 const BUILD_MS = 600_000;
 
 const { PULSING_TEST_CURRENT_NATS } = process.env;
@@ -30,7 +29,7 @@ export async function whyNoCurrentNats(): Promise<string | undefined> {
 /** Returns the path of the program. Go builds it only if it is missing or outdated. */
 export async function installCurrentNats(): Promise<string> {
   if (PULSING_TEST_CURRENT_NATS) return PULSING_TEST_CURRENT_NATS;
-  const folder = join(CACHE, "pulsing-test-nats", VERSION);
+  const folder = join(CACHE_FOLDER, "pulsing-test-nats", VERSION);
   // deno-lint-ignore no-console -- a long build should be announced
   console.log(`Installing NATS ${VERSION} with Go into ${folder}`);
   const args = ["install", `github.com/nats-io/nats-server/v2@v${VERSION}`];

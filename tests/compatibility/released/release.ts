@@ -13,13 +13,12 @@
 
 import { execFile, execFileSync } from "node:child_process";
 import { access, mkdir, mkdtemp, rename, rm } from "node:fs/promises";
-import { homedir } from "node:os";
 import { dirname, join } from "node:path";
-import process from "node:process";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
 import { skip, test as testAnywhere } from "../../harness.ts";
+import { CACHE_FOLDER } from "../../tools/cache_folder.ts";
 import { type ReadyChild, startScript } from "../../tools/other_runtime.ts";
 import { ROOT } from "../../tools/source_file.ts";
 import { isLong } from "../../tools/test_length.ts";
@@ -41,8 +40,6 @@ export const RELEASES = {
 
 /** The name of a release. */
 export type Release = keyof typeof RELEASES;
-
-const CACHE = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
 
 const execute = promisify(execFile);
 
@@ -74,7 +71,7 @@ export function releasesSince(oldest: Release): Release[] {
 /** The folder with the sources of a release. They are unpacked once for all checkouts. */
 export async function releaseFolder(release: Release = "first"): Promise<string> {
   const commit = RELEASES[release];
-  const kept = join(CACHE, `pulsing-test-release-${commit.slice(0, 7)}`);
+  const kept = join(CACHE_FOLDER, `pulsing-test-release-${commit.slice(0, 7)}`);
   if (await exists(kept)) return kept;
   await mkdir(dirname(kept), { recursive: true });
   const folder = await mkdtemp(`${kept}-`);

@@ -9,16 +9,16 @@
 import { execFile, spawn } from "node:child_process";
 import { existsSync } from "node:fs";
 import { mkdir, rename, writeFile } from "node:fs/promises";
-import { homedir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { printedBy } from "../../../lib/testing/processes/child_process.ts";
 import { eventually } from "../../harness.ts";
+import { CACHE_FOLDER } from "../../tools/cache_folder.ts";
 import { installForPython } from "../sdks/installation.ts";
 
-const CACHE = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "pulsing-test-models");
+const CACHE = join(CACHE_FOLDER, "pulsing-test-models");
 const HUB = process.env.HF_ENDPOINT || "https://huggingface.co";
 const REPOSITORY = "bartowski/SmolLM2-135M-Instruct-GGUF";
 const FILE = "SmolLM2-135M-Instruct-Q8_0.gguf";

@@ -7,10 +7,9 @@
 import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
-import { homedir } from "node:os";
 import { join } from "node:path";
-import process from "node:process";
 import { promisify } from "node:util";
+import { CACHE_FOLDER } from "../../tools/cache_folder.ts";
 
 const NPM = [
   "openai@7.79.0",
@@ -58,8 +57,7 @@ async function installOnce(
   install: (folder: string) => Promise<void>,
 ): Promise<string> {
   const hash = createHash("sha256").update(packages.join()).digest("hex").slice(0, 12);
-  const cache = process.env.XDG_CACHE_HOME ?? join(homedir(), ".cache");
-  const folder = join(cache, `pulsing-test-sdks-${hash}`);
+  const folder = join(CACHE_FOLDER, `pulsing-test-sdks-${hash}`);
   const note = join(folder, "installed.txt");
   if (existsSync(note)) return folder;
   mkdirSync(folder, { recursive: true });
