@@ -103,7 +103,7 @@ export class NatsCluster implements AsyncDisposable {
   }
 
   /**
-   * Kills, freezes and restarts one server after the other. Nine faults make each combination.
+   * Kills, freezes and restarts one server after the other. In time, each gets every fault.
    *
    * @param only Leaves out the faults of the other kinds.
    * @returns After the signal has aborted, when the cluster is healthy.

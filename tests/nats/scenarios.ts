@@ -160,10 +160,11 @@ const replacedItems: Scenario = async ({ backendOptions }, { connect }) => {
   // Small changes would stay in the record.
   for (const value of [1, 2, 3]) await commit(storage, put(0, value, 70_000));
   assert.equal(await itemsOf(storage, 1), "0:3");
-  const { manager, mayBeOldCluster } = await connect();
+  const { manager, connection } = await connect();
   const { state } = await manager.streams.info(ITEMS, { subjects_filter: ">" });
   const kept = Math.max(...Object.values(state.subjects ?? {}));
-  assert.equal(kept, mayBeOldCluster ? 3 : 1);
+  const isOld = connection.info!.version.localeCompare("2.10.3", "en", { numeric: true }) < 0;
+  assert.equal(kept, isOld ? 3 : 1);
   return `${kept} of an item's 3 messages kept`;
 };
 
