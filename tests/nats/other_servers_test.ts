@@ -50,7 +50,7 @@ natsTest(
     await using nodes = new Nodes();
     const healthy = await nodes.start();
     const cut = await nodes.join();
-    const options = { ...storageAt(server.address), numBuckets: 16 };
+    const options = { ...storageAt(server.address), numBuckets: 32 };
     const records = Array.from({ length: 64 }, (_, id) => ({ id }));
     await using route = new AsyncDisposableStack();
     const relay = route.use(await Relay.to(server.address));

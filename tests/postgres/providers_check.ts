@@ -10,6 +10,8 @@ import { Counter, Nodes, PATIENT, persist, storageAt } from "./nodes.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
 import { fails, record, serverTest as test, Storages } from "./storages.ts";
 
+/** So many that each of two nodes owns some. */
+const NUM_BUCKETS = 32;
 const RECORDS = Array.from({ length: 64 }, (_, id) => ({ id }));
 const WAITING = "SELECT pid FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
 
@@ -35,7 +37,7 @@ test("postgres: a password function serves each new connection, and never travel
       },
     });
   const one = await nodes.start();
-  const writer = await one.queue.write("orders", { ...storageOf(0), numBuckets: 16 });
+  const writer = await one.queue.write("orders", { ...storageOf(0), numBuckets: NUM_BUCKETS });
   await writer.put(RECORDS);
 
   // The new node gets buckets before it has a password for them, and the put waits.
@@ -70,7 +72,8 @@ test("postgres: a node's own password wins over the one that comes with a bucket
   await using nodes = new Nodes();
   const storage = (password: string) => storageAt(urlOf(server.address, "app", password));
   const old = await nodes.start();
-  await (await old.queue.write("orders", { ...storage("old"), numBuckets: 16 })).put(RECORDS);
+  const first = await old.queue.write("orders", { ...storage("old"), numBuckets: NUM_BUCKETS });
+  await first.put(RECORDS);
   await server.sql("ALTER ROLE app PASSWORD 'new'");
   const fresh = await nodes.join();
   const writer = await fresh.queue.write("orders", storage("new"));
@@ -89,7 +92,7 @@ test("postgres: a node's own password also wins for the buckets that it got befo
   await using nodes = new Nodes();
   const url = urlOf(server.address, "app", "");
   const old = await nodes.start();
-  const options = { ...storageAt(url, { password: "old" }), numBuckets: 16 };
+  const options = { ...storageAt(url, { password: "old" }), numBuckets: NUM_BUCKETS };
   const first = await old.queue.write("orders", options);
   const fresh = await nodes.join();
   await first.put(RECORDS);
@@ -241,7 +244,7 @@ if (isLong) {
     const cut = await nodes.join();
     const writer = await healthy.queue.write("orders", {
       ...storageAt(server.url),
-      numBuckets: 16,
+      numBuckets: NUM_BUCKETS,
     });
     await cut.queue.write("orders", storageAt(endpoint.url));
     const done: unknown[] = [];
@@ -270,7 +273,7 @@ if (isLong) {
     const storage = storageAt(urlOf(server.address, "app", ""), { password: () => "secret" });
     const writer = await (await nodes.start()).queue.write("orders", {
       ...storage,
-      numBuckets: 16,
+      numBuckets: NUM_BUCKETS,
     });
     await writer.put(RECORDS);
     await nodes.join();

@@ -30,7 +30,7 @@ async function shareJobs(): Promise<void> {
     logger,
   });
   // With so many buckets, both nodes own some.
-  const writer = await system.queue.write("q", { storagePath: folder.path, numBuckets: 16 });
+  const writer = await system.queue.write("q", { storagePath: folder.path, numBuckets: 32 });
   const places = await writer.put(Array.from({ length: COUNT }, (_, id) => ({ id })));
   const { buckets } = await writer.stats();
   const here = places.filter(({ bucketId }) => buckets[bucketId]?.nodeId === system.nodeId);

@@ -39,11 +39,12 @@ if (isLong) {
   });
 
   test("a host that would skip warns while 0.5.0 keeps the schedule, and skips after it", async () => {
-    await using folder = await temporaryFolder();
-    await using old = await startNode<typeof start>("0.5.0", PROGRAM, folder.path, []);
-    await old.host.declare(["w"], EACH_SECOND);
-    // The ids of the nodes decide which one keeps the schedule.
-    for (let tries = 0; tries < 20; tries++) {
+    // The ids of the nodes decide which one keeps the schedule. Each try starts both anew, since an
+    // id of 0.5.0 that hashes low would lose almost every try.
+    for (let tries = 0; tries < 32; tries++) {
+      await using folder = await temporaryFolder();
+      await using old = await startNode<typeof start>("0.5.0", PROGRAM, folder.path, []);
+      await old.host.declare(["w"], EACH_SECOND);
       await using today = await startNode<typeof start>("today", PROGRAM, folder.path, [old.addr]);
       await today.host.declare(["w"], { ...EACH_SECOND, overlap: "skip" });
       await eventually(async () => /"overlap"|is skipped/.test(`${await today.host.warnings()}`));
@@ -51,7 +52,6 @@ if (isLong) {
         await old.host.leave();
         return void await untilWarned(today.host, "is skipped");
       }
-      await today.host.leave();
     }
     assert.fail("0.5.0 has never kept the schedule");
   });

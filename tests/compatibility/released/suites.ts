@@ -60,6 +60,13 @@ function distancePatches(folder: string): Suite["patches"] {
 /** The test looks for a run's id among the metrics, and the digits of a duration can match it. */
 const WHOLE_ID = ["doesNotMatch(text, /4711/)", "doesNotMatch(text, /order-4711/)"] as const;
 
+/** The test needs a certain node to own a bucket, and the ids of nodes are random. */
+const MORE_BUCKETS = [
+  "tests/nats/other_servers_test.ts",
+  "numBuckets: 16",
+  "numBuckets: 32",
+] as const;
+
 const FIRST: Suite = {
   folders: ["distances", "integration", "interop", "simulation"],
   excluded: [],
@@ -95,6 +102,9 @@ const FIRST: Suite = {
     ],
     ["tests/integration/kubernetes_test.ts", '"../../deno.json"', '"../../../deno.json"'],
     ["tests/integration/watch_limits_test.ts", "cell.life.ties", "cell.lifecycle.relationCount"],
+    // With so few buckets, these tests fail in 1 of 130 and 1 of 220 runs, since a node owns none.
+    ["tests/integration/queue_processes_test.ts", "numBuckets: 12", "numBuckets: 48"],
+    ["tests/integration/queue_pulsing_test.ts", "numBuckets: 16", "numBuckets: 64"],
     // Off a terminal, a line of the log begins with its time now.
     ["tests/integration/stuck_worker_test.ts", 'startsWith("pulsing ")', 'includes("Z pulsing ")'],
     // One test loads modules while its clock stands still. On Bun it hangs with the release too.
@@ -182,6 +192,7 @@ const V0_3_0: Suite = {
     NAME_IN_USE,
     ...distancePatches("distances"),
     ["tests/telemetry/metrics_test.ts", ...WHOLE_ID],
+    MORE_BUCKETS,
   ],
   outdated: OUTDATED["0.3.0"],
 };
@@ -216,6 +227,7 @@ const V0_4_0: Suite = {
     ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
     ...distancePatches("compatibility/distances"),
     ["tests/system/telemetry/metrics_test.ts", ...WHOLE_ID],
+    MORE_BUCKETS,
   ],
   outdated: OUTDATED["0.4.0"],
 };
@@ -252,6 +264,7 @@ const V0_5_0: Suite = {
   patches: [
     ["tests/system/pool/guide_test.ts", "${ROOT}deno.json", "${ROOT}../deno.json"],
     ["tests/system/telemetry/metrics_test.ts", ...WHOLE_ID],
+    MORE_BUCKETS,
   ],
   outdated: OUTDATED["0.5.0"],
 };

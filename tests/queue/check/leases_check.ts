@@ -37,7 +37,7 @@ const NODE = {
 const LEASE_MS = 5_000;
 const JOB_MS = LEASE_MS * (isLong ? 2.5 : 1.3);
 /** So many that both nodes own some. */
-const NUM_BUCKETS = 20;
+const NUM_BUCKETS = 32;
 
 for (const runtime of ["deno", "bun"] as const) {
   const check = group({ name: `the lease of a blocking job on ${runtime}` });

@@ -10,7 +10,7 @@ import { eventually } from "../../../harness.ts";
 import { type NodeProcess, type Remote, startNode, type Version } from "../node_process.ts";
 import type { Storage } from "../stateful_host.ts";
 import type { DurableHost, DurableOptions, start } from "./durable_host.ts";
-import { type Effect, type Stage, STAGES } from "./order_workflow.ts";
+import type { Effect, Stage } from "./order_workflow.ts";
 import { RESTING, runIds, stageOf } from "./orders.ts";
 import { SHELVES } from "./shelves.ts";
 
@@ -18,6 +18,8 @@ const PROGRAM = new URL("./durable_host.ts", import.meta.url);
 
 /** Runs of each stage in a cluster. With so many, both nodes own some of the resting ones. */
 const SHARED_COPIES = 4;
+/** More copies of "asleep", which is due on a node that joins. With so many, it owns a due run. */
+const SLEEPING_COPIES = 24;
 
 /** The steps of the middle of the workflow, with the number of each call's attempt. */
 const MIDDLE_CALLS: Record<Stage, RegExp> = {
@@ -50,7 +52,7 @@ export async function openStored(
   end: "shutdown" | "crash",
 ): Promise<void> {
   await using old = await startDurable(release, { storage, role: "first" });
-  const begun = await begin(old.host, 1);
+  const begun = await begin(old.host, runIds(1));
   const effects = await old.host.effects();
   if (end === "shutdown") await old.host.leave();
   await old[Symbol.asyncDispose]();
@@ -64,7 +66,7 @@ export async function openStored(
 /** A release exports collections and runs from its memory. Today's code imports them, and goes on. */
 export async function openExport(release: Version, storage: Storage): Promise<void> {
   await using old = await startDurable(release, { storage: { backend: "memory" }, role: "first" });
-  const begun = await begin(old.host, 1);
+  const begun = await begin(old.host, runIds(1));
   const exports = await old.host.export();
 
   await using today = await startDurable("today", { storage, role: "successor" });
@@ -75,8 +77,10 @@ export async function openExport(release: Version, storage: Storage): Promise<vo
 /** A node joins one of another version. Both use all keys, and then the first one leaves. */
 export async function handOver(from: Version, to: Version, storage: Storage): Promise<void> {
   await using first = await startDurable(from, { storage, role: "first" });
-  const begun = await begin(first.host, SHARED_COPIES);
+  const sleeping = runIds(SLEEPING_COPIES, ["asleep"]);
+  const begun = await begin(first.host, [...new Set([...runIds(SHARED_COPIES), ...sleeping])]);
   await using next = await startDurable(to, { storage, role: "successor", seeds: [first.addr] });
+  // Runs that hang in a step stay with the first node until it leaves.
   const hasRuns = async () => (await next.host.effects()).length > 0;
   await eventually(hasRuns, { timeoutMs: 60_000 });
 
@@ -97,7 +101,7 @@ export async function handOver(from: Version, to: Version, storage: Storage): Pr
   const exports = await first.host.export();
 
   // These calls are open while their runs move.
-  const moving = runIds(SHARED_COPIES, STAGES.filter((stage) => !RESTING.includes(stage)));
+  const moving = begun.ids.filter((id) => !RESTING.includes(stageOf(id)));
   await Promise.all([next.host.finishRuns(moving), first.host.leave()]);
   await next.host.finishRuns(copy(3));
   await next.host.checkShelves(4);
@@ -136,9 +140,8 @@ function startDurable(
   return startNode<typeof start>(version, PROGRAM, options);
 }
 
-/** Changes the shelves in two rounds, and brings runs to every stage. */
-async function begin(host: Host, copies: number): Promise<Begun> {
-  const ids = runIds(copies);
+/** Changes the shelves in two rounds, and brings runs to their stages. */
+async function begin(host: Host, ids: readonly string[]): Promise<Begun> {
   await host.changeShelves(0);
   await host.changeShelves(1);
   await host.beginRuns(ids);

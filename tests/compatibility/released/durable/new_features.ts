@@ -26,11 +26,9 @@ const FEATURES: Record<string, (run: pul.WorkflowContext, limit: pul.StepRateLim
 /** 0.4.0 begins the runs. They meet the features beside it, go on without it, and then it returns. */
 export async function refuseNewFeatures(storage: Storage): Promise<void> {
   await using old = await startNode<typeof start>("0.4.0", PROGRAM, storage);
-  const ids = Object.keys(FEATURES).map((feature) =>
-    Array.from({ length: 20 }, (_, index) => `${feature}/${index}`)
-  );
-  const ending = Array.from({ length: 20 }, (_, index) => `ending/${index}`);
-  const renamed = Array.from({ length: 20 }, (_, index) => `renamed/${index}`);
+  const ids = Object.keys(FEATURES).map(idsOf);
+  const ending = idsOf("ending");
+  const renamed = idsOf("renamed");
   await old.host.begin([...ids.flat(), ...ending, ...renamed]);
 
   const errors: string[] = [];
@@ -80,6 +78,11 @@ export async function refuseNewFeatures(storage: Storage): Promise<void> {
     await assert.rejects(old.host.stateOf(id), /has version 3/);
   }
   await old.host.deleteSchedule();
+}
+
+/** So many ids that each of two nodes owns some. */
+function idsOf(purpose: string): string[] {
+  return Array.from({ length: 32 }, (_, index) => `${purpose}/${index}`);
 }
 
 /** Lets runs go on until one is refused. Those that 0.4.0 owns run its own code, and end. */

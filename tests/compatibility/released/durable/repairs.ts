@@ -19,7 +19,7 @@ export async function repairOldBatches(storage: Storage): Promise<void> {
   const startHost = (version: Version, seeds: string[] = []) =>
     startNode<typeof start>(version, PROGRAM, { storage, seeds });
   // With so many, both nodes own some.
-  const batches = Array.from({ length: 20 }, (_, index) => `batch/${index}`);
+  const batches = Array.from({ length: 32 }, (_, index) => `batch/${index}`);
   const parents = Array.from({ length: 12 }, (_, index) => `parent/${index}`);
   await using old = await startHost("0.5.0");
   await old.host.fail([...batches, ...parents, "forced"]);
