@@ -16,6 +16,7 @@ import {
   isFromProxy,
   isPassing,
   isStatementLost,
+  isUnsent,
   Problem,
   RequestFailure,
   STANDBY,
@@ -323,7 +324,7 @@ async function commit(
   } catch (error) {
     if (isFromProxy(error)) connection.destroy(); // the session behind it may be another one by now
     await rollBack(connection);
-    attempts.mayHaveCommitted ||= !connection.isOpen && !isStatementLost(error);
+    attempts.mayHaveCommitted ||= !connection.isOpen && !isStatementLost(error) && !isUnsent(error);
     throw error;
   }
 }

@@ -52,6 +52,8 @@ const CROWDED =
   /^53300|^08P01 .*(?:no more connections|max_client_conn|too many|slots are reserved)|^proxy .*max ?client/i;
 /** A prepared statement is missing, or no longer fits its tables. The last text is PgBouncer's. */
 const STATEMENT_LOST = /^26000|^0A000 RevalidateCachedQuery|^08P01 .*prepared statement/;
+/** The driver refuses a request, since its connection has ended while no statement ran. */
+const UNSENT = /^ Client .* is not queryable$/;
 
 /**
  * Known failures. A pattern is matched against the SQLSTATE or system code, a space, and the
@@ -112,6 +114,7 @@ const CAUSES: readonly (readonly [RegExp, Course, string])[] = [
     "passing",
     "cannot be reached, start it or check the URL",
   ],
+  [UNSENT, "passing", "has lost the connection"],
   [
     /^08|^E[A-Z]{3,} |^ERR_S|Connection terminated|socket|error establishing/i,
     "passing",
@@ -143,6 +146,11 @@ export function isStatementLost(thrown: unknown): boolean {
   if (reason instanceof FailedProbe) return true;
   const { routine = asError(reason).message } = propertiesOf(reason);
   return STATEMENT_LOST.test(`${codeOf(reason)} ${routine}`);
+}
+
+/** Whether a request has failed before any of it was sent. */
+export function isUnsent(thrown: unknown): boolean {
+  return UNSENT.test(saidBy(reasonOf(thrown)));
 }
 
 /** Whether the server has refused the user or the password. */
