@@ -18,7 +18,10 @@ test("postgres: a write whose session has ended right after the login is sent as
   let logins = 0;
   let ending: Promise<void> | undefined;
   await using client = await clientThrough(server, (upstream, downstream) => {
-    if (++logins > 1) return upstream.pipe(downstream);
+    if (++logins > 1) {
+      upstream.pipe(downstream);
+      return;
+    }
     // The client reads the end of the login and the server's goodbye in one piece.
     const held: Buffer[] = [];
     upstream.on("data", (piece: Buffer) => {
@@ -67,7 +70,7 @@ test("postgres: a transaction whose session ends between two statements is store
 /** A client behind a proxy. For each connection, `passAnswers` forwards what the server sends. */
 async function clientThrough(
   server: PostgresProcess,
-  passAnswers: (upstream: Socket, downstream: Socket) => unknown,
+  passAnswers: (upstream: Socket, downstream: Socket) => void,
 ) {
   const sockets: Socket[] = [];
   const proxy = createServer((downstream) => {
