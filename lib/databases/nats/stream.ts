@@ -15,6 +15,9 @@ import { riskySettings, type StreamNeeds } from "./stream_settings.ts";
 /** The settings of a stream that is to be created. */
 export type NewStream = Partial<StreamConfig> & { readonly name: string };
 
+/** The creation time that a server reports for a stream that has none yet. */
+const NO_TIME = "0001-01-01T00:00:00Z";
+
 type Warn = (message: string, fields: Readonly<Record<string, unknown>>) => void;
 
 /**
@@ -118,15 +121,40 @@ export function notCurrent(): Error {
   return new JetStreamApiError({ code: 503, err_code: 10_008, description });
 }
 
+/** Looks up a stream. Call this or {@link findOrCreate} before the first read of its messages. */
+export async function findStream(client: NatsClient, name: string): Promise<StreamInfo> {
+  return expectCreated(await client.manager.streams.info(name));
+}
+
 /**
  * Creates a stream unless it exists.
  *
  * @param limited The settings for an account that requires `max_bytes`.
  */
 export async function findOrCreate(
-  { manager: { streams } }: NatsClient,
+  client: NatsClient,
   config: NewStream,
   limited: NewStream = config,
+): Promise<StreamInfo> {
+  return expectCreated(await ensureStream(client, config, limited));
+}
+
+/**
+ * Causes a retry while another connection is still creating the stream.
+ *
+ * NATS 2.9.10 reports a new stream before creating its store, and crashes if a message is read in
+ * between. The stream gets its creation time together with its store. A cluster can lose that time,
+ * so a stream that has had messages always counts as created.
+ */
+function expectCreated(info: StreamInfo): StreamInfo {
+  if (info.created === NO_TIME && info.state.last_seq === 0) throw notCurrent();
+  return info;
+}
+
+async function ensureStream(
+  { manager: { streams } }: NatsClient,
+  config: NewStream,
+  limited: NewStream,
 ): Promise<StreamInfo> {
   try {
     return await streams.info(config.name);

@@ -10,6 +10,7 @@ import { PulsingRuntimeError } from "../../base/errors.ts";
 import { NatsClient } from "../../databases/nats/client.ts";
 import { natsFailure, problemOf } from "../../databases/nats/failure.ts";
 import { type NatsOptions, natsOptions } from "../../databases/nats/options.ts";
+import { findStream } from "../../databases/nats/stream.ts";
 import { queueNameOf } from "../../services/queue/bucket_file_path.ts";
 import { NUM_BUCKETS } from "../../services/queue/definition.ts";
 import { decodeCommits } from "../../services/queue/nats/commit_codec.ts";
@@ -78,6 +79,7 @@ async function namesIn(client: NatsClient): Promise<StoredNames> {
     const name = /^(.+)_groups$/.exec(stream.slice(prefix.length + 1))?.[1];
     if (name === undefined) continue;
     const query = { last_by_subj: `${prefix}.${name}.0.groups` };
+    await client.run(() => findStream(client, stream));
     const last = await client.run(() => streams.getMessage(stream, query));
     const commits = decodeCommits(last?.data ?? new Uint8Array());
     if (!commits.has(NUM_BUCKETS)) continue;
@@ -95,7 +97,7 @@ async function streamOf(
   what: "log" | "groups",
 ): Promise<StreamClient> {
   const plan = planStream(opening, client.options, what);
-  const { config } = await client.run(() => client.manager.streams.info(plan.name));
+  const { config } = await client.run(() => findStream(client, plan.name));
   return new StreamClient(client, plan, opening, config);
 }
 

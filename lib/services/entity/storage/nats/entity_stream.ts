@@ -20,7 +20,12 @@ import { publishAfter } from "../../../../databases/nats/conditional_publish.ts"
 import { DirectReads } from "../../../../databases/nats/direct_reads.ts";
 import { hasNoResponders, problemOf, wasTurnedAway } from "../../../../databases/nats/failure.ts";
 import { headers as emptyHeaders } from "../../../../databases/nats/library.ts";
-import { findOrCreate, NatsStream, notCurrent } from "../../../../databases/nats/stream.ts";
+import {
+  findOrCreate,
+  findStream,
+  NatsStream,
+  notCurrent,
+} from "../../../../databases/nats/stream.ts";
 import { type MessageKind, StreamSizeLimit } from "../../../../databases/nats/stream_size_limit.ts";
 import { sleep } from "../../../../base/platform/clock.ts";
 import type { EntityOpening, InternalOpening } from "../entity_storage.ts";
@@ -93,7 +98,7 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     opening: InternalOpening,
   ): Promise<EntityStream> {
     if (opening.isReadOnly) {
-      const { config } = await client.run(() => client.manager.streams.info(plan.name));
+      const { config } = await client.run(() => findStream(client, plan.name));
       return new EntityStream(client, plan, config, opening);
     }
     const { config } = await client.run(() => findOrCreate(client, configOf(plan)));
