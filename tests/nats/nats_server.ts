@@ -110,6 +110,12 @@ export class NatsProcess implements AsyncDisposable {
       child.once("error", reject);
       child.once("close", () => reject(new Error(`Cannot start nats-server: ${this.#log}`)));
     });
+    // Clients keep waiting for a crashed server, so the test would only report a timeout.
+    child.once("close", () => {
+      const crash = /^(?:panic|fatal error): [^]{0,2000}/m.exec(this.#log)?.[0];
+      // deno-lint-ignore no-console -- the runner shows what a failed test has printed
+      if (crash !== undefined) console.error(`nats-server has crashed with ${crash}`);
+    });
   }
 
   /** Signals it. After `SIGKILL` and `SIGINT` it returns when the process has ended. */

@@ -10,6 +10,7 @@ import { pul } from "./package.ts";
 
 const QUEUE = { numBuckets: 2, bucketColumn: "customer" };
 const RECORDS = 30;
+const WAIT = { wait: true, timeoutMs: 60_000 };
 
 /**
  * Opens the queue, reads what it must hold, and adds records.
@@ -38,9 +39,10 @@ export async function takeTurn(
   await using jobs = await system.queue.read("orders", { group: "jobs" });
   const turnsWithJobs = release === "first" ? Math.floor(turn / 2) : turn;
   assert.equal((await jobs.stats()).groups.jobs?.dead, turnsWithJobs);
-  const [job] = await jobs.take({ limit: 1, wait: true });
-  assert.equal(job!.putAt === undefined, release === "first", "only that one stores no time");
-  await job!.fail("for the next turn");
+  const [job] = await jobs.take({ limit: 1, ...WAIT });
+  assert.ok(job, `turn ${turn} got no job`);
+  assert.equal(job.putAt === undefined, release === "first", "only that one stores no time");
+  await job.fail("for the next turn");
 }
 
 function recordsOf(start: number, end: number): Record<string, unknown>[] {
@@ -55,6 +57,10 @@ function recordsOf(start: number, end: number): Record<string, unknown>[] {
 async function read(reader: QueueReader, count: number): Promise<unknown[]> {
   const records = await reader.get();
   // A bucket that answers late is not in the first result.
-  while (records.length < count) records.push(...await reader.get({ wait: true }));
+  while (records.length < count) {
+    const more = await reader.get(WAIT);
+    assert.ok(more.length > 0, `only ${records.length} of ${count} records have arrived`);
+    records.push(...more);
+  }
   return records.toSorted((one, other) => Number(one.id) - Number(other.id));
 }
