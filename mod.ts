@@ -374,7 +374,7 @@ export type { MeetingPoint, Newcomer } from "./lib/actors/system/meeting_point.t
 
 // Monitoring and interceptors.
 export { type ObservedNode, SystemActor } from "./lib/actors/system/system_actor.ts";
-export type { NameState } from "./lib/actors/system/unique/name_keeper.ts";
+export type { NameState } from "./lib/actors/system/unique/unique_name_responder.ts";
 export type { PoolMembership, PoolPlace } from "./lib/actors/system/placement/pool_membership.ts";
 export type { SpawnRequest } from "./lib/actors/system/placement/spawn_requests.ts";
 export type {

@@ -8,13 +8,13 @@
 
 import { asError } from "../base/errors.ts";
 import type { Snapshot } from "../operations/queries/snapshot.ts";
-import { Survey } from "../operations/queries/survey.ts";
+import { ClusterPoller } from "../operations/queries/cluster_poller.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
 import { randomId, systemRandom } from "../base/platform/random.ts";
 import { frame } from "./page/view_layout.ts";
 import { empty } from "./page/parts.ts";
-import { linkTo, type Place } from "./place.ts";
+import { linkTo, type ViewLocation } from "./view_location.ts";
 import type { Scene, View } from "./view.ts";
 import { VIEWS } from "./views/all_views.ts";
 
@@ -36,7 +36,7 @@ export interface Content {
 }
 
 interface Entry {
-  readonly survey: Survey;
+  readonly survey: ClusterPoller;
   usedAt: number;
   isOutdated?: boolean;
   last?: Content & { readonly snapshot: Snapshot; readonly failure: string | undefined };
@@ -60,7 +60,7 @@ export class ContentCache {
     this.#options = options;
   }
 
-  async of(place: Place, age: "fresh" | "paced"): Promise<Content> {
+  async of(place: ViewLocation, age: "fresh" | "paced"): Promise<Content> {
     const entry = this.#entryOf(place);
     const { survey } = entry;
     const maxAgeMs = entry.isOutdated ? 0 : age === "fresh" ? FRESH_MS : undefined;
@@ -87,7 +87,7 @@ export class ContentCache {
     }
   }
 
-  #entryOf(place: Place): Entry {
+  #entryOf(place: ViewLocation): Entry {
     const key = linkTo(place);
     const now = hostOf(this.#system).clock.now();
     for (const [oldest, { usedAt }] of this.#entries) {
@@ -96,7 +96,7 @@ export class ContentCache {
     }
     const options = { ...VIEWS[place.view].survey(place), timeoutMs: TIMEOUT_MS };
     const entry = this.#entries.get(key) ??
-      { survey: new Survey(this.#system, options), usedAt: now };
+      { survey: new ClusterPoller(this.#system, options), usedAt: now };
     entry.usedAt = now;
     this.#entries.delete(key);
     this.#entries.set(key, entry);

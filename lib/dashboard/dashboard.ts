@@ -21,7 +21,7 @@ import { ContentCache } from "./content_cache.ts";
 import type { DashboardOptions } from "./dashboard_options.ts";
 import { answerCall } from "./manual_call.ts";
 import { shell } from "./page/shell.ts";
-import { placeOf } from "./place.ts";
+import { locationOf } from "./view_location.ts";
 import { carryOut, readCommand } from "./steering.ts";
 
 const OPTIONS = { identify: callback, allow: callback, system: APP_OPTIONS.system };
@@ -92,7 +92,7 @@ export function pageApp(
       });
     systems.set(system, contents);
     const { version, text } = await contents.of(
-      placeOf(query),
+      locationOf(query),
       query.has("fresh") ? "fresh" : "paced",
     );
     if (version === query.get("known")) {

@@ -6,16 +6,16 @@
  */
 
 import type { Snapshot } from "../operations/queries/snapshot.ts";
-import type { Survey, SurveyOptions } from "../operations/queries/survey.ts";
+import type { ClusterPoller, ClusterPollerOptions } from "../operations/queries/cluster_poller.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import type { Html } from "./page/html.ts";
-import type { Place } from "./place.ts";
+import type { ViewLocation } from "./view_location.ts";
 
 /** What a view is rendered from. */
 export interface Scene {
-  readonly place: Place;
+  readonly place: ViewLocation;
   readonly snapshot: Snapshot;
-  readonly survey: Pick<Survey, "history" | "intervalMs">;
+  readonly survey: Pick<ClusterPoller, "history" | "intervalMs">;
   /** Why there is no contact with the cluster. */
   readonly failure: string | undefined;
   /** Whether the page has the option `allow`. */
@@ -30,7 +30,7 @@ export interface Scene {
 
 /** One screen. The nodes are asked only for what an open view shows. */
 export interface View {
-  survey(place: Place): SurveyOptions;
+  survey(place: ViewLocation): ClusterPollerOptions;
   /** What it throws is shown in its place. */
   render(scene: Scene): Html | Promise<Html>;
 }

@@ -58,7 +58,7 @@ for (const kind of ["gossip", "head"] as const) {
   });
 }
 
-test("visitor asks another member while its informant is frozen", async () => {
+test("visitor asks another member while its contact is frozen", async () => {
   await using stage = await visited("gossip");
   stage.cluster.freeze(1);
   await stage.cluster.until(() => stage.states() === "alive,alive,suspect");

@@ -2,7 +2,7 @@ import { Hono } from "hono";
 import assert from "node:assert/strict";
 import { get } from "node:http";
 import { dashboard, type DashboardCall, serveDashboard } from "../../lib/dashboard/mod.ts";
-import { TABS } from "../../lib/dashboard/place.ts";
+import { TABS } from "../../lib/dashboard/view_location.ts";
 import { axisOf } from "../../lib/dashboard/views/run_timeline.ts";
 import { ManualClock, TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { markup } from "../../lib/dashboard/page/html.ts";
-import { placeOf } from "../../lib/dashboard/place.ts";
+import { locationOf } from "../../lib/dashboard/view_location.ts";
 import { calls } from "../../lib/dashboard/views/calls.ts";
 import { queues } from "../../lib/dashboard/views/queues.ts";
 import {
@@ -10,8 +10,8 @@ import {
   omittedIn,
   queueFailure,
 } from "../../lib/operations/queries/queue_queries.ts";
-import { Survey } from "../../lib/operations/queries/survey.ts";
-import { TROUBLE_QUERY, troublesIn } from "../../lib/operations/queries/troubles.ts";
+import { ClusterPoller } from "../../lib/operations/queries/cluster_poller.ts";
+import { ALERT_QUERY, alertsIn } from "../../lib/operations/queries/alerts.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { listServices } from "../../lib/actors/system/telemetry/listed_services.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
@@ -125,7 +125,7 @@ test("the page says which queues and topics it leaves out, and its search finds 
 test("the page claims that nothing runs or no queue matches only when it knows", async () => {
   await using cluster = await TestCluster.start(1);
   const { system } = cluster.at(0);
-  const whole = await cluster.run(new Survey(system, {}).complete());
+  const whole = await cluster.run(new ClusterPoller(system, {}).complete());
   const [node] = whole.nodes;
   const old = { ...node!.findings, ...tenants(200), running: undefined, omitted: undefined };
   const cases = [
@@ -134,7 +134,7 @@ test("the page claims that nothing runs or no queue matches only when it knows",
     [{ ...node, findings: undefined, problem: "timeout" }, /(?:Nothing is listed.*){3}/s],
   ] as const;
   for (const [one, expected] of cases) {
-    const place = placeOf(new URLSearchParams("name=tenant-200"));
+    const place = locationOf(new URLSearchParams("name=tenant-200"));
     const scene = Object({ place, snapshot: { ...whole, nodes: [one] } });
     assert.match(markup`${await calls.render(scene)}${await queues.render(scene)}`.text, expected);
   }
@@ -172,7 +172,7 @@ test("the first screen says when more actors may have problems than it has read"
 test("a node that does not answer is not waited for twice, and the others get their rates", async () => {
   await using cluster = await TestCluster.start(2, { logger: pul.silentLogger });
   const desk = await Desk.spawn({ name: "desk", system: cluster.at(0).system });
-  const survey = new Survey(cluster.at(0).system, { query: TROUBLE_QUERY, timeoutMs: 500 });
+  const survey = new ClusterPoller(cluster.at(0).system, { query: ALERT_QUERY, timeoutMs: 500 });
   cluster.partition([0], [1]);
   await cluster.run(survey.complete());
   for (let n = 0; n < 5; n++) await assert.rejects(cluster.run(desk.crash()));
@@ -180,7 +180,7 @@ test("a node that does not answer is not waited for twice, and the others get th
   const before = clock.now();
   const snapshot = await cluster.run(survey.complete("answering"));
   assert.ok(clock.now() - before < 500);
-  assert.deepEqual(troublesIn(snapshot, 0).map(({ title }) => title), [
+  assert.deepEqual(alertsIn(snapshot, 0).map(({ title }) => title), [
     "Silent node",
     "Failing calls",
   ]);

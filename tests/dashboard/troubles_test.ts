@@ -1,9 +1,9 @@
 /** The first screen points at what is wrong, and its links lead to the cause. */
 
 import assert from "node:assert/strict";
-import { placeOfRun } from "../../lib/dashboard/place.ts";
+import { locationOfRun } from "../../lib/dashboard/view_location.ts";
 import { log } from "../../lib/dashboard/views/log.ts";
-import { troublesIn } from "../../lib/operations/queries/troubles.ts";
+import { alertsIn } from "../../lib/operations/queries/alerts.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { Desk } from "../cli/desk.ts";
@@ -74,7 +74,7 @@ test("troubles are named with their actor and method or their node, and usual wo
     [{ nodes: [{ addr: "b:1", nodeId: "n", state: "dead" }], deaths: [death] }, ["Dead node: b:1"]],
   ];
   for (const [parts, expected] of cases) {
-    const troubles = troublesIn(Object({ ...CALM, ...parts }), NOW);
+    const troubles = alertsIn(Object({ ...CALM, ...parts }), NOW);
     assert.deepEqual(troubles.map(({ title, subject }) => `${title}: ${subject}`), expected);
   }
 });
@@ -83,7 +83,7 @@ test("the node with the longest delay comes first on the first screen", () => {
   const nodes = [600, 700, 4_000].map((loopDelayMs, at) => (
     { addr: `a:${at}`, state: "alive", findings: { process: { loopDelayMs } } }
   ));
-  const troubles = troublesIn(Object({ ...CALM, nodes }), NOW);
+  const troubles = alertsIn(Object({ ...CALM, nodes }), NOW);
   assert.deepEqual(troubles.map(({ subject }) => subject), ["a:2", "a:1", "a:0"]);
 });
 
@@ -95,7 +95,7 @@ test("the label of a run leads to its timeline, unless its id was shortened", ()
     'workflow-pay("aaa…)': undefined,
     'cart("a")': undefined,
   };
-  for (const [label, key] of Object.entries(cases)) assert.equal(placeOfRun(label)?.key, key);
+  for (const [label, key] of Object.entries(cases)) assert.equal(locationOfRun(label)?.key, key);
 });
 
 test("one short block puts no empty list of blocked loops on the page", async () => {

@@ -5,7 +5,7 @@ import { hostOf, runningNodes } from "../../lib/actors/system/services/service_h
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
-import { attachSideWork } from "../../lib/services/entity/workflow_support.ts";
+import { attachBackgroundWork } from "../../lib/services/entity/workflow_support.ts";
 import { test } from "../harness.ts";
 import { Box, code, KEYS, pause, Rig } from "./rig.ts";
 
@@ -40,11 +40,11 @@ for (
   });
 }
 
-test("entity: side work that the last call begins after a move is ended, and the key moves", async () => {
+test("entity: background work that the last call begins after a move is ended, and the key moves", async () => {
   class Worker extends Box {
     isBusy = false;
     onStart() {
-      attachSideWork(this);
+      attachBackgroundWork(this);
     }
     finish() {
       if (!this.isBusy) return undefined;

@@ -59,7 +59,7 @@ import type { Deaths } from "./views/member_log.ts";
 import { ReachWarnings } from "./views/reach_warnings.ts";
 import { ViewDriver } from "./views/view_driver.ts";
 import { VisitorView } from "./views/visitor_view.ts";
-import type { Entrances } from "./visiting/informant_search.ts";
+import type { Entrances } from "./visiting/contact_search.ts";
 import { VisitorPolling } from "./visiting/visitor_polling.ts";
 
 /** How many names a shutdown withdraws between two clock readings. */

@@ -6,7 +6,7 @@
  */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
-import { Line, type Place } from "../../base/platform/line.ts";
+import { LinkedQueue, type LinkedQueueNode } from "../../base/platform/linked_queue.ts";
 import type { HeldMember } from "./held_member.ts";
 
 /** A running actor of a pool. */
@@ -31,7 +31,7 @@ export interface PoolMember {
 /** A call or an item that waits for a member. */
 export interface WaitingCall {
   /** Where it waits. {@link CallQueue.wait} sets it. */
-  place: Place<WaitingCall> | undefined;
+  place: LinkedQueueNode<WaitingCall> | undefined;
   /** The member that its caller holds, if that is an item of `$map`. */
   readonly held: HeldMember | undefined;
   /** Takes the member, and later returns it with {@link CallQueue.release}. It must not throw. */
@@ -47,8 +47,8 @@ export class CallQueue {
   /** Where the search for a free member begins, so that idle members are used in rotation. */
   #position = 0;
   /** Calls that are repeated because their member was lost. They are served first. */
-  readonly #repeated = new Line<WaitingCall>();
-  readonly #fresh = new Line<WaitingCall>();
+  readonly #repeated = new LinkedQueue<WaitingCall>();
+  readonly #fresh = new LinkedQueue<WaitingCall>();
   /** For each member, the loops that hold it and whose items have waiting calls. */
   readonly #holders = new Map<PoolMember, Set<HeldMember>>();
   /** Those of these members that may have gained room since `#lend` has looked at them. */

@@ -20,7 +20,7 @@ import type { AnyProxy } from "../actor/classes/proxy.ts";
 import { captureSender, resumeCall } from "../actor/current_call.ts";
 import { asError, PulsingRuntimeError } from "../../base/errors.ts";
 import { type AsyncValues, captureValues } from "../../base/platform/async_scope.ts";
-import { Line } from "../../base/platform/line.ts";
+import { LinkedQueue } from "../../base/platform/linked_queue.ts";
 import { HeldMember, heldMemberOf } from "./held_member.ts";
 import { ItemTarget } from "./item_target.ts";
 import type { RunningPool } from "./running_pool.ts";
@@ -82,7 +82,7 @@ class MapRun<I, R> {
   readonly #cancel = callGroup();
   readonly #callOptions: CallOptions;
   readonly #iterator: Iterator<I> | AsyncIterator<I>;
-  readonly #waiting = new Line<WaitingCall>();
+  readonly #waiting = new LinkedQueue<WaitingCall>();
   /** The results that the loop has not taken yet, by their position in its output. */
   readonly #results = new Map<number, { readonly result: Awaited<R> }>();
   #source: "idle" | "reading" | "ended" = "idle";

@@ -1,4 +1,4 @@
-/** Decides on which nodes the members of an actor pool start. `roster.ts` carries out the plan. */
+/** Decides on which nodes the members of an actor pool start. `pool_supervisor.ts` carries out the plan. */
 
 import type { NodeId } from "../../base/address.ts";
 

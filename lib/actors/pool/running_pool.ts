@@ -1,5 +1,5 @@
 /**
- * One actor pool from its start to its end. It owns the `Roster`, which keeps the members running,
+ * One actor pool from its start to its end. It owns the `PoolSupervisor`, which keeps the members running,
  * and the `CallQueue`, which assigns calls to them. All proxies of the pool share it.
  *
  * @module
@@ -16,7 +16,7 @@ import { isPython } from "../system/placement/placed_class.ts";
 import type { Placement, PlacementParts } from "../system/placement/placement.ts";
 import { asOneWait, untilAborted } from "../system/services/waiting.ts";
 import type { PoolSettings } from "./pool_settings.ts";
-import { Roster } from "./roster.ts";
+import { PoolSupervisor } from "./pool_supervisor.ts";
 import { CallQueue, type PoolMember } from "./call_queue.ts";
 import { StuckMembers } from "./stuck_members.ts";
 
@@ -27,7 +27,7 @@ export class RunningPool {
   /** The name of the pool in error messages. */
   readonly label: string;
   readonly queue: CallQueue;
-  readonly roster: Roster;
+  readonly roster: PoolSupervisor;
   /** The error of new calls and items, from the moment that the pool is told to end. */
   refusal: Error | undefined = undefined;
   readonly #stuck: StuckMembers;
@@ -43,7 +43,7 @@ export class RunningPool {
     this.settings = settings;
     this.label = `pool ${settings.id} of ${settings.className}`;
     this.queue = new CallQueue(settings.callsPerMember);
-    this.roster = new Roster(placement, settings, this.queue);
+    this.roster = new PoolSupervisor(placement, settings, this.queue);
     this.#stuck = new StuckMembers(this.parts.node.clock, settings, this.queue, this.roster);
     this.#systemEnded = systemEnded;
   }

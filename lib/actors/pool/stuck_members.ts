@@ -19,18 +19,18 @@ import type { Clock, Timer } from "../../base/platform/clock.ts";
 import { isInWorker } from "../system/placement/node_choice.ts";
 import type { CallQueue, PoolMember } from "./call_queue.ts";
 import type { PoolSettings } from "./pool_settings.ts";
-import type { Roster } from "./roster.ts";
+import type { PoolSupervisor } from "./pool_supervisor.ts";
 
 /** Probes the members of one pool. */
 export class StuckMembers {
   readonly #clock: Clock;
   readonly #settings: PoolSettings;
   readonly #queue: CallQueue;
-  readonly #roster: Roster;
+  readonly #roster: PoolSupervisor;
   /** For each member whose time to answer is running. */
   readonly #timers = new Map<PoolMember, Timer>();
 
-  constructor(clock: Clock, settings: PoolSettings, queue: CallQueue, roster: Roster) {
+  constructor(clock: Clock, settings: PoolSettings, queue: CallQueue, roster: PoolSupervisor) {
     this.#clock = clock;
     this.#settings = settings;
     this.#queue = queue;

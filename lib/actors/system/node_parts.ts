@@ -31,7 +31,7 @@ import { Placement } from "./placement/placement.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
-import { NameKeeper } from "./unique/name_keeper.ts";
+import { UniqueNameResponder } from "./unique/unique_name_responder.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
 import { inRoom } from "../../base/platform/logger.ts";
@@ -98,7 +98,7 @@ export class NodeParts<N extends Network = Network> {
     this.spawning = spawning;
     const members = () => this.cluster.members();
     const end: ObservedNode["end"] = (actorId, mode) => this.ending.endOwn(actorId, mode);
-    const names = new NameKeeper(node, () => this.cluster);
+    const names = new UniqueNameResponder(node, () => this.cluster);
     const changeHolds: ObservedNode["changeHolds"] = async (change) =>
       await (await holdCode.load()).changeOwnHolds(this.services, change);
     // The uptime begins here.

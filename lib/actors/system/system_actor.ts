@@ -21,7 +21,7 @@ import type { Spawning } from "./spawning.ts";
 import { classNames } from "./placement/placed_class.ts";
 import { poolPlaceOf } from "./placement/pool_membership.ts";
 import { type SpawnRequest, spawnRequested } from "./placement/spawn_requests.ts";
-import type { NameKeeper, NameState } from "./unique/name_keeper.ts";
+import type { NameState, UniqueNameResponder } from "./unique/unique_name_responder.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import type { ActorStatus, NodeMetrics, NodeReport, ReportQuery } from "./node_report.ts";
 
@@ -253,7 +253,7 @@ export interface ObservedParts {
   readonly node: LocalNode;
   readonly spawning: Spawning;
   readonly threads: OtherThreads;
-  readonly names: NameKeeper;
+  readonly names: UniqueNameResponder;
   readonly end: ObservedNode["end"];
   readonly changeHolds: ObservedNode["changeHolds"];
   monitor(): Promise<{ report(query: ReportQuery): NodeReport; cancel(id: string): boolean }>;

@@ -18,7 +18,7 @@ import { runningGap } from "../../operations/queries/causes.ts";
 import { age, bytes, sum } from "../../operations/queries/number_formats.ts";
 import { coreOf, findNode } from "../../operations/queries/node_lookup.ts";
 import { gapIn } from "../../operations/queries/snapshot.ts";
-import { Survey } from "../../operations/queries/survey.ts";
+import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
 import { sleep } from "../../base/platform/clock.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { Command, Invocation } from "../command.ts";
@@ -26,7 +26,7 @@ import { CommandError } from "../exit_codes.ts";
 import { ACTOR_COLUMNS, ACTOR_RATES, figure } from "../text/cluster_tables.ts";
 import { toned } from "../text/style.ts";
 import { type Column, table } from "../text/table.ts";
-import { errorLines } from "../text/trouble_lines.ts";
+import { errorLines } from "../text/alert_lines.ts";
 
 /** The orders that need no measuring. */
 const PLAIN_SORTS: readonly ActorSort[] = ["name", "mailbox", "inFlight", "restarts"];
@@ -132,7 +132,7 @@ async function measured(
   const nodeId = node && findNode(system, node);
   const actors = Math.min(args.integer("limit", Infinity), MOST_MEASURED);
   const query = { sort, match, actors, runtime: args.has("all") };
-  const survey = new Survey(system, { query, nodeId, timeoutMs, signal });
+  const survey = new ClusterPoller(system, { query, nodeId, timeoutMs, signal });
   await survey.complete(); // the nodes start to measure
   await sleep(clock, MEASURE_MS, signal);
   const snapshot = await survey.complete();

@@ -10,7 +10,7 @@ import { cancelRunning, runnerName, runningGap } from "../../operations/queries/
 import { findNode } from "../../operations/queries/node_lookup.ts";
 import { age, count, duration } from "../../operations/queries/number_formats.ts";
 import { gapIn, type Located } from "../../operations/queries/snapshot.ts";
-import { Survey } from "../../operations/queries/survey.ts";
+import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { RunningReport } from "../../actors/system/diagnostic_reports.ts";
 import type { Command, Invocation } from "../command.ts";
@@ -89,7 +89,7 @@ async function list(system: ActorSystem, invocation: Invocation): Promise<Outcom
   const limit = args.integer("limit", 50, 1, 1_000);
   const query = { match, running: limit, folded: !args.has("each"), runtime: args.has("all") };
   const nodeId = node && findNode(system, node);
-  const snapshot = await new Survey(system, { query, nodeId, timeoutMs, signal }).complete();
+  const snapshot = await new ClusterPoller(system, { query, nodeId, timeoutMs, signal }).complete();
   const { running, runningCount } = snapshot;
   const asked = {
     ...snapshot,

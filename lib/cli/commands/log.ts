@@ -7,12 +7,12 @@
 
 import { counted } from "../../operations/queries/number_formats.ts";
 import { gapIn, type Located, type Snapshot } from "../../operations/queries/snapshot.ts";
-import { Survey } from "../../operations/queries/survey.ts";
+import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
 import type { WarningReport } from "../../actors/system/node_report.ts";
 import type { Visitor } from "../../actors/system/visitor.ts";
 import { sleep } from "../../base/platform/clock.ts";
 import type { Command, Invocation } from "../command.ts";
-import { logLine } from "../text/trouble_lines.ts";
+import { logLine } from "../text/alert_lines.ts";
 
 /** How many printed entries `--follow` remembers. Nodes report far fewer. */
 const REMEMBERED = 10_000;
@@ -41,7 +41,7 @@ export const log: Command = {
     const { args, output, terminal: { signal }, timeoutMs, visit } = invocation;
     const intervalMs = args.durationMs("interval", 0) || undefined;
     await using visitor = await visit();
-    const survey = new Survey(visitor.system, { intervalMs, timeoutMs, signal });
+    const survey = new ClusterPoller(visitor.system, { intervalMs, timeoutMs, signal });
     const snapshot = await survey.complete();
     const printed = await print(snapshot.warnings, invocation);
     if (printed === 0 && !output.isJson) output.note("No warnings.");
@@ -56,7 +56,7 @@ export const log: Command = {
 };
 
 async function follow(
-  { visitor, survey, snapshot }: { visitor: Visitor; survey: Survey; snapshot: Snapshot },
+  { visitor, survey, snapshot }: { visitor: Visitor; survey: ClusterPoller; snapshot: Snapshot },
   invocation: Invocation,
 ): Promise<void> {
   const { output, terminal: { clock, signal } } = invocation;

@@ -18,7 +18,7 @@ import {
   queueFailure,
 } from "../../operations/queries/queue_queries.ts";
 import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
-import { Survey } from "../../operations/queries/survey.ts";
+import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { within } from "../../actors/system/services/waiting.ts";
 import { misused } from "../arguments.ts";
@@ -92,7 +92,7 @@ export const queue: Command = {
     if (live !== undefined && args.has("storage")) throw needsRunningApp(live);
     await using visitor = await visit({ kind: "read", queues: (names) => wanted(names, name) });
     const { system } = visitor;
-    const snapshot = await new Survey(system, { query: allNames(name), timeoutMs, signal })
+    const snapshot = await new ClusterPoller(system, { query: allNames(name), timeoutMs, signal })
       .complete();
     if (action === undefined) output.note(gapIn(snapshot));
     if (name === undefined) {

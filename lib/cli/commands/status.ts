@@ -9,15 +9,15 @@ import { labelsText } from "../../actors/link/handshake/labels.ts";
 import { runningGap } from "../../operations/queries/causes.ts";
 import { heldWork } from "../../operations/queries/holds.ts";
 import type { NodeRow, Snapshot } from "../../operations/queries/snapshot.ts";
-import { Survey } from "../../operations/queries/survey.ts";
-import { TROUBLE_QUERY, troublesIn, uncheckedIn } from "../../operations/queries/troubles.ts";
+import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
+import { ALERT_QUERY, alertsIn, uncheckedIn } from "../../operations/queries/alerts.ts";
 import { sleep } from "../../base/platform/clock.ts";
 import type { Command } from "../command.ts";
 import { STORAGE_FLAG } from "../storage_flag.ts";
 import { alarm, headline, NODE_COLUMNS } from "../text/cluster_tables.ts";
 import { cut, toned, wrap } from "../text/style.ts";
 import { type Column, table } from "../text/table.ts";
-import { attentionLines } from "../text/trouble_lines.ts";
+import { attentionLines } from "../text/alert_lines.ts";
 import { storedStatus } from "./stored_status.ts";
 
 /** How long the nodes measure their calls. */
@@ -58,8 +58,8 @@ export const status: Command = {
     if (args.has("storage")) return await storedStatus(invocation);
     const expected = args.integer("expect", 0);
     await using visitor = await visit();
-    const query = expected > 0 ? {} : TROUBLE_QUERY;
-    const survey = new Survey(visitor.system, { query, timeoutMs, signal });
+    const query = expected > 0 ? {} : ALERT_QUERY;
+    const survey = new ClusterPoller(visitor.system, { query, timeoutMs, signal });
     let snapshot = await survey.complete();
     if (expected === 0) {
       // Rates need a second round. A node that has not answered would double the wait.
@@ -68,7 +68,7 @@ export const status: Command = {
     }
     const { nodes, deaths, blocks } = snapshot;
     const now = clock.wallTime();
-    const troubles = [...heldWork(snapshot, now), ...troublesIn(snapshot, now)];
+    const troubles = [...heldWork(snapshot, now), ...alertsIn(snapshot, now)];
     const problems = problemsOf(snapshot, expected, now);
     const isHealthy = problems.length === 0;
     const json = { isHealthy, problems, nodes: nodes.map(nodeJson), troubles, deaths, blocks };

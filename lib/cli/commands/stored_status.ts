@@ -11,8 +11,8 @@ import { troubleOfHold, UNFINISHED_RESTORE } from "../../operations/queries/hold
 import { counted, sum } from "../../operations/queries/number_formats.ts";
 import { allNames } from "../../operations/queries/queue_queries.ts";
 import { RUN_STATES, type RunTally, tallyRuns } from "../../operations/queries/run_lists.ts";
-import { Survey } from "../../operations/queries/survey.ts";
-import { failedJobs, type Trouble } from "../../operations/queries/troubles.ts";
+import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
+import { type Alert, failedJobs } from "../../operations/queries/alerts.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import { misused } from "../arguments.ts";
@@ -20,7 +20,7 @@ import type { CommandVisitor, Invocation } from "../command.ts";
 import { hashedQueuesNote } from "../storage_flag.ts";
 import { figure, queueTable } from "../text/cluster_tables.ts";
 import { type Column, table } from "../text/table.ts";
-import { attentionLines } from "../text/trouble_lines.ts";
+import { attentionLines } from "../text/alert_lines.ts";
 import type { HoldList } from "../../base/contracts/holds.ts";
 import { NO_HOLDS } from "../../actors/system/holds/hold_list.ts";
 
@@ -49,7 +49,8 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
     const name = one.slice(WORKFLOW_PREFIX.length);
     workflows.push({ name, ...await tallyRuns(system, name, signal) });
   }
-  const snapshot = await new Survey(system, { query: allNames(), timeoutMs, signal }).complete();
+  const snapshot = await new ClusterPoller(system, { query: allNames(), timeoutMs, signal })
+    .complete();
   const { queues } = snapshot;
   const held = await heldIn(visitor, clock.wallTime());
   const troubles = [...held, ...failedJobs(snapshot), ...workflows.flatMap(troublesOf)];
@@ -73,13 +74,13 @@ export async function storedHolds({ system, stored }: CommandVisitor): Promise<H
   return await readHolds(hostOf(system), stored.storage);
 }
 
-async function heldIn(visitor: CommandVisitor, now: number): Promise<Trouble[]> {
+async function heldIn(visitor: CommandVisitor, now: number): Promise<Alert[]> {
   const { holds, restore } = await storedHolds(visitor);
   if (restore !== undefined) return [UNFINISHED_RESTORE];
   return holds.map((hold) => troubleOfHold(hold, now));
 }
 
-function troublesOf({ name, counts: { failed }, paused }: WorkflowRow): Trouble[] {
+function troublesOf({ name, counts: { failed }, paused }: WorkflowRow): Alert[] {
   const kinds = [
     { title: "Failed runs", kind: "failed", runs: failed },
     { title: "Paused runs", kind: "paused", runs: paused },

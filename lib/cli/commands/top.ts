@@ -9,7 +9,7 @@ import { ACTOR_SORTS, type ActorSort } from "../../operations/queries/actor_rows
 import { runningGap } from "../../operations/queries/causes.ts";
 import { omittedIn } from "../../operations/queries/queue_queries.ts";
 import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
-import { Survey } from "../../operations/queries/survey.ts";
+import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
 import { sleep } from "../../base/platform/clock.ts";
 import type { Command, Invocation } from "../command.ts";
 import { Screen } from "../screen.ts";
@@ -113,8 +113,8 @@ function surveyOf(
   { system }: Visitor,
   sort: ActorSort,
   { args, words: [match = ""], terminal, timeoutMs }: Invocation,
-): Survey {
-  return new Survey(system, {
+): ClusterPoller {
+  return new ClusterPoller(system, {
     query: { sort, match, actors: args.integer("limit", 50, 1, 1_000), runtime: args.has("all") },
     intervalMs: args.durationMs("interval", 0) || undefined,
     timeoutMs,

@@ -7,7 +7,7 @@
 import { counted } from "../../operations/queries/number_formats.ts";
 import { allNames, omittedIn } from "../../operations/queries/queue_queries.ts";
 import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
-import { Survey } from "../../operations/queries/survey.ts";
+import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { Command, Invocation } from "../command.ts";
 import { CommandError, type Outcome } from "../exit_codes.ts";
@@ -56,7 +56,8 @@ async function list(
   system: ActorSystem,
   { output, timeoutMs, terminal: { signal } }: Invocation,
 ): Promise<void> {
-  const snapshot = await new Survey(system, { query: allNames(), timeoutMs, signal }).complete();
+  const snapshot = await new ClusterPoller(system, { query: allNames(), timeoutMs, signal })
+    .complete();
   const { topics } = snapshot;
   await output.result(
     topics,

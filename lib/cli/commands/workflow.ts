@@ -23,7 +23,7 @@ import {
 } from "../../operations/queries/run_steering.ts";
 import { readTree } from "../../operations/queries/run_tree.ts";
 import { inspectRun, readOutline } from "../../operations/queries/run_values.ts";
-import { Survey } from "../../operations/queries/survey.ts";
+import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
 import {
   findWorkflow,
   type Stateful,
@@ -146,7 +146,7 @@ export const workflow: Command = {
       const unreadable: Error[] = [];
       const [workflows, snapshot] = await Promise.all([
         workflowRows(system, { timeoutMs, signal, unreadable }),
-        new Survey(system, { timeoutMs, signal }).complete(),
+        new ClusterPoller(system, { timeoutMs, signal }).complete(),
       ]);
       // `countPaused` gives up after a while, and the nodes' own numbers are used instead. With
       // `--storage` there are no such numbers, so all runs are read.
@@ -251,7 +251,10 @@ async function holdOf(found: Found, runs: readonly Stateful[]): Promise<string |
   if (visitor.stored) {
     return holdOfRuns(name, { holds: (await storedHolds(visitor)).holds, processes: [] });
   }
-  return holdOfRuns(name, knownHolds(await new Survey(system, { timeoutMs, signal }).complete()));
+  return holdOfRuns(
+    name,
+    knownHolds(await new ClusterPoller(system, { timeoutMs, signal }).complete()),
+  );
 }
 
 async function send(found: Found): Promise<void> {

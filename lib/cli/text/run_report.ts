@@ -7,11 +7,7 @@
 
 import { bytes, count, counted } from "../../operations/queries/number_formats.ts";
 import { preview, shortened, wholeText } from "../../operations/queries/plain_value.ts";
-import {
-  type Passage,
-  passagesOfRun,
-  passagesOfSteps,
-} from "../../operations/queries/run_passages.ts";
+import { type RunText, textsOfRun, textsOfSteps } from "../../operations/queries/run_texts.ts";
 import {
   spentBy,
   tokensText,
@@ -80,7 +76,7 @@ export function runReport(status: InspectedRun, options: ReportOptions): Line[] 
     ...error === undefined ? [] : [errorLine(error)],
     ...paused === undefined ? [] : [[toned("bad", pauseText(paused, now))]],
     ...remarks.flatMap((remark) => remark ? [[toned("warn", remark)]] : []),
-    ...passagesOfRun(status).flatMap((passage) => passageLines(passage, options)),
+    ...textsOfRun(status).flatMap((passage) => passageLines(passage, options)),
     ...total === undefined ? [] : [[`Tokens: ${total}`]],
     ...spenders.length === 0 ? [] : [[`Most tokens: ${spenders.join(", ")}`]],
     ...steps.length === 0 ? [] : [[], ...stepLines(status, options)],
@@ -113,8 +109,8 @@ function stepLines(status: InspectedRun, options: ReportOptions): Line[] {
     return { ...step, state, paused, label };
   });
   const [titles = [], ...rows] = table(columns, cells, width);
-  const isNew = ({ kind, value }: Passage) => kind !== "stack" || value !== status.stack;
-  const passages = passagesOfSteps(status).map((all) => all.filter(isNew));
+  const isNew = ({ kind, value }: RunText) => kind !== "stack" || value !== status.stack;
+  const passages = textsOfSteps(status).map((all) => all.filter(isNew));
   const lines = status.steps.flatMap((step, at): Line[] => {
     const branch = branchAt(tree, step.step);
     const outlook = outlookOf(status, step, now);
@@ -136,7 +132,7 @@ function errorLine(message: string): Line {
 }
 
 /** A bar marks the further lines of a text, so that none can pass for a line of the report. */
-function passageLines(passage: Passage, options: ReportOptions): Line[] {
+function passageLines(passage: RunText, options: ReportOptions): Line[] {
   const tone = passage.kind === "data" || passage.kind === "reasoning" ? "dim" : undefined;
   const lines = textOf(passage, options).replaceAll("\t", INDENT).split(/\r?\n/);
   return lines.map((
@@ -145,7 +141,7 @@ function passageLines(passage: Passage, options: ReportOptions): Line[] {
   ) => [at === 0 ? `${passage.title}: ` : toned("dim", "│ "), toned(tone, line)]);
 }
 
-function textOf({ kind, title, value, unreadBytes }: Passage, options: ReportOptions): string {
+function textOf({ kind, title, value, unreadBytes }: RunText, options: ReportOptions): string {
   if (unreadBytes) return `${bytes(unreadBytes)}, which --full shows`;
   if (options.isFull || kind === "request" || kind === "stack") return wholeText(value);
   if (kind !== "data") return shortened(wholeText(value).trim(), MAX_TEXT_LENGTH);

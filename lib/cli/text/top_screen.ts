@@ -15,7 +15,7 @@ import {
 } from "./cluster_tables.ts";
 import { cut, type Line, toned } from "./style.ts";
 import { table } from "./table.ts";
-import { errorLines, troubleLines } from "./trouble_lines.ts";
+import { errorLines, troubleLines } from "./alert_lines.ts";
 
 /** What a frame shows. */
 export interface TopState {

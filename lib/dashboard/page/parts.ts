@@ -1,7 +1,7 @@
 /** The HTML building blocks of the dashboard's views, such as tables, cards, buttons and links. */
 
 import { count } from "../../operations/queries/number_formats.ts";
-import { linkTo, type Place } from "../place.ts";
+import { linkTo, type ViewLocation } from "../view_location.ts";
 import type { SteeringCommand } from "../steering.ts";
 import { type Html, markup, type Part } from "./html.ts";
 
@@ -90,7 +90,7 @@ export function button(text: string, command: SteeringCommand, question?: string
     data-question="${question}" class="${question !== undefined && "danger"}">${text}</button>`;
 }
 
-export function link(place: Partial<Place>, text: Part): Html {
+export function link(place: Partial<ViewLocation>, text: Part): Html {
   return markup`<a href="${linkTo(place)}">${text}</a>`;
 }
 
@@ -100,7 +100,7 @@ export function time(at: number): Html {
 }
 
 /** An input that changes one field of the place while the viewer types. */
-export function search(place: Place, field: "name" | "key" | "prefix", label: string): Html {
+export function search(place: ViewLocation, field: "name" | "key" | "prefix", label: string): Html {
   return markup`<input type="search" name="${field}" value="${place[field]}" placeholder="${label}"
     aria-label="${label}" autocomplete="off" autocapitalize="off" spellcheck="false">`;
 }

@@ -7,7 +7,7 @@
 
 import { count } from "../../operations/queries/number_formats.ts";
 import { gapIn, STATE_TONES, stateCounts } from "../../operations/queries/snapshot.ts";
-import { linkTo, TABS } from "../place.ts";
+import { linkTo, TABS } from "../view_location.ts";
 import type { Scene } from "../view.ts";
 import { holdBanner } from "./holds.ts";
 import { type Html, markup } from "./html.ts";

@@ -17,7 +17,7 @@ import { count, duration, percent, shortId } from "../../operations/queries/numb
 import { HOT } from "../../actors/system/telemetry/actor_load.ts";
 import { markup } from "../page/html.ts";
 import { card, type Column, figure, link, search, table, time, toned } from "../page/parts.ts";
-import type { Place } from "../place.ts";
+import type { ViewLocation } from "../view_location.ts";
 import type { View } from "../view.ts";
 
 export const actors: View = {
@@ -46,7 +46,7 @@ export const actors: View = {
 };
 
 /** @param place If it is given, the titles are links that sort. */
-export function actorColumns(place?: Place): readonly Column<ActorRow>[] {
+export function actorColumns(place?: ViewLocation): readonly Column<ActorRow>[] {
   const title = (text: string, sort: ActorSort) =>
     place
       ? link({ ...place, sort }, place.sort === sort ? toned("accent", `${text} ↓`) : text)

@@ -1,6 +1,6 @@
 /** The views (screens) of the dashboard, by their names in the URL. */
 
-import type { Place } from "../place.ts";
+import type { ViewLocation } from "../view_location.ts";
 import type { View } from "../view.ts";
 import { actor } from "./actor.ts";
 import { actors } from "./actors.ts";
@@ -12,7 +12,7 @@ import { overview } from "./overview.ts";
 import { queues } from "./queues.ts";
 import { workflows } from "./workflows.ts";
 
-export const VIEWS: Readonly<Record<Place["view"], View>> = {
+export const VIEWS: Readonly<Record<ViewLocation["view"], View>> = {
   overview,
   actors,
   actor,

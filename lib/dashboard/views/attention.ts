@@ -6,11 +6,11 @@
  */
 
 import { count } from "../../operations/queries/number_formats.ts";
-import { type Trouble, troublesIn, uncheckedIn } from "../../operations/queries/troubles.ts";
+import { type Alert, alertsIn, uncheckedIn } from "../../operations/queries/alerts.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
 import { markup, type Part } from "../page/html.ts";
 import { card, link, note, toned } from "../page/parts.ts";
-import { linkTo, type Place, placeOfRun } from "../place.ts";
+import { linkTo, locationOfRun, type ViewLocation } from "../view_location.ts";
 import type { Scene } from "../view.ts";
 
 /** The most problems of one kind that are shown, so that the others stay on the screen. */
@@ -18,13 +18,13 @@ const SHOWN_OF_A_KIND = 2;
 
 /** The list of problems, or `false` if there are none and everything was checked. */
 export function attention({ snapshot, system, place }: Scene): Part {
-  const troubles = troublesIn(snapshot, hostOf(system).clock.wallTime());
+  const troubles = alertsIn(snapshot, hostOf(system).clock.wallTime());
   const unchecked = uncheckedIn(snapshot);
   if (troubles.length === 0 && unchecked === undefined) return false;
   const shown = [...Map.groupBy(troubles, ({ title }) => title).values()]
     .flatMap((all) => place.state === "all" ? all : all.slice(0, SHOWN_OF_A_KIND));
   const rows = shown.map(({ title, tone, subject, text, addr, lead }) =>
-    markup`<a class="trouble" href="${linkTo(placeOf(lead))}">
+    markup`<a class="trouble" href="${linkTo(locationOf(lead))}">
       <span>${toned(`pill ${tone}`, title)}</span><b>${subject}</b>
       <span class="prose">${text}</span><span class="dim">${addr}</span></a>`
   );
@@ -36,11 +36,11 @@ export function attention({ snapshot, system, place }: Scene): Part {
   ]);
 }
 
-function placeOf(lead: Trouble["lead"]): Partial<Place> {
+function locationOf(lead: Alert["lead"]): Partial<ViewLocation> {
   if (lead.kind === "log") return { view: "log" };
   if (lead.kind === "jobs") return { view: "queues", name: lead.queue, key: lead.group };
   if (lead.kind === "limited") return { view: "workflows", name: lead.workflow, state: "running" };
   if ("workflow" in lead) return { view: "workflows", name: lead.workflow, state: lead.kind };
-  const run = lead.kind === "step" && placeOfRun(lead.actor);
+  const run = lead.kind === "step" && locationOfRun(lead.actor);
   return run || { view: lead.kind === "actor" ? "actor" : "calls", name: lead.actor };
 }

@@ -9,10 +9,10 @@ import { actorName } from "../../operations/queries/actor_rows.ts";
 import { runnerName, runningGap } from "../../operations/queries/causes.ts";
 import { age, count, counted, duration } from "../../operations/queries/number_formats.ts";
 import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
-import { LONG_MS } from "../../operations/queries/troubles.ts";
+import { LONG_MS } from "../../operations/queries/alerts.ts";
 import { markup, type Part } from "../page/html.ts";
 import { button, card, type Column, link, note, search, table, toned } from "../page/parts.ts";
-import { type Place, placeOfRun } from "../place.ts";
+import { locationOfRun, type ViewLocation } from "../view_location.ts";
 import type { Scene, View } from "../view.ts";
 
 type Running = Snapshot["running"][number];
@@ -74,7 +74,7 @@ export function runningTable(
   return table(columns, rows, none, ({ id }) => `running ${id}`);
 }
 
-function subject(one: Running, place: Place): Part {
+function subject(one: Running, place: ViewLocation): Part {
   const { kind, actor, method, alike, detail, isCancelled, waitsFor, caller, user, addr } = one;
   const hidden = [
     `${kind} on ${addr}`,
@@ -96,14 +96,14 @@ function subject(one: Running, place: Place): Part {
 }
 
 /** The view of a running call's actor, queue or run. */
-function homeOf({ kind, actor }: Running): Partial<Place> {
+function homeOf({ kind, actor }: Running): Partial<ViewLocation> {
   if (kind === "job") return { view: "queues", name: actor.slice("queue ".length) };
-  return placeOfRun(actor) ?? { view: "actor", name: actor };
+  return locationOfRun(actor) ?? { view: "actor", name: actor };
 }
 
 function cancelButton(
   { id, kind, actor, method, alike, isCancelled }: Running,
-  place: Place,
+  place: ViewLocation,
 ): Part {
   const isFolded = alike > 1 && place.state !== "all";
   const which = isFolded ? `the oldest of the ${counted(alike, kind)}` : `this ${kind}`;

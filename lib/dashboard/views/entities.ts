@@ -36,7 +36,7 @@ import {
   toned,
   verbatim,
 } from "../page/parts.ts";
-import type { Place } from "../place.ts";
+import type { ViewLocation } from "../view_location.ts";
 import type { Scene, View } from "../view.ts";
 
 const MAX_STATE_LENGTH = 50_000;
@@ -137,7 +137,7 @@ async function storedCards(
   return markup`${state}${cards}`;
 }
 
-function collectionCard(place: Place, collection: ShownCollection): Html {
+function collectionCard(place: ViewLocation, collection: ShownCollection): Html {
   const { name, kind, first, items, next, error } = collection;
   const isList = kind === "list";
   const idOf = ({ key }: Item) => encodeURIComponent(JSON.stringify([name, key]));

@@ -16,7 +16,7 @@ import { hostOf } from "../../actors/system/services/service_host.ts";
 import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { button, card, empty, link, note, time, toned, verbatim } from "../page/parts.ts";
-import type { Place } from "../place.ts";
+import type { ViewLocation } from "../view_location.ts";
 import type { Scene } from "../view.ts";
 
 const PAGE_JOBS = 20;
@@ -87,7 +87,7 @@ async function nextJobs({ system, place }: Scene): Promise<DeadJob<unknown>[]> {
   return await dead.list({ limit: PAGE_JOBS + 1, order: "newest", after: lastSeen(place), signal });
 }
 
-function lastSeen({ after, key: group }: Place): DeadJobPlace | undefined {
+function lastSeen({ after, key: group }: ViewLocation): DeadJobPlace | undefined {
   const [failedAt = NaN, bucketId = NaN, offset = NaN] = after.split(".").map(Number);
   return Number.isFinite(failedAt + bucketId + offset)
     ? { failedAt, bucketId, offset, group }

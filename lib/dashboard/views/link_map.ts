@@ -9,7 +9,7 @@ import { count } from "../../operations/queries/number_formats.ts";
 import { type NodeRow, STATE_TONES } from "../../operations/queries/snapshot.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card } from "../page/parts.ts";
-import { linkTo } from "../place.ts";
+import { linkTo } from "../view_location.ts";
 
 /** The size of the picture, in the units of its `viewBox`. */
 const WIDTH = 340;

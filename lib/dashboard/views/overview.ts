@@ -22,7 +22,7 @@ import {
   type Totals,
   unhealthyFirst,
 } from "../../operations/queries/snapshot.ts";
-import { TROUBLE_QUERY } from "../../operations/queries/troubles.ts";
+import { ALERT_QUERY } from "../../operations/queries/alerts.ts";
 import { holdControl } from "../page/holds.ts";
 import { type Html, markup } from "../page/html.ts";
 import { card, type Column, figure, link, table, toned } from "../page/parts.ts";
@@ -71,7 +71,7 @@ const LABELS: Column<NodeRow> = {
 };
 
 export const overview: View = {
-  survey: () => ({ query: { ...TROUBLE_QUERY, links: true } }),
+  survey: () => ({ query: { ...ALERT_QUERY, links: true } }),
   render(scene) {
     const { nodes, actors, warnings } = scene.snapshot;
     const different = [...Map.groupBy(warnings, ({ message }) => message).values()].flatMap((

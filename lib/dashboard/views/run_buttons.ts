@@ -5,7 +5,7 @@
  * @module
  */
 
-import { requestOf } from "../../operations/queries/run_passages.ts";
+import { requestOf } from "../../operations/queries/run_texts.ts";
 import type { InspectedStep, Outline } from "../../operations/queries/run_values.ts";
 import { isOpenWait } from "../../operations/queries/workflow_queries.ts";
 import type { RunStatus } from "../../services/workflow/workflow_types.ts";

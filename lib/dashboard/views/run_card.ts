@@ -7,7 +7,7 @@
 
 import { parseKey } from "../../operations/queries/entity_queries.ts";
 import { count } from "../../operations/queries/number_formats.ts";
-import { passagesOfRun, passagesOfSteps } from "../../operations/queries/run_passages.ts";
+import { textsOfRun, textsOfSteps } from "../../operations/queries/run_texts.ts";
 import { spentBy, topSpenders, totalText } from "../../operations/queries/run_tokens.ts";
 import {
   blockedElsewhere,
@@ -30,12 +30,12 @@ import { workflow } from "../../services/workflow/workflow.ts";
 import type { WorkflowRun } from "../../services/workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { card, empty, link, note, time, toned } from "../page/parts.ts";
-import { type Place, placeOfStep } from "../place.ts";
+import { locationOfStep, type ViewLocation } from "../view_location.ts";
 import type { Scene } from "../view.ts";
 import { cancelButtons, retryButtons, stepAction } from "./run_buttons.ts";
 import { linkToRun, relatives } from "./run_family.ts";
 import { statePill } from "./run_list.ts";
-import { foldedPassages, titled, wholePassages } from "./run_passages.ts";
+import { foldedPassages, titled, wholePassages } from "./run_texts.ts";
 import { timeline } from "./run_timeline.ts";
 
 const PAGE_STEPS = 100;
@@ -78,7 +78,7 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
   const shown = { outline: { ...outline, steps: tree.steps }, steps, retries: scene.canSteer };
   const status = await inspectRun(run, shown);
   const now = hostOf(system).clock.wallTime();
-  const own = foldedPassages(passagesOfRun(status), placeOfStep(place, OWN_VALUES));
+  const own = foldedPassages(textsOfRun(status), locationOfStep(place, OWN_VALUES));
   const blocked = blockedElsewhere(status, tree).map((one) =>
     link({ ...place, after: String(tree.steps.indexOf(one)) }, stepLabel(one))
   );
@@ -105,22 +105,22 @@ async function wholeStep(scene: Scene, run: WorkflowRun, outline: Outline): Prom
   const { place } = scene;
   if (place.step === OWN_VALUES) {
     const status = await inspectRun(run, { outline, steps: [], whole: ["run"] });
-    return wholePassages(passagesOfRun(status), place);
+    return wholePassages(textsOfRun(status), place);
   }
   const steps = outline.steps.filter(({ step }) => step === place.step);
   if (steps.length === 0) return empty("The run has no such step.");
   const status = await inspectRun(run, { outline, steps, whole: ["steps"] });
-  const passages = wholePassages(passagesOfSteps(status).flat(), place);
+  const passages = wholePassages(textsOfSteps(status).flat(), place);
   const actions = status.steps.map((step) => stepAction(scene, status, step));
   return markup`${passages}<div class="passages">${actions}</div>`;
 }
 
-function tokenLines(place: Place, tree: RunTree): Part {
+function tokenLines(place: ViewLocation, tree: RunTree): Part {
   const total = totalText(tree);
   const spenders = topSpenders(tree).map((one) => {
     const name = isChild(one)
       ? linkToRun(one, one.step)
-      : link(placeOfStep(place, one.step), one.step);
+      : link(locationOfStep(place, one.step), one.step);
     return markup`<span class="spender">${name} ${count(spentBy(one))}</span>`;
   });
   return [
@@ -129,7 +129,7 @@ function tokenLines(place: Place, tree: RunTree): Part {
   ];
 }
 
-function pageLinks(place: Place, from: number, stepCount: number): Part {
+function pageLinks(place: ViewLocation, from: number, stepCount: number): Part {
   const to = Math.min(from + PAGE_STEPS, stepCount);
   const pageAt = (at: number | "", label: string) => link({ ...place, after: String(at) }, label);
   return note([

@@ -18,7 +18,7 @@ import { hostOf } from "../../actors/system/services/service_host.ts";
 import type { RunCounts, RunFilter, RunRow } from "../../services/workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { card, type Column, link, note, search, table, time, toned } from "../page/parts.ts";
-import { linkTo, type Place } from "../place.ts";
+import { linkTo, type ViewLocation } from "../view_location.ts";
 import type { Scene } from "../view.ts";
 
 /** The runs on one page. */
@@ -72,7 +72,7 @@ export function statePill(run: Stateful): Part {
 }
 
 /** Paused runs are among the waiting ones, and the index has no number for them. */
-function stateLinks(place: Place, counts: RunCounts | undefined): Html[] {
+function stateLinks(place: ViewLocation, counts: RunCounts | undefined): Html[] {
   return (["", ...RUN_STATES, "paused"] as const).map((state) => {
     const runs = state === "paused"
       ? undefined

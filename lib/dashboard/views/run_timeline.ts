@@ -13,19 +13,19 @@ import {
   timeTaken,
 } from "../../operations/queries/workflow_queries.ts";
 import { counted } from "../../operations/queries/number_formats.ts";
-import { passagesOfSteps } from "../../operations/queries/run_passages.ts";
+import { textsOfSteps } from "../../operations/queries/run_texts.ts";
 import { tokensText } from "../../operations/queries/run_tokens.ts";
 import { branchAt, isChild, type RunTree } from "../../operations/queries/run_tree.ts";
 import type { InspectedRun, InspectedStep } from "../../operations/queries/run_values.ts";
 import type { StepStatus } from "../../services/workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { toned } from "../page/parts.ts";
-import { placeOfStep } from "../place.ts";
+import { locationOfStep } from "../view_location.ts";
 import type { Scene } from "../view.ts";
 import { retryFromButton, stepAction } from "./run_buttons.ts";
 import { descendants, linkToRun } from "./run_family.ts";
 import { statePill } from "./run_list.ts";
-import { foldedPassages } from "./run_passages.ts";
+import { foldedPassages } from "./run_texts.ts";
 
 /** The most that one pause takes of the axis, relative to all the time in which steps ran. */
 const PAUSE_SHARE = 0.3;
@@ -43,14 +43,14 @@ export function timeline(
   { scene, tree, now }: { readonly scene: Scene; readonly tree: RunTree; readonly now: number },
 ): Html {
   const axis = axisOf(status.steps, now);
-  const passages = passagesOfSteps(status);
+  const passages = textsOfSteps(status);
   const requests = new Set(status.steps.map(({ request }) => request?.step));
   const rows = status.steps.map((step, at) => {
     if (requests.has(step.step) && step.state === "done") return false; // it would look approved
     const branch = branchAt(tree, step.step);
     const outlook = outlookOf(status, step, now);
     const content = [
-      foldedPassages(passages[at] ?? [], placeOfStep(scene.place, step.step)),
+      foldedPassages(passages[at] ?? [], locationOfStep(scene.place, step.step)),
       failuresOf(step).map((text) => markup`<p class="bad">${text}</p>`),
       branch && descendants(branch, now),
       outlook && markup`<p class="warn">${outlook}</p>`,

@@ -9,12 +9,12 @@ import type { Hold } from "../../base/contracts/holds.ts";
 import { covers, isTotal, subjectOf } from "../../actors/system/holds/hold_list.ts";
 import { ago } from "./number_formats.ts";
 import type { Snapshot } from "./snapshot.ts";
-import type { Trouble } from "./troubles.ts";
+import type { Alert } from "./alerts.ts";
 
 const HELD = { title: "Held", tone: "warn", lead: { kind: "log" } } as const;
 
 /** The entry that replaces the stored holds during a restore, when `resume` cannot lift them. */
-export const UNFINISHED_RESTORE: Trouble = {
+export const UNFINISHED_RESTORE: Alert = {
   title: "Unfinished restore",
   tone: "bad",
   subject: "all work is held",
@@ -44,7 +44,7 @@ export function heldProcessesIn({ nodes }: Snapshot): string[] {
 }
 
 /** The holds as entries for the list of what needs attention. */
-export function heldWork(snapshot: Snapshot, now: number): Trouble[] {
+export function heldWork(snapshot: Snapshot, now: number): Alert[] {
   const text = "has PULSING_HOLD, and starts nothing until it is restarted without it";
   const ofProcesses = heldProcessesIn(snapshot).map((subject) => ({ ...HELD, subject, text }));
   if (hasUnfinishedRestore(snapshot)) return [UNFINISHED_RESTORE, ...ofProcesses];
@@ -52,7 +52,7 @@ export function heldWork(snapshot: Snapshot, now: number): Trouble[] {
 }
 
 /** @param now Milliseconds since 1970. */
-export function troubleOfHold(hold: Hold, now: number): Trouble {
+export function troubleOfHold(hold: Hold, now: number): Alert {
   const began = ago(hold.since, now);
   const text = `The hold began ${began}. Nothing of it starts until "pulsing resume".`;
   return { ...HELD, subject: subjectOf(hold), text };

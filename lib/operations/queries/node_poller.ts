@@ -1,6 +1,6 @@
 /**
  * Polls one node for its diagnostic report, and merges each answer with the earlier ones. A
- * `Survey`, which feeds the command line and the live page, has one poller for each node.
+ * `ClusterPoller`, which feeds the command line and the live page, has one poller for each node.
  *
  * @module
  */
@@ -28,7 +28,7 @@ const LATER_SORTS: readonly ReportQuery["sort"][] = ["busy", "streams"];
 const TROUBLE_SORTS = ["errors", "mailbox"] as const;
 
 /** A report whose lists continue those before it. A node of version 0.1 fills only a few fields. */
-export interface Findings extends Partial<Omit<NodeReport, "actors">> {
+export interface PolledReport extends Partial<Omit<NodeReport, "actors">> {
   readonly actors: readonly ActorRow[];
   /** The cores that the process has used since the report before. */
   readonly cpu?: number | undefined;
@@ -37,7 +37,7 @@ export interface Findings extends Partial<Omit<NodeReport, "actors">> {
 /** Asks one node for reports, one at a time. */
 export class NodePoller {
   /** The last answer. It stays when the node dies: its last warnings may say why. */
-  findings: Findings | undefined = undefined;
+  findings: PolledReport | undefined = undefined;
   /** Why the last question got no answer. */
   problem: string | undefined = undefined;
   isAsking = false;
@@ -103,11 +103,11 @@ async function withTroubled(
 }
 
 function continued(
-  before: Findings | undefined,
+  before: PolledReport | undefined,
   report: NodeReport,
   { nodeId, addr }: Member,
   query: ReportQuery,
-): Findings {
+): PolledReport {
   const { warnings = [], deadLetters = [], followed = [], links = [], at = Infinity } = before ??
     {};
   const cpuMs = report.process && before?.process && report.process.cpuMs - before.process.cpuMs;
@@ -126,7 +126,7 @@ async function listed(
   core: ActorProxy<SystemActor>,
   { nodeId, addr }: Member,
   query: ReportQuery,
-): Promise<Findings> {
+): Promise<PolledReport> {
   const [metrics, all] = await Promise.all([core.metrics(), core.actors()]);
   const rows = all.filter((one) => isMatch(one, query)).map((one) => ({ ...one, nodeId, addr }));
   return {

@@ -7,7 +7,7 @@
 
 import type { ReportQuery } from "../../actors/system/node_report.ts";
 import { counted } from "./number_formats.ts";
-import type { Findings } from "./node_poller.ts";
+import type { PolledReport } from "./node_poller.ts";
 import type { Snapshot } from "./snapshot.ts";
 
 /** Nodes that do not count what they leave out list this many names. */
@@ -49,7 +49,7 @@ export function queueFailure({ nodes }: Snapshot, name?: string): string | undef
     ?.error;
 }
 
-function isCut(findings: Findings | undefined, kind: Kind): boolean {
+function isCut(findings: PolledReport | undefined, kind: Kind): boolean {
   const { omitted, queues = [], topics = [] } = findings ?? {};
   if (omitted !== undefined) return omitted[kind] > 0;
   const lists = { queues: [queues], topics: [topics], groups: queues.map(({ groups }) => groups) };

@@ -21,7 +21,7 @@ import {
   readPauses,
   rowOf,
   rowWithPause,
-} from "../../services/workflow/finding.ts";
+} from "../../services/workflow/run_queries.ts";
 import { NO_RUNS, RUN_STATES } from "../../services/workflow/workflow.ts";
 import type { RunCounts, RunFilter, RunRow } from "../../services/workflow/workflow_types.ts";
 import { parsePrefixes } from "./entity_queries.ts";

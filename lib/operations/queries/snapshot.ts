@@ -1,5 +1,5 @@
 /**
- * The state of a cluster at one moment, added up from the reports of its nodes. A `Survey` makes
+ * The state of a cluster at one moment, added up from the reports of its nodes. A `ClusterPoller` makes
  * these snapshots, and the command line and the live page display them.
  *
  * @module
@@ -29,7 +29,7 @@ import type { RunFigures } from "../../actors/system/services/service_host.ts";
 import type { Labels } from "../../actors/link/handshake/labels.ts";
 import { type ActorRow, compareText, sortActors } from "./actor_rows.ts";
 import { sum } from "./number_formats.ts";
-import type { Findings, NodePoller } from "./node_poller.ts";
+import type { NodePoller, PolledReport } from "./node_poller.ts";
 
 const MAX_LOGGED = 100;
 /** What nodes log when a member dies. */
@@ -58,7 +58,7 @@ export interface NodeRow {
   /** Why it does not answer. */
   readonly problem: string | undefined;
   /** Absent unless it answers. */
-  readonly findings: Findings | undefined;
+  readonly findings: PolledReport | undefined;
 }
 
 /** Something that a node has reported, with the address of that node. */
@@ -138,8 +138,8 @@ export function snapshotOf(
 
 /** A stream over a link runs ahead of its reader, so only the reading node knows that it is left. */
 function withReaders(
-  { nodeId = "", running }: Findings,
-  all: readonly Findings[],
+  { nodeId = "", running }: PolledReport,
+  all: readonly PolledReport[],
 ): RunningReport[] | undefined {
   return running?.map((row) => {
     const { reader } = row;
@@ -218,7 +218,7 @@ function byAddress(one: NodeRow, other: NodeRow): number {
 }
 
 /** Keeps the first report of each death, because a node that joins later knows no details. */
-function deathsOf(all: readonly Findings[], members: readonly MemberRecord[]): DeathReport[] {
+function deathsOf(all: readonly PolledReport[], members: readonly MemberRecord[]): DeathReport[] {
   const living = new Set(members.filter(isReachable).map(({ nodeId }) => nodeId));
   const reports = all.flatMap(({ deaths = [] }) => deaths).filter((one) => !living.has(one.nodeId));
   const first = new Map(reports.sort(newestFirst).map((death) => [death.nodeId, death]));
@@ -247,7 +247,7 @@ function warningsOf(
   return { warnings: [...shown, ...lines].reverse().sort(newestFirst), hiddenWarnings };
 }
 
-function totalsOf(all: readonly Findings[], groups: QueueFigures["groups"]): Totals {
+function totalsOf(all: readonly PolledReport[], groups: QueueFigures["groups"]): Totals {
   return {
     actors: sum(all, ({ matched }) => matched),
     callsPerSecond: sum(all, ({ total }) => total?.callsPerSecond),
@@ -280,7 +280,7 @@ function byName<T extends { readonly name: string }>(items: readonly T[]): [stri
 
 function located<T>(
   nodes: readonly NodeRow[],
-  list: (findings: Findings) => readonly T[] | undefined,
+  list: (findings: PolledReport) => readonly T[] | undefined,
 ): Located<T>[] {
   return nodes.flatMap(({ addr, findings }) =>
     (findings && list(findings) || []).map((item) => ({ ...item, addr }))

@@ -2,11 +2,11 @@
  * How a call to an entity names the entity's key on the wire. No other file knows this form.
  *
  * The call travels as an ask to the _host_, the actor that runs the entities of the class on a
- * node. Its address is `<ticket> <key>`, where the ticket is a random token of the sender. The
+ * node. Its address is `<lane token> <key>`, where the lane token is a random token of the sender. The
  * address is the header `:key`, or the last argument of a method whose name begins with `@`.
  *
  * Once a host has refused a call, it refuses all later calls with the same address, so that none
- * overtakes the refused one. The sender resends them in order, with a new ticket.
+ * overtakes the refused one. The sender resends them in order, with a new lane token.
  *
  * @module
  */
@@ -36,8 +36,8 @@ export interface CallAddress {
 }
 
 /** The address that a sender gives its calls to a key, until one of them is refused. */
-export function addressOf(ticket: string, key: string): string {
-  return `${ticket} ${key}`;
+export function addressOf(laneToken: string, key: string): string {
+  return `${laneToken} ${key}`;
 }
 
 /**

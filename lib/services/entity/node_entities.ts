@@ -4,7 +4,7 @@
  * declared.
  *
  * ```text
- * EntityTarget ─► Router ─► Lane ═ call_address ═► EntityHost ─► KeySlot ─► EntityCell ─► method
+ * EntityTarget ─► Router ─► Lane ═ call_address ═► EntityHost ─► KeyActivator ─► EntityCell ─► method
  *                   │                                │   │                      │
  *                   └────────── KnownHosts ──────────┘   Handover, Alarms  RecordWriter ─► storage
  * ```

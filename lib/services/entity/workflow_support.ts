@@ -2,7 +2,7 @@
  * The internal API of entities on which workflows are built. Each workflow run is an entity, but
  * needs more than the public API offers.
  *
- * A run works between its calls, which is its _side work_. It takes _turns_ of its own, in which it
+ * A run works between its calls, which is its _background work_. It takes _turns_ of its own, in which it
  * may change the stored state as a call does. It also streams a stored list until the run has
  * ended, and begins steps that outlive the entity's instance.
  *
@@ -21,13 +21,18 @@ import type { WorkflowHosts } from "./entity_types.ts";
 import { RunSearch } from "./runs/run_search.ts";
 import type { ListField } from "./instance/collections/list_field.ts";
 import type { EntityCell } from "./instance/entity_cell.ts";
-import { breakCycles, SideEnvelope, type SideWork, turnBeside } from "./instance/side_work.ts";
+import {
+  BackgroundEnvelope,
+  type BackgroundWork,
+  breakCycles,
+  transactBeside,
+} from "./instance/background_work.ts";
 import { WORKFLOW_PREFIX } from "./key.ts";
 import { routerOf } from "./node_entities.ts";
 import type { RecordCodec } from "./storage/record_codec.ts";
 import type { StoredList } from "./stored_collections.ts";
 
-export type { RunSearch, SideEnvelope, SideWork };
+export type { BackgroundEnvelope, BackgroundWork, RunSearch };
 export type { IndexedRun, RunQuery } from "./storage/run_index.ts";
 export type { ScheduleHost, WorkflowHosts } from "./entity_types.ts";
 export { loadCron, nextCronTime, warnOfAwsCron } from "./cron.ts";
@@ -67,7 +72,11 @@ export interface EntityInstance {
   /** Makes the context for code of this instance. Its messages wait for earlier writes. */
   envelope(user: string | undefined): Envelope;
   /** Makes the context for work that may outlive this instance. Its messages wait for nothing. */
-  sideEnvelope(method: string, payload: unknown, user: string | undefined): SideEnvelope;
+  backgroundEnvelope(
+    method: string,
+    payload: unknown,
+    user: string | undefined,
+  ): BackgroundEnvelope;
   /** A proxy of the entity, which reaches whichever instance has the key. */
   proxy<T>(options: CallOptions): T;
   /**
@@ -75,21 +84,21 @@ export interface EntityInstance {
    *
    * @returns Resolves when its changes and all earlier ones are stored.
    */
-  turn(user: string | undefined, body: () => void): Promise<void>;
-  /** In a turn: sets the stored timer that calls a method. `Infinity` removes it. */
+  transact(user: string | undefined, body: () => void): Promise<void>;
+  /** In a transaction: sets the stored timer that calls a method. `Infinity` removes it. */
   setTimer(method: string, at: number): void;
   /**
-   * In a turn: raises the version of the record to at least this one, for good. Hosts that cannot
+   * In a transaction: raises the version of the record to at least this one, for good. Hosts that cannot
    * read that version then refuse to load the record.
    */
   raiseVersion(version: number): void;
-  /** In a turn: stores the changes so far, which then stay if the turn fails. */
+  /** In a transaction: stores the changes so far, which then stay if the turn fails. */
   save(): Promise<void>;
   /** Delays the next write until a promise resolves. The turns until then share that write. */
   delayWrite(until: Promise<void>): void;
   /** Rejects so that the running call is sent again after a pause. It must have changed nothing. */
   postponeCall(): Promise<never>;
-  /** In a turn: deletes the entity. */
+  /** In a transaction: deletes the entity. */
   delete(): void;
   /** Reads a range of a list in pages of a bounded size. The event loop runs between them. */
   pages<T>(list: StoredList<T>, from: number, to: number): AsyncIterable<T[]>;
@@ -99,8 +108,8 @@ export interface EntityInstance {
     from: number,
     isComplete: () => boolean,
   ): AsyncIterableIterator<T>;
-  /** Fails the streams of those entities with `"call-cycle"` that some side work is waiting for. */
-  breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<SideEnvelope>): void;
+  /** Fails the streams of those entities with `"call-cycle"` that some background work is waiting for. */
+  breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<BackgroundEnvelope>): void;
   /** Sets what the host of the class waits for when it leaves. It serves its keys until then. */
   beforeHostEnds(finish: () => Promise<void>): void;
   /** Sets who hears of each key, as JSON, that the host deletes or imports. Neither needs an instance. */
@@ -114,10 +123,10 @@ export interface EntityInstance {
   warnOnce(message: string, fields: LogFields): void;
 }
 
-/** In `onStart`: gives the starting instance its side work, and returns that instance. */
-export function attachSideWork(work: SideWork): EntityInstance {
+/** In `onStart`: gives the starting instance its background work, and returns that instance. */
+export function attachBackgroundWork(work: BackgroundWork): EntityInstance {
   const cell = currentEnvelope()?.cell as EntityCell; // `onStart` of an entity runs
-  cell.attachSideWork(work);
+  cell.attachBackgroundWork(work);
   return new CellInstance(cell);
 }
 
@@ -154,13 +163,13 @@ class CellInstance implements EntityInstance {
 
   constructor(cell: EntityCell) {
     this.#cell = cell;
-    this.services = cell.home.services;
+    this.services = cell.host.services;
     this.key = cell.entity.key;
-    this.codec = cell.home.codec;
+    this.codec = cell.host.codec;
   }
 
   get maxItemBytes(): number | undefined {
-    return this.#cell.home.storage.maxItemBytes;
+    return this.#cell.host.storage.maxItemBytes;
   }
 
   get hasMoved(): boolean {
@@ -176,33 +185,37 @@ class CellInstance implements EntityInstance {
   }
 
   get isHostLeaving(): boolean {
-    return this.#cell.home.isLeaving;
+    return this.#cell.host.isLeaving;
   }
 
   get isHeld(): boolean {
-    return this.#cell.home.isHeld;
+    return this.#cell.host.isHeld;
   }
 
   get isLastHost(): boolean {
-    const { home, key } = this.#cell;
-    return home.isLeaving && home.owners.isOwn(key);
+    const { host, key } = this.#cell;
+    return host.isLeaving && host.owners.isOwn(key);
   }
 
   get hosts(): WorkflowHosts {
-    return this.#cell.home.owners;
+    return this.#cell.host.owners;
   }
 
   get hasRaisedVersion(): boolean {
-    const { body, home } = this.#cell;
-    return body !== undefined && body.state.version > home.definition.version;
+    const { body, host } = this.#cell;
+    return body !== undefined && body.state.version > host.definition.version;
   }
 
   envelope(user: string | undefined): Envelope {
     return this.#own(new Envelope(undefined, undefined), user);
   }
 
-  sideEnvelope(method: string, payload: unknown, user: string | undefined): SideEnvelope {
-    const envelope = this.#own(new SideEnvelope(method, payload), user);
+  backgroundEnvelope(
+    method: string,
+    payload: unknown,
+    user: string | undefined,
+  ): BackgroundEnvelope {
+    const envelope = this.#own(new BackgroundEnvelope(method, payload), user);
     envelope.allowCancel();
     return envelope;
   }
@@ -211,8 +224,8 @@ class CellInstance implements EntityInstance {
     return this.#cell.entity.self.asAny().$with(options) as T; // the caller knows its own class
   }
 
-  turn(user: string | undefined, body: () => void): Promise<void> {
-    return turnBeside(this.#cell, this.envelope(user), body);
+  transact(user: string | undefined, body: () => void): Promise<void> {
+    return transactBeside(this.#cell, this.envelope(user), body);
   }
 
   setTimer(method: string, at: number): void {
@@ -260,16 +273,16 @@ class CellInstance implements EntityInstance {
     return fieldOf(list).followUntil(from, isComplete);
   }
 
-  breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<SideEnvelope>): void {
+  breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<BackgroundEnvelope>): void {
     if (streams.size > 0) breakCycles(this.#cell, streams, work);
   }
 
   beforeHostEnds(finish: () => Promise<void>): void {
-    this.#cell.home.finishSideWork = finish;
+    this.#cell.host.finishBackgroundWork = finish;
   }
 
   onRecordGone(listener: (key: string) => void): void {
-    this.#cell.home.onRecordGone = listener;
+    this.#cell.host.onRecordGone = listener;
   }
 
   sleepIfIdle(): void {
@@ -286,7 +299,7 @@ class CellInstance implements EntityInstance {
   }
 
   warnOnce(message: string, fields: LogFields): void {
-    this.#cell.home.warnOnce(message, fields);
+    this.#cell.host.warnOnce(message, fields);
   }
 
   #own<E extends Envelope>(envelope: E, user: string | undefined): E {

@@ -24,13 +24,13 @@ import type { JournalRecord, StoredOutput } from "./journal/journal_records.ts";
 import { Values } from "./journal/values.ts";
 import { firstIndexOf, isOpen, type RunSummary } from "./run/run_fields.ts";
 import { labelOfRun } from "./run_environment.ts";
-import type { ExecutionEnvironment, ExecutionHome } from "./run_home.ts";
+import type { ExecutionEnvironment, ReplayableRun } from "./owning_run.ts";
 import type { WorkflowDefinition } from "./workflow_types.ts";
 
 /** How long the replay of one run may take, in case it awaits something outside of its steps. */
 const TIMEOUT_MS = 30_000;
 
-/** The members of `ExecutionHome` that prevent an execution from beginning steps or writing. */
+/** The members of `ReplayableRun` that prevent an execution from beginning steps or writing. */
 const INERT = {
   mayBegin: false,
   lacksSlot: false,
@@ -39,7 +39,7 @@ const INERT = {
   writeSoon: beyondGate,
   wakeStep: beyondGate,
   onReplayed: beyondGate,
-} satisfies Partial<ExecutionHome>;
+} satisfies Partial<ReplayableRun>;
 
 /**
  * Yields each open run of an export. `message` is set if the run would pause or fail, and says why.
@@ -67,7 +67,7 @@ export async function* replayExport(
 
 async function replay(
   env: ExecutionEnvironment,
-  { journal, readOutput }: Pick<ExecutionHome, "journal" | "readOutput">,
+  { journal, readOutput }: Pick<ReplayableRun, "journal" | "readOutput">,
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const verdict = Promise.withResolvers<string | undefined>();

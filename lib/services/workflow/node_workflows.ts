@@ -3,7 +3,7 @@
  * used. Each run of a workflow is an entity, with these parts:
  *
  * ```text
- * handle ═ entity calls ═► RunKeeper ─► LoadedRun ─► Execution ─► the workflow ─► Step
+ * handle ═ entity calls ═► RunController ─► LoadedRun ─► Execution ─► the workflow ─► Step
  *                              ▲          │    │                                    │ begins
  *                              ║          │   OpenAttempts ◄─ items, outcome ─ Attempt ─► its function
  *                              ║          ▼    ▼                                    │
@@ -13,7 +13,7 @@
  * ```
  *
  * Double lines are calls that may cross nodes. The user's handle calls the run's entity, whose
- * `RunKeeper` loads the run into memory as a `LoadedRun`. An `Execution` is one call of the
+ * `RunController` loads the run into memory as a `LoadedRun`. An `Execution` is one call of the
  * workflow's function, and an `Attempt` one call of a step's function. The attempt gives its
  * streamed items and its outcome to `OpenAttempts`, which records them in the `Journal`, the run's
  * stored history. If the entity has meanwhile moved or left memory, the `Reporter` sends them by a
@@ -31,7 +31,7 @@
  * @module
  */
 
-export { countRuns, listRuns, runKeys } from "./finding.ts";
+export { countRuns, listRuns, runKeys } from "./run_queries.ts";
 export {
   awaitResult,
   followOutput,
@@ -39,9 +39,9 @@ export {
   repeat,
   retryFrom,
   statusWithValues,
-} from "./following.ts";
-export { Limiter } from "./limits/limiter.ts";
-export { RunKeeper } from "./run/run_keeper.ts";
+} from "./handle_calls.ts";
+export { ConcurrencyLimiter } from "./limits/concurrency_limiter.ts";
+export { RunController } from "./run/run_controller.ts";
 export { followRun } from "./run/run_progress.ts";
 export { keepSchedule, Scheduler } from "./schedule/scheduler.ts";
 export { deliverToRun } from "./stored_requests.ts";

@@ -20,7 +20,7 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
-import type { RateKeeper, RateState } from "./rates/rate_keeper.ts";
+import type { RateLimiter, RateState } from "./rates/rate_limiter.ts";
 import {
   IS_RATE_LIMIT,
   RATE_LIMIT_PREFIX,
@@ -66,7 +66,7 @@ const OPTIONS = {
   system: anything,
 } satisfies OptionTable<RateLimitOptions>;
 
-const code = new LateModule(() => import("./rates/rate_keeper.ts"), "in simulations too");
+const code = new LateModule(() => import("./rates/rate_limiter.ts"), "in simulations too");
 
 /**
  * Declares a limit for the attempts of steps. Give it to them as their option `rateLimit`.
@@ -128,11 +128,11 @@ function limitClass(rule: RateRule) {
   class Limit {
     state: RateState = { usage: [], heldUntil: 0, turns: [], waiting: 0, lastPlace: 0 };
     line = storedMap<Waiter>();
-    #keeper!: RateKeeper;
+    #keeper!: RateLimiter;
 
     onStart() {
-      const start = ({ RateKeeper }: NonNullable<typeof code.loaded>) => {
-        this.#keeper = new RateKeeper(this, rule);
+      const start = ({ RateLimiter }: NonNullable<typeof code.loaded>) => {
+        this.#keeper = new RateLimiter(this, rule);
       };
       return code.loaded === undefined ? code.load().then(start) : start(code.loaded);
     }

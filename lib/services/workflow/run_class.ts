@@ -1,8 +1,8 @@
 /**
  * The entity class in which a workflow stores its runs, with one entity for each run.
  *
- * Its methods only forward calls to code that is loaded when the first run wakes: to a `RunKeeper`
- * for a run, and under two reserved keys to the `Limiter` of `concurrency` and the `Scheduler` of
+ * Its methods only forward calls to code that is loaded when the first run wakes: to a `RunController`
+ * for a run, and under two reserved keys to the `ConcurrencyLimiter` of `concurrency` and the `Scheduler` of
  * `schedule`.
  *
  * @module
@@ -25,13 +25,13 @@ import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
 import type { AttemptId, Report } from "./attempt/reports.ts";
 import type { ChildCommand, ChildEnd } from "./children/child_commands.ts";
-import type { Limiter } from "./limits/limiter.ts";
+import type { ConcurrencyLimiter } from "./limits/concurrency_limiter.ts";
 import type { RunTicket, RunTicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, PackedOutput, StoredOutput } from "./journal/journal_records.ts";
 import type { StepCall } from "./rates/rate_messages.ts";
 import type { ConditionalChange } from "./run/run_condition.ts";
 import type { RunSummary } from "./run/run_fields.ts";
-import type { RunKeeper, StartCall } from "./run/run_keeper.ts";
+import type { RunController, StartCall } from "./run/run_controller.ts";
 import type { Scheduler, SchedulerState } from "./schedule/scheduler.ts";
 import type { WorkflowDefinition, WorkflowRun } from "./workflow_types.ts";
 
@@ -63,18 +63,18 @@ export function runClass(
     journal = storedList<JournalRecord>();
     emitted = storedList<StoredOutput | PackedOutput>();
     tickets = storedMap<unknown>();
-    #keeper!: RunKeeper;
-    #limiter!: Limiter;
+    #controller!: RunController;
+    #limiter!: ConcurrencyLimiter;
     #scheduler!: Scheduler;
 
     onStart() {
       const start = (
-        { Limiter, RunKeeper, Scheduler }: NonNullable<typeof workflowCode.loaded>,
+        { ConcurrencyLimiter, RunController, Scheduler }: NonNullable<typeof workflowCode.loaded>,
       ) => {
         const key = currentEnvelope()?.cell?.entity?.key;
-        if (key === SLOTS_KEY) this.#limiter = new Limiter(this.tickets, definition);
+        if (key === SLOTS_KEY) this.#limiter = new ConcurrencyLimiter(this.tickets, definition);
         else if (key === SCHEDULE_KEY) this.#scheduler = new Scheduler(this, definition);
-        else this.#keeper = new RunKeeper(this, definition);
+        else this.#controller = new RunController(this, definition);
       };
       // Stay synchronous if possible: an asynchronous `onStart` costs an extra read of the storage.
       return workflowCode.loaded === undefined
@@ -82,63 +82,63 @@ export function runClass(
         : start(workflowCode.loaded);
     }
     onStop() {
-      this.#keeper?.stop();
+      this.#controller?.stop();
       this.#limiter?.stop();
     }
     start(args: unknown[], mark?: unknown, callId?: string) {
-      return this.#keeper.start(args, mark, { callId });
+      return this.#controller.start(args, mark, { callId });
     }
     startAgain(args: unknown[], call: StartCall) {
-      return this.#keeper.startAgain(args, call);
+      return this.#controller.startAgain(args, call);
     }
     startPlanned(plannedAt: number) {
-      return this.#keeper.start([], undefined, { plannedAt });
+      return this.#controller.start([], undefined, { plannedAt });
     }
     followSchedule() {
       return this.#scheduler.follow();
     }
     send(name: string, value: unknown, id: string | undefined) {
-      return this.#keeper.send(name, value, id);
+      return this.#controller.send(name, value, id);
     }
     cancel() {
-      return this.#keeper.cancel("usual");
+      return this.#controller.cancel("usual");
     }
     forceCancel() {
-      return this.#keeper.cancel("forced");
+      return this.#controller.cancel("forced");
     }
     retry() {
-      return this.#keeper.retry("usual");
+      return this.#controller.retry("usual");
     }
     forceRetry() {
-      return this.#keeper.retry("forced");
+      return this.#controller.retry("forced");
     }
     retryFrom({ from, force }: { from: string; force: boolean }) {
-      return this.#keeper.retryFrom(from, force ? "forced" : "usual");
+      return this.#controller.retryFrom(from, force ? "forced" : "usual");
     }
     changeIf(change: ConditionalChange) {
-      return this.#keeper.changeIf(change);
+      return this.#controller.changeIf(change);
     }
     report(report: Report) {
-      return this.#keeper.report(report);
+      return this.#controller.report(report);
     }
     // deno-lint-ignore require-yield -- the caller only waits for the end of the stream
     async *watchAttempt(id: AttemptId) {
-      await this.#keeper.watchAttempt(id);
+      await this.#controller.watchAttempt(id);
     }
     obey(command: ChildCommand) {
-      return this.#keeper.obey(command);
+      return this.#controller.obey(command);
     }
     confirmOrders(commands: ChildCommand[]) {
-      return this.#keeper.confirmOrders(commands);
+      return this.#controller.confirmOrders(commands);
     }
     takeChildEnds(ends: ChildEnd[]) {
-      return this.#keeper.takeChildEnds(ends);
+      return this.#controller.takeChildEnds(ends);
     }
     grant(ticket: RunTicket) {
-      return this.#keeper.grant(ticket);
+      return this.#controller.grant(ticket);
     }
     callSteps(calls: StepCall[]) {
-      return this.#keeper.callSteps(calls);
+      return this.#controller.callSteps(calls);
     }
     changeTickets(changes: RunTicketChange[]) {
       return this.#limiter.change(changes);
@@ -147,23 +147,23 @@ export function runClass(
       return this.#limiter.check();
     }
     wake() {
-      return this.#keeper.wake();
+      return this.#controller.wake();
     }
     clearReplays(nodeId: string) {
-      this.#keeper.clearReplays(nodeId);
+      this.#controller.clearReplays(nodeId);
     }
-    status(...args: Parameters<RunKeeper["reader"]["status"]>) {
-      return this.#keeper.reader.status(...args);
+    status(...args: Parameters<RunController["reader"]["status"]>) {
+      return this.#controller.reader.status(...args);
     }
     async *output(from: number) {
-      yield* this.#keeper.reader.output(from);
+      yield* this.#controller.reader.output(from);
     }
     async *follow(from: number) {
-      const { reader, fields } = this.#keeper;
+      const { reader, fields } = this.#controller;
       yield* (workflowCode.loaded ?? await workflowCode.load()).followRun(reader, fields, from);
     }
     async *result() {
-      yield await this.#keeper.reader.result();
+      yield await this.#controller.reader.result();
     }
   }
   const onRequest = async (request: StoredRequest, system: ActorSystem) =>

@@ -22,8 +22,8 @@ import {
 } from "../../base/options.ts";
 import { asOneWait } from "../../actors/system/services/waiting.ts";
 import { randomId } from "../../base/platform/random.ts";
-import type { StartCall } from "./run/run_keeper.ts";
-import type { FailedCall, RunAccess, RunProxy } from "./following.ts";
+import type { StartCall } from "./run/run_controller.ts";
+import type { FailedCall, RunAccess, RunProxy } from "./handle_calls.ts";
 import { workflowCode } from "./run_class.ts";
 import type {
   FollowedEvent,

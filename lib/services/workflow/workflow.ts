@@ -33,7 +33,7 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
-import type { RunProxy } from "./following.ts";
+import type { RunProxy } from "./handle_calls.ts";
 import { runClass, workflowCode } from "./run_class.ts";
 import { handleOf } from "./run_handle.ts";
 import { readSchedule } from "./schedule_option.ts";
@@ -203,7 +203,7 @@ export function definitionOf(declared: object): WorkflowDefinition {
 function workflowsOf(
   name: string,
   runs: Entities<{ $any(): unknown }>,
-  home: ActorSystem | undefined,
+  run: ActorSystem | undefined,
 ): Workflows {
   return {
     name,
@@ -211,24 +211,24 @@ function workflowsOf(
       if (RESERVED_KEYS.includes(id)) {
         throw new TypeError(`Cannot use the id "${id}": it is reserved`);
       }
-      const services = () => servicesOf(options?.system, home);
+      const services = () => servicesOf(options?.system, run);
       const proxy = runs.at(id, options).$any() as RunProxy; // an untyped proxy has every method
       return handleOf({ workflow: name, proxy, services, options: {} });
     },
     async *keys(options = {}) {
-      const services = servicesOf(options.system, home);
+      const services = servicesOf(options.system, run);
       yield* (await workflowCode.load()).runKeys({ name, runs, services }, options);
     },
     list(options = {}) {
       checkOptions("list", options, LIST_OPTIONS);
-      const services = servicesOf(options.system, home);
+      const services = servicesOf(options.system, run);
       return (async function* () {
         yield* (await workflowCode.load()).listRuns({ name, services }, options);
       })();
     },
     async counts(options = {}) {
       checkOptions("counts", options, COUNTS_OPTIONS);
-      const services = servicesOf(options.system, home);
+      const services = servicesOf(options.system, run);
       return await (await workflowCode.load()).countRuns({ name, services }, options);
     },
     export: (options) => runs.export(options),

@@ -18,14 +18,14 @@ const ADDRESS = 't "a b"';
 const [PLAIN, WATCHED] = [{}, { interceptors: [] }] as unknown as [CellNode, CellNode];
 
 /** The message that arrives at a host. */
-function sent(node: CellNode, method: string | undefined, payload: unknown, ticket = "t") {
+function sent(node: CellNode, method: string | undefined, payload: unknown, laneToken = "t") {
   const envelope = new Envelope(undefined, undefined);
   const ask = (method: string | undefined, payload: unknown, options?: CallOptions) => {
     Object.assign(envelope, { method, payload, headers: options?.headers });
     return Promise.resolve();
   };
   const call = { method, payload, options: { headers: { own: "1" } }, onRefused: undefined };
-  void askHost(node, { ask } as unknown as ActorTarget, addressOf(ticket, KEY), call);
+  void askHost(node, { ask } as unknown as ActorTarget, addressOf(laneToken, KEY), call);
   return envelope;
 }
 
@@ -51,7 +51,7 @@ test("a call without an address is for the host itself", () => {
   assert.equal(takeAddress(new Envelope("inspect", [ADDRESS])), undefined);
 });
 
-test("a refused address stays refused in both forms, and one with a new ticket is not", () => {
+test("a refused address stays refused in both forms, and one with a new lane token is not", () => {
   const refused = new RefusedAddresses();
   const first = sent(PLAIN, "add", []);
   assert.equal(refused.has(takeAddress(first)!), false);

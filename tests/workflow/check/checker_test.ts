@@ -4,7 +4,7 @@ import { Attempt } from "../../../lib/services/workflow/attempt/attempt.ts";
 import { Reporter } from "../../../lib/services/workflow/attempt/reporter.ts";
 import { PriorityQueue } from "../../../lib/services/workflow/execution/priority_queue.ts";
 import { OpenAttempts } from "../../../lib/services/workflow/run/open_attempts.ts";
-import { RunKeeper } from "../../../lib/services/workflow/run/run_keeper.ts";
+import { RunController } from "../../../lib/services/workflow/run/run_controller.ts";
 import { RunReader } from "../../../lib/services/workflow/run/run_reader.ts";
 import { find, replaced } from "../../entity/check/planting.ts";
 import type { Tamper } from "../../entity/check/simulated_storage.ts";
@@ -95,7 +95,7 @@ const PLANTED_IN_RUNTIME: Readonly<Record<string, readonly [promise: RegExp, () 
   }],
   "a cancel that only says so": [
     /^a run is cancelled/,
-    () => replaced(RunKeeper.prototype, "cancel", () => Promise.resolve()),
+    () => replaced(RunController.prototype, "cancel", () => Promise.resolve()),
   ],
 };
 

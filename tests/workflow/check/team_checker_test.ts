@@ -5,9 +5,9 @@ import { ParentReport } from "../../../lib/services/workflow/children/parent_rep
 import { ChildTable } from "../../../lib/services/workflow/journal/child_table.ts";
 import { FairShares } from "../../../lib/services/workflow/limits/fair_shares.ts";
 import { RunSlot } from "../../../lib/services/workflow/limits/run_slot.ts";
-import { SlotBook } from "../../../lib/services/workflow/limits/slot_book.ts";
+import { SlotTable } from "../../../lib/services/workflow/limits/slot_table.ts";
 import { Relations } from "../../../lib/services/workflow/run/relations.ts";
-import { RunKeeper } from "../../../lib/services/workflow/run/run_keeper.ts";
+import { RunController } from "../../../lib/services/workflow/run/run_controller.ts";
 import { find, replaced } from "../../entity/check/planting.ts";
 import { simulatorTest } from "../../harness.ts";
 import { teams } from "./teams.ts";
@@ -17,18 +17,20 @@ import { traceInMemory } from "./trace.ts";
 const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposable]>> = {
   "a repeated order that starts its child again": [/^each child starts once/, () => {
     const planted = new DisposableStack();
-    const { obey } = RunKeeper.prototype;
+    const { obey } = RunController.prototype;
     const seen = new Set<string>();
-    planted.use(replaced(RunKeeper.prototype, "obey", async function (this: RunKeeper, order) {
-      const name = `${order.uid} ${order.step}`;
-      if (seen.has(name) || order.wish !== "run") return await obey.call(this, order);
-      if (this.fields.state.state !== "done") {
-        return await obey.call(this, order).then(() => "later");
-      }
-      seen.add(name);
-      this.env.entity.delete();
-      return "later";
-    }));
+    planted.use(
+      replaced(RunController.prototype, "obey", async function (this: RunController, order) {
+        const name = `${order.uid} ${order.step}`;
+        if (seen.has(name) || order.wish !== "run") return await obey.call(this, order);
+        if (this.fields.state.state !== "done") {
+          return await obey.call(this, order).then(() => "later");
+        }
+        seen.add(name);
+        this.env.entity.delete();
+        return "later";
+      }),
+    );
     const { takeEnd } = ChildRuns.prototype;
     planted.use(replaced(ChildRuns.prototype, "takeEnd", function (this: ChildRuns, end) {
       if (seen.has(`${end.uid} ${end.step}`)) takeEnd.call(this, end);
@@ -61,12 +63,12 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
     return { [Symbol.dispose]: () => Object.defineProperty(prototype, "mayWork", original) };
   }],
   "a limiter that gives a key too many slots": [/^no limit is exceeded/, () => {
-    const { load } = SlotBook;
-    return replaced(SlotBook, "load", (store, limitOf) => load(store, (key) => limitOf(key) + 2));
+    const { load } = SlotTable;
+    return replaced(SlotTable, "load", (store, limitOf) => load(store, (key) => limitOf(key) + 2));
   }],
   "a limiter that keeps one slot that was returned": [/^no slot leaks/, () => {
-    const { apply } = SlotBook.prototype;
-    return replaced(SlotBook.prototype, "apply", function (this: SlotBook, changes) {
+    const { apply } = SlotTable.prototype;
+    return replaced(SlotTable.prototype, "apply", function (this: SlotTable, changes) {
       const [first] = this.held.values();
       const isKept = ({ kind, ticket }: typeof changes[number]) =>
         kind === "return" && ticket.id.length === 2 && ticket.number > 1 &&

@@ -62,8 +62,8 @@ const LEASES: [string, RunFacts, ownLease: string, foreignLease: string, activit
 
 for (const [what, run, ownLease, foreignLease, activity] of LEASES) {
   test(`a run that ${what} is "${activity}", and will ${ownLease} its lease`, () => {
-    assert.equal(planLease(run, { isForeign: false }), ownLease);
-    assert.equal(planLease(run, { isForeign: true }), foreignLease);
+    assert.equal(planLease(run, { isLeasedByReplica: false }), ownLease);
+    assert.equal(planLease(run, { isLeasedByReplica: true }), foreignLease);
     assert.equal(activityOf(run), activity);
   });
 }

@@ -5,10 +5,10 @@
  * @module
  */
 
-import { Line } from "../../../base/platform/line.ts";
+import { LinkedQueue } from "../../../base/platform/linked_queue.ts";
 
 /** For each group's signal, the abort callbacks of the calls that use it. */
-const groups = new WeakMap<AbortSignal, Line<() => void>>();
+const groups = new WeakMap<AbortSignal, LinkedQueue<() => void>>();
 
 /**
  * Makes a controller whose signal is meant for a great many calls.
@@ -18,7 +18,7 @@ const groups = new WeakMap<AbortSignal, Line<() => void>>();
  */
 export function callGroup(): AbortController {
   const controller = new AbortController();
-  const calls = new Line<() => void>();
+  const calls = new LinkedQueue<() => void>();
   groups.set(controller.signal, calls);
   controller.signal.addEventListener("abort", () => {
     while (calls.size > 0) calls.shift()?.();

@@ -11,7 +11,7 @@ import { countFailedRound, newcomerStep, NO_FAILED_ROUNDS } from "./election.ts"
 import { joinWithin } from "./join_retries.ts";
 import { linkToAny } from "./link_to_any.ts";
 import { reachableAt } from "./dialable_node.ts";
-import { SeedKeeper } from "./seed_keeper.ts";
+import { SeedClaim } from "./seed_claim.ts";
 import type { SeedLog, SeedRecord } from "./seed_log.ts";
 
 /** The shortest and the longest pause between two tries, in milliseconds. */
@@ -58,7 +58,7 @@ export class Elector implements MeetingPoint {
       { clock, random, timeoutMs, pauseMs: PAUSE_MS, signals: [signal, given] },
       (limit, onError) => node.try(limit, onError),
     );
-    return new SeedKeeper(this.#log, self, last);
+    return new SeedClaim(this.#log, self, last);
   }
 }
 

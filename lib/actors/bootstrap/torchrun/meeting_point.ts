@@ -17,7 +17,7 @@ import { linkToAny } from "../election/link_to_any.ts";
 import { reachableAt } from "../election/dialable_node.ts";
 import { nextRecord } from "../election/election.ts";
 import { joinWithin } from "../election/join_retries.ts";
-import { SeedKeeper } from "../election/seed_keeper.ts";
+import { SeedClaim } from "../election/seed_claim.ts";
 import type { SeedRecord } from "../election/seed_log.ts";
 import { TcpSeedLog } from "./seed_log.ts";
 import type { TorchrunSettings } from "./settings.ts";
@@ -66,7 +66,7 @@ export class TorchrunMeetingPoint implements MeetingPoint {
       { clock, random, timeoutMs, pauseMs: PAUSE_MS, signals: [signal] },
       (limit, onError) => this.#try(self, limit, onError),
     );
-    return new SeedKeeper(this.#log, self, last);
+    return new SeedClaim(this.#log, self, last);
   }
 
   /** @returns The record in the store, once the node has joined; `undefined` if it has not yet. */

@@ -7,7 +7,7 @@
  * believes. It never says anything about a member: a laptop on a bad network must not make a node
  * suspect.
  *
- * In a comparison, the visitor sends a `sync`. The member, its informant, answers with 16 `summary`
+ * In a comparison, the visitor sends a `sync`. The member, its contact, answers with 16 `summary`
  * messages, one for each bucket into which members are divided by their ids. The visitor then asks
  * for the actor names that differ, in one `names` message for each bucket.
  *
@@ -123,7 +123,7 @@ export class VisitorView extends ViewTables implements ClusterView {
 
   #adoptRows(rows: readonly SummaryRow[], now: number): void {
     const told = new Map(rows.map(({ member }) => [member.nodeId, this.#corrected(member)]));
-    // An informant that has just started, such as a new head, does not know all members yet.
+    // A contact that has just started, such as a new head, does not know all members yet.
     const untold = this.members.filter(({ nodeId }) =>
       !told.has(nodeId) && this.#linked.has(nodeId)
     );

@@ -12,7 +12,7 @@ import { Backoff } from "../../../base/platform/backoff.ts";
 import { sleep } from "../../../base/platform/clock.ts";
 import type { ChangeNotifier } from "../change_notifier.ts";
 import type { VisitorView } from "../views/visitor_view.ts";
-import { InformantSearch, type SearchOptions } from "./informant_search.ts";
+import { ContactSearch, type SearchOptions } from "./contact_search.ts";
 import { MemberLinks } from "./member_links.ts";
 
 const ASK_INTERVAL_MS = 1_000;
@@ -48,7 +48,7 @@ export class VisitorPolling {
   readonly #options: VisitorPollingOptions & SearchOptions;
   readonly #memberLinks: MemberLinks;
   /** The link to the member that has answered last. */
-  #informant: Link | undefined = undefined;
+  #contact: Link | undefined = undefined;
   #searching: Promise<void> | undefined = undefined;
   #failure: Error | undefined = undefined;
   /** When the first search of the current outage failed. */
@@ -103,9 +103,9 @@ export class VisitorPolling {
   async #search(timeoutMs: number): Promise<void> {
     const { node: { clock, logger }, signal } = this.#options;
     try {
-      this.#informant = await new InformantSearch(this.#options).run(timeoutMs);
+      this.#contact = await new ContactSearch(this.#options).run(timeoutMs);
     } catch (error) {
-      this.#informant = undefined;
+      this.#contact = undefined;
       if (!signal.aborted) this.#onFailure(asError(error));
       throw error;
     }
@@ -139,7 +139,7 @@ export class VisitorPolling {
     const { signal } = this.#options;
     for (;;) {
       await this.#pause();
-      if (this.#informant !== undefined && await this.#ask(this.#informant, signal)) continue;
+      if (this.#contact !== undefined && await this.#ask(this.#contact, signal)) continue;
       await this.search(LOST_AFTER_MS).catch(() => {}); // `failure` has the error
     }
   }
@@ -161,7 +161,7 @@ export class VisitorPolling {
   #isInHurry(): boolean {
     const { node: { clock }, changes } = this.#options;
     if (this.#failure !== undefined) return false;
-    return !this.#informant?.isOpen || clock.now() < this.#newUntil || changes.isNameAwaited;
+    return !this.#contact?.isOpen || clock.now() < this.#newUntil || changes.isNameAwaited;
   }
 
   async #ask(link: Link, signal: AbortSignal): Promise<boolean> {

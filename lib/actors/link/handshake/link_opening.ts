@@ -30,7 +30,7 @@ import {
 import type { LinkHost } from "../link_host.ts";
 import type { Side } from "./passphrase_proofs.ts";
 import { dialableAddress, hostOf, isOtherFamily } from "./peer_address.ts";
-import { ReadTurns } from "../read_turns.ts";
+import { ReadBudget } from "../read_budget.ts";
 import { judgeTrust } from "./trust.ts";
 import { joined } from "../../../base/platform/byte_allocation.ts";
 import { runWithValues } from "../../../base/platform/async_scope.ts";
@@ -89,7 +89,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   readonly #resolve: (link: Link) => void;
   readonly #reject: (error: Error) => void;
   readonly #reader: FrameReader;
-  readonly #turns: ReadTurns;
+  readonly #turns: ReadBudget;
   readonly #timer: Timer;
   readonly #onAbort = (): void => {
     if (this.#isOver || this.#link !== undefined) return;
@@ -123,7 +123,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     this.#reader = reader;
     const { connection, hasOtherLinks } = options;
     const isReadPaused = () => this.#link?.isReadPaused === true;
-    this.#turns = new ReadTurns({ clock, connection, reader, hasOtherLinks, isReadPaused });
+    this.#turns = new ReadBudget({ clock, connection, reader, hasOtherLinks, isReadPaused });
     this.#timer = (options.silenceClock ?? clock).setTimer(
       () =>
         this.#fail(this.#unreachable("it did not answer in time, or is not a Pulsing node"), "cut"),

@@ -32,7 +32,7 @@ import type { PlacedClass, PlacedOptions } from "../placement/placed_class.ts";
 import type { Placement } from "../placement/placement.ts";
 import type { Resolver } from "../resolving/resolver.ts";
 import type { AnyClassSpawnOptions } from "../spawning.ts";
-import { type AskedNode, membersOf, type NameState } from "./name_keeper.ts";
+import { type AskedNode, membersOf, type NameState } from "./unique_name_responder.ts";
 import { NameLocks, type Unlock } from "./name_locks.ts";
 
 const FIRST_PAUSE_MS = 10;

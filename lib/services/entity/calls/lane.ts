@@ -7,7 +7,7 @@
  * sent again, so none runs twice.
  *
  * Each call carries a _ticket_, a random token. A node that has refused a call refuses all later
- * ones with the same ticket, so none overtakes it. The lane resends them with a new ticket.
+ * ones with the same lane token, so none overtakes it. The lane resends them with a new lane token.
  *
  * @module
  */
@@ -28,13 +28,13 @@ import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
 export interface LaneRouter {
   readonly services: ServiceHost;
   readonly owners: KnownHosts;
-  /** A ticket that no host has refused yet; see `call_address.ts`. */
-  readonly ticket: string;
+  /** A lane token that no host has refused yet; see `call_address.ts`. */
+  readonly laneToken: string;
   /** How many calls all lanes hold together. */
   heldCalls: number;
   /** Counts the calls that a shutdown waits for. */
   countOpen(change: 1 | -1): void;
-  renewTicket(): void;
+  renewLaneToken(): void;
   onIdle(lane: Lane): void;
 }
 
@@ -73,7 +73,7 @@ export class Lane {
   constructor(router: LaneRouter, key: string) {
     this.#router = router;
     this.key = key;
-    this.#address = addressOf(router.ticket, key);
+    this.#address = addressOf(router.laneToken, key);
   }
 
   get isIdle(): boolean {
@@ -115,7 +115,7 @@ export class Lane {
     }, (error) => {
       this.#onEnd(open);
       // A call with a stream in it cannot be repeated, so its refusal arrives as a failure.
-      if (isPulsingError(error, "not-owner")) this.#renewTicket();
+      if (isPulsingError(error, "not-owner")) this.#renewLaneToken();
       if (!isRefused) this.#onAnswer();
       throw this.#asCalled(error, open.call);
     });
@@ -149,13 +149,13 @@ export class Lane {
   #onRefusal(error: Error): void {
     this.#inFlight--;
     this.#refusal = error;
-    this.#renewTicket();
+    this.#renewLaneToken();
   }
 
-  #renewTicket(): void {
+  #renewLaneToken(): void {
     this.#target = undefined;
-    this.#router.renewTicket();
-    this.#address = addressOf(this.#router.ticket, this.key);
+    this.#router.renewLaneToken();
+    this.#address = addressOf(this.#router.laneToken, this.key);
   }
 
   async #hold(open: OpenCall): Promise<unknown> {

@@ -30,7 +30,7 @@ const KEPT_LANES = 256;
 export class Router implements CallRouter, LaneRouter {
   readonly services: ServiceHost;
   readonly owners: KnownHosts;
-  ticket = "";
+  laneToken = "";
   heldCalls = 0;
   readonly #lanes = new Map<string, Lane>();
   readonly #idle = new Set<Lane>();
@@ -42,12 +42,12 @@ export class Router implements CallRouter, LaneRouter {
   constructor(services: ServiceHost, name: string) {
     this.services = services;
     this.owners = new KnownHosts(this.services, name);
-    this.renewTicket();
+    this.renewLaneToken();
     services.onShutdown("deliver", () => this.#whenAnswered());
   }
 
-  renewTicket(): void {
-    this.ticket = this.services.random.next().toString(36);
+  renewLaneToken(): void {
+    this.laneToken = this.services.random.next().toString(36);
   }
 
   ask(call: EntityCall): Promise<unknown> {

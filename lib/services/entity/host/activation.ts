@@ -11,7 +11,7 @@ import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
 import { READ_ATTRIBUTE } from "../../../actors/actor/classes/methods.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import { labelOf, storageFailed } from "../errors.ts";
-import { type CellSlot, EntityCell, type EntityHome } from "../instance/entity_cell.ts";
+import { type CellActivator, EntityCell, type InstanceHost } from "../instance/entity_cell.ts";
 import { revisionOf } from "../instance/record_writer.ts";
 import { NEW_RUN } from "../key.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
@@ -43,13 +43,13 @@ export class InitialStateCall extends LocalAsk {
  * Any other `start` has to load. The workflow runs up to its first step before that write, and must
  * not do so with the arguments of a start that is a repeat.
  */
-export function startsNewRun({ definition }: EntityHome, { method, payload }: Envelope): boolean {
+export function startsNewRun({ definition }: InstanceHost, { method, payload }: Envelope): boolean {
   if (!definition.isWorkflow || method !== "start") return false;
   return Array.isArray(payload) && payload[1] === NEW_RUN;
 }
 
 /** Makes the next write of any other instance fail, if the storage can do that. */
-export async function fence({ storage, definition }: EntityHome, key: string): Promise<void> {
+export async function fence({ storage, definition }: InstanceHost, key: string): Promise<void> {
   try {
     await storage.fence?.(key);
   } catch (error) {
@@ -59,7 +59,7 @@ export async function fence({ storage, definition }: EntityHome, key: string): P
 
 /** Reads only the revision of a record, which also works if the record is damaged. */
 export async function loadRevision(
-  { storage, definition }: EntityHome,
+  { storage, definition }: InstanceHost,
   key: string,
 ): Promise<number> {
   try {
@@ -75,7 +75,7 @@ export async function loadRevision(
  * @throws {PulsingRuntimeError} The storage fails, or the record is damaged.
  */
 export async function load(
-  { storage, codec, definition }: EntityHome,
+  { storage, codec, definition }: InstanceHost,
   key: string,
 ): Promise<Loaded> {
   const label = labelOf(definition.name, key);
@@ -94,10 +94,10 @@ export async function load(
  * Whether a sleeping entity has to be woken for a `$delete`, so that its instance can refuse it.
  * That is so if its record has a version above the class's `version`, up to `latestVersion`.
  */
-export async function wakesToDelete(home: EntityHome, key: string): Promise<boolean> {
+export async function wakesToDelete(host: InstanceHost, key: string): Promise<boolean> {
   try {
-    const { version, latestVersion } = home.definition;
-    const stored = (await load(home, key)).content?.version ?? version;
+    const { version, latestVersion } = host.definition;
+    const stored = (await load(host, key)).content?.version ?? version;
     return stored > version && stored <= latestVersion;
   } catch (error) {
     if (isPulsingError(error) && error.retryable) throw error;
@@ -114,11 +114,11 @@ export async function wakesToDelete(home: EntityHome, key: string): Promise<bool
  * @throws Whatever they throw. Kind `"not-decodable"`: the class cannot use the stored version.
  */
 export async function start(
-  slot: CellSlot & { cell: EntityCell | undefined },
+  slot: CellActivator & { cell: EntityCell | undefined },
   { revision, content }: Loaded,
   mode: "full" | "bare" = "full",
 ): Promise<EntityCell> {
-  const { definition, services: { node } } = slot.home;
+  const { definition, services: { node } } = slot.host;
   if (content !== undefined) checkVersion(slot, content.version);
   let cell: EntityCell;
   const isBare = mode === "bare";
@@ -140,7 +140,7 @@ export async function start(
   return await node.spawn(makeBody, options) as EntityCell; // `makeCell` has made it
 }
 
-function checkVersion({ home: { definition }, key }: CellSlot, stored: number): void {
+function checkVersion({ host: { definition }, key }: CellActivator, stored: number): void {
   const { name, version, latestVersion, migrate } = definition;
   if (stored < version ? migrate !== undefined : stored <= latestVersion) return;
   const advice = stored < version ? 'add the option "migrate"' : "run the newer code";

@@ -21,7 +21,7 @@ import { machineOf, type Timer } from "../../../base/platform/clock.ts";
 import { TimerCall } from "../instance/timer_run.ts";
 import { earliest, retryDelayMs } from "../timer_schedule.ts";
 import type { EntityHost } from "./entity_host.ts";
-import type { KeySlot } from "./key_slot.ts";
+import type { KeyActivator } from "./key_activator.ts";
 
 /** How far ahead alarms are set. It is longer than the time between two scans. */
 const HORIZON_MS = 2_000;
@@ -152,7 +152,7 @@ export class Alarms {
     this.#catchUp();
   }
 
-  async #untilEnded(slot: KeySlot, call: TimerCall): Promise<void> {
+  async #untilEnded(slot: KeyActivator, call: TimerCall): Promise<void> {
     const { key } = slot;
     const { definition, services: { clock } } = this.#host;
     let slowBytes: number | undefined;
@@ -184,6 +184,6 @@ export class Alarms {
 }
 
 /** Whether an entity is being loaded, or has a write under way. */
-function awaitsStorage({ cell }: KeySlot): boolean {
+function awaitsStorage({ cell }: KeyActivator): boolean {
   return cell === undefined || !cell.writer.isSettled;
 }

@@ -1,6 +1,6 @@
 /**
  * The _host_ of an entity class: it runs the entities (durable actors, one for each key) whose keys
- * this node owns. It routes each call to the `KeySlot` of its key, fires stored timers, and gives
+ * this node owns. It routes each call to the `KeyActivator` of its key, fires stored timers, and gives
  * up keys when nodes join or leave.
  *
  * A _slot_ queues the calls for one key, and keeps its instance while the entity is _awake_, that
@@ -27,7 +27,7 @@ import { type CallAddress, RefusedAddresses } from "../call_address.ts";
 import type { CallRouter } from "../entity_target.ts";
 import { isKeyText, keyText, subjectOf, WORKFLOW_PREFIX } from "../key.ts";
 import { labelOf, malformedKey, notHere, stillAt } from "../errors.ts";
-import type { EntityHome } from "../instance/entity_cell.ts";
+import type { InstanceHost } from "../instance/entity_cell.ts";
 import { ListField } from "../instance/collections/list_field.ts";
 import { MapField } from "../instance/collections/map_field.ts";
 import { WriteLocks } from "../instance/write_locks.ts";
@@ -44,7 +44,7 @@ import { sweepStaged } from "../export/export_work.ts";
 import { takeProbe } from "./probes.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { RunIndexer } from "../runs/run_indexer.ts";
-import { KeySlot } from "./key_slot.ts";
+import { KeyActivator } from "./key_activator.ts";
 import { ScheduleWatch } from "./schedule_watch.ts";
 import { ChangeWatchers } from "./change_watchers.ts";
 
@@ -65,14 +65,14 @@ const LARGE_STATE_BYTES = 262_144;
 export type HostRouter = CallRouter & { readonly owners: KnownHosts };
 
 /** Assembles the parts of a host, and routes each call to the slot of its key. */
-export class EntityHost implements EntityHome, ExportHost {
+export class EntityHost implements InstanceHost, ExportHost {
   readonly services: ServiceHost;
   definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
   readonly router: CallRouter;
   readonly owners: KnownHosts;
-  readonly slots: Map<string, KeySlot> = new Map();
+  readonly slots: Map<string, KeyActivator> = new Map();
   readonly locks: WriteLocks = new WriteLocks();
   /** For each key, the method whose next call interrupts a writer in another cluster. */
   readonly keysToFence: Map<string, string | undefined> = new Map();
@@ -89,10 +89,10 @@ export class EntityHost implements EntityHome, ExportHost {
   isLeaving = false;
   /**
    * Until this time on the node's clock, a workflow run is loaded before its start even if the
-   * caller says that its id is new; see `DISTRUST_MS` in `key_slot.ts`.
+   * caller says that its id is new; see `DISTRUST_MS` in `key_activator.ts`.
    */
   loadsNewRunsUntil: number = -Infinity;
-  finishSideWork: (() => Promise<void>) | undefined = undefined;
+  finishBackgroundWork: (() => Promise<void>) | undefined = undefined;
   onRecordGone: ((key: string) => void) | undefined = undefined;
   /** Called when this host alone cannot reach the storage. */
   onOutage: (() => void) | undefined = undefined;
@@ -184,16 +184,16 @@ export class EntityHost implements EntityHome, ExportHost {
   }
 
   /** Returns the slot of a key. Post a message to a new slot, or it is never removed. */
-  slotOf(key: string): KeySlot {
+  slotOf(key: string): KeyActivator {
     let slot = this.slots.get(key);
     if (slot === undefined) {
-      slot = new KeySlot(this, key);
+      slot = new KeyActivator(this, key);
       this.slots.set(key, slot);
     }
     return slot;
   }
 
-  remove(slot: KeySlot): void {
+  remove(slot: KeyActivator): void {
     if (this.slots.get(slot.key) !== slot) return;
     this.slots.delete(slot.key);
     this.mover?.move([slot.key]);
@@ -245,7 +245,7 @@ export class EntityHost implements EntityHome, ExportHost {
     envelope.done();
   }
 
-  onAwake(slot: KeySlot): void {
+  onAwake(slot: KeyActivator): void {
     if (this.isLeaving) slot.cell?.onMoved();
     this.watchers.onLoaded(slot.key, slot.cell?.writer.revision);
     this.counts.wakes++;
@@ -253,7 +253,7 @@ export class EntityHost implements EntityHome, ExportHost {
     this.awake.add(slot, slot.cell?.body?.state.stored.state.length ?? 0);
   }
 
-  onStored(slot: KeySlot, { state, timers }: RecordContent, revision: number): void {
+  onStored(slot: KeyActivator, { state, timers }: RecordContent, revision: number): void {
     this.counts.writes++;
     this.#failures.end(this.#subject);
     this.awake.resize(slot, state.length);
@@ -333,8 +333,10 @@ export class EntityHost implements EntityHome, ExportHost {
     for (const { cell } of this.slots.values()) cell?.onMoved();
     this.followOwners();
     const slots = [...this.slots.values()];
-    const instances = slots.flatMap((slot) => [slot.cell?.sideWork?.finish(), slot.settled()]);
-    await Promise.all([...instances, this.finishSideWork?.()]);
+    const instances = slots.flatMap((
+      slot,
+    ) => [slot.cell?.backgroundWork?.finish(), slot.settled()]);
+    await Promise.all([...instances, this.finishBackgroundWork?.()]);
     await this.mover?.moving;
   }
 
@@ -354,7 +356,7 @@ export class EntityHost implements EntityHome, ExportHost {
   #onHoldsChanged(): void {
     if (this.isHeld) return;
     void this.#alarms.scan();
-    for (const { cell } of this.slots.values()) cell?.sideWork?.onHoldLifted?.();
+    for (const { cell } of this.slots.values()) cell?.backgroundWork?.onHoldLifted?.();
   }
 
   #checkFields(instance: object): void {

@@ -18,7 +18,7 @@ import type { EntityCell } from "./entity_cell.ts";
  * @param onOverdue Called before the failure.
  */
 export function withinLimit(
-  { home: { definition: { maxCallMs } }, node: { clock }, label, nodeId }: EntityCell,
+  { host: { definition: { maxCallMs } }, node: { clock }, label, nodeId }: EntityCell,
   envelope: Envelope,
   { body, onOverdue }: { body: () => unknown; onOverdue?: () => void },
 ): unknown {

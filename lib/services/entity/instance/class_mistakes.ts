@@ -18,15 +18,15 @@ const MAX_KEYS = 64;
 const initialStates = new WeakMap<object, Map<string, number>>();
 
 /** Warns if a key without a record wakes with another state than before, such as a random id. */
-export function checkInitialState({ home, key, label }: EntityCell, state: Uint8Array): void {
-  const known = initialStates.get(home.definition) ?? new Map<string, number>();
+export function checkInitialState({ host, key, label }: EntityCell, state: Uint8Array): void {
+  const known = initialStates.get(host.definition) ?? new Map<string, number>();
   const before = known.get(key);
   const now = checksumOf([state]);
   if (known.size >= MAX_KEYS) known.clear();
   known.set(key, now);
-  initialStates.set(home.definition, known);
+  initialStates.set(host.definition, known);
   if (before === undefined || before === now) return;
-  home.warnOnce(
+  host.warnOnce(
     "the initial state differs at each wake, and is not stored until it changes: if an id or a " +
       "time in it must last, set it in onStart, as in this.state.id ??= …",
     { actor: label },
@@ -34,13 +34,13 @@ export function checkInitialState({ home, key, label }: EntityCell, state: Uint8
 }
 
 /** Forgets a key that has stored its state. It gets an initial state again only after a delete. */
-export function forgetInitialState({ home, key }: EntityCell): void {
-  initialStates.get(home.definition)?.delete(key);
+export function forgetInitialState({ host, key }: EntityCell): void {
+  initialStates.get(host.definition)?.delete(key);
 }
 
 /** Warns if a record has a collection that its class lacks, and lacks one that its class has. */
 export function checkCollections(
-  { home, label }: EntityCell,
+  { host, label }: EntityCell,
   fields: readonly string[],
   stored: readonly CollectionHead[],
 ): void {
@@ -49,7 +49,7 @@ export function checkCollections(
   );
   const added = left && fields.find((field) => stored.every(({ name }) => name !== field));
   if (added === undefined) return;
-  home.warnOnce(
+  host.warnOnce(
     "a stored collection has no field any more, and a new field is empty: to rename one, keep " +
       "both fields and copy the items in onStart",
     { actor: label, stored: left?.name, field: added },

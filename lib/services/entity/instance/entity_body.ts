@@ -56,7 +56,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   constructor(cell: EntityCell, instance: object, state: WorkingState) {
     this.#cell = cell;
     this.#instance = instance;
-    this.#methods = new ClassBody(instance, methodsOf(cell.home.definition.cls), true);
+    this.#methods = new ClassBody(instance, methodsOf(cell.host.definition.cls), true);
     this.state = state;
     this.transactions = new Transactions(state, cell.writer);
     this.#late = new LateChanges(cell, state, this.transactions);
@@ -136,7 +136,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   /** Copies a result for a caller in this thread, who must not get a part of the state. */
   succeeded(result: unknown, envelope: Envelope): unknown {
     if (typeof result !== "object" || !(envelope instanceof LocalAsk)) return result;
-    const { node, refs } = this.#cell.home.services;
+    const { node, refs } = this.#cell.host.services;
     return node.clone === undefined ? refs.copy(result) : result;
   }
 
@@ -144,13 +144,13 @@ export class EntityBody implements ActorBody, TurnEnd {
   detach(error: unknown): void {
     if (!(error instanceof PulsingBusinessError) || typeof error.details !== "object") return;
     try {
-      Reflect.set(error, "details", this.#cell.home.services.refs.copy(error.details));
+      Reflect.set(error, "details", this.#cell.host.services.refs.copy(error.details));
     } catch { /* the error matters more than details that cannot be copied */ }
   }
 
   #delete(): Promise<void> | void {
-    const { entity, sideWork } = this.#cell;
-    const preparing = sideWork?.beforeDelete?.();
+    const { entity, backgroundWork } = this.#cell;
+    const preparing = backgroundWork?.beforeDelete?.();
     return preparing === undefined ? entity.delete() : preparing.then(() => entity.delete());
   }
 
@@ -178,7 +178,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   #turn(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
     this.#late.beforeTurn();
     const cell = this.#cell;
-    if (cell.home.definition.maxCallMs === Infinity) {
+    if (cell.host.definition.maxCallMs === Infinity) {
       return this.transactions.run(envelope, body, end);
     }
     const limited = { body, onOverdue: () => this.overdue = envelope };
@@ -207,7 +207,7 @@ export class EntityBody implements ActorBody, TurnEnd {
 
   async #start(context: CellContext): Promise<void> {
     const { state } = this;
-    const { version } = this.#cell.home.definition;
+    const { version } = this.#cell.host.definition;
     const { version: storedVersion, fields } = state.stored;
     const missing = fields === undefined ? undefined : state.missing;
     let { value } = state;
@@ -232,14 +232,14 @@ export class EntityBody implements ActorBody, TurnEnd {
   #reportMissingFields(): void {
     const fields = lacking(this.state.value, this.state.missing?.names ?? []);
     if (fields.length === 0) return;
-    this.#cell.home.warnOnce(
+    this.#cell.host.warnOnce(
       'a state stored before version 0.2.0 lacks fields of its class: add them with "migrate"',
       { actor: this.#cell.label, fields },
     );
   }
 
   async #migrate(from: number): Promise<unknown> {
-    const { label, home: { definition: { migrate } } } = this.#cell;
+    const { label, host: { definition: { migrate } } } = this.#cell;
     try {
       return await migrate?.(this.state.value, from);
     } catch (cause) {

@@ -1,7 +1,7 @@
 /**
  * An entity (a durable actor with a key) while it is awake. It is the cell of an anonymous actor,
  * extended with the entity's stored state and the writer of its record. Its messages come through
- * the `KeySlot` of its key, which outlives it.
+ * the `KeyActivator` of its key, which outlives it.
  *
  * A _cell_ is the runtime's side of an actor: its id, mailbox and lifecycle. _Side work_ is what
  * the entity does in the background between its calls, as a workflow run does with its steps.
@@ -28,7 +28,7 @@ import { checkInitialState, forgetInitialState } from "./class_mistakes.ts";
 import { InstanceCollections } from "./collections/instance_collections.ts";
 import { ReadOnlyCalls } from "./read_only_calls.ts";
 import { RecordWriter } from "./record_writer.ts";
-import type { SideWork } from "./side_work.ts";
+import type { BackgroundWork } from "./background_work.ts";
 import { InstanceContext } from "./instance_context.ts";
 import { noteFields } from "./new_fields.ts";
 import { type StateStore, WorkingState } from "./working_state.ts";
@@ -37,7 +37,7 @@ import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
 import type { TerminationReason } from "../../../actors/actor/termination_notice.ts";
 
 /** What the entities of one class on one node share. */
-export interface EntityHome {
+export interface InstanceHost {
   readonly services: ServiceHost;
   readonly router: CallRouter;
   readonly definition: EntityDefinition;
@@ -51,8 +51,8 @@ export interface EntityHome {
   readonly isLeaving: boolean;
   /** Whether a hold keeps the timers of the class from running. */
   readonly isHeld: boolean;
-  /** Waits for the side work that has outlived its instances, when the host leaves. */
-  finishSideWork: (() => Promise<void>) | undefined;
+  /** Waits for the background work that has outlived its instances, when the host leaves. */
+  finishBackgroundWork: (() => Promise<void>) | undefined;
   /** Is told each key whose record is deleted or replaced by an import. */
   onRecordGone: ((key: string) => void) | undefined;
   warn(message: string, fields: LogFields): void;
@@ -61,8 +61,8 @@ export interface EntityHome {
 }
 
 /** What a cell tells the slot of its key. */
-export interface CellSlot {
-  readonly home: EntityHome;
+export interface CellActivator {
+  readonly host: InstanceHost;
   readonly key: string;
   readonly isIdle: boolean;
   post(envelope: Envelope): PulsingRuntimeError | undefined;
@@ -82,23 +82,23 @@ type ItemReader = Pick<RecordWriter, "read">;
 
 /** The cell of one instance. */
 export class EntityCell extends ActorCell {
-  readonly home: EntityHome;
+  readonly host: InstanceHost;
   readonly key: string;
   readonly writer: RecordWriter;
   readonly collections: InstanceCollections = new InstanceCollections(this);
   /** Whether it is made for one operation, without the stored state and without hooks. */
   readonly isBare: boolean;
   readonly reads: ReadOnlyCalls | undefined;
-  readonly #slot: CellSlot;
+  readonly #slot: CellActivator;
   #scope: InstanceContext | undefined = undefined;
   #body: EntityBody | undefined = undefined;
-  #sideWork: SideWork | undefined = undefined;
+  #backgroundWork: BackgroundWork | undefined = undefined;
   #grace: ItemReader | undefined = undefined;
   #isIdling = false;
   #hasMoved = false;
 
   constructor(
-    slot: CellSlot,
+    slot: CellActivator,
     { actorId, makeBody, options, revision, isBare }: {
       actorId: ActorId;
       makeBody: () => EntityBody;
@@ -107,12 +107,12 @@ export class EntityCell extends ActorCell {
       isBare: boolean;
     },
   ) {
-    const { home, key } = slot;
-    const { storage, services: { node }, definition: { name, staleReadMs, readOnly } } = home;
+    const { host, key } = slot;
+    const { storage, services: { node }, definition: { name, staleReadMs, readOnly } } = host;
     super(node, actorId, makeBody, options);
     enableGates();
     this.#slot = slot;
-    this.home = home;
+    this.host = host;
     this.key = key;
     this.isBare = isBare;
     this.reads = readOnly.length > 0 ? new ReadOnlyCalls(this, readOnly) : undefined;
@@ -120,7 +120,7 @@ export class EntityCell extends ActorCell {
     this.writer = new RecordWriter({
       ...access,
       revision,
-      locks: home.locks,
+      locks: host.locks,
       onFailure: (error) => this.#fail(error),
       collections: this.collections,
     });
@@ -128,7 +128,7 @@ export class EntityCell extends ActorCell {
 
   /** Runs the user's constructor, which has the context already, and puts the loaded state in. */
   construct(loaded: RecordContent | undefined): EntityBody {
-    const { codec, owners, definition: { cls, version } } = this.home;
+    const { codec, owners, definition: { cls, version } } = this.host;
     const instance = runAcrossTurns(this.runner.hookEnvelope, () => new cls());
     noteFields(cls, Reflect.get(instance, "state"));
     this.collections.bind(instance, loaded?.collections);
@@ -171,14 +171,14 @@ export class EntityCell extends ActorCell {
   }
 
   /** What the instance does beside its calls. */
-  get sideWork(): SideWork | undefined {
-    return this.#sideWork;
+  get backgroundWork(): BackgroundWork | undefined {
+    return this.#backgroundWork;
   }
 
   /** Where streams and read-only calls read the items of collections. */
   get storedItems(): ItemReader {
     if (this.#grace !== undefined) return this.#grace;
-    if (!this.home.definition.isWorkflow) return this.writer;
+    if (!this.host.definition.isWorkflow) return this.writer;
     return { read: (read, isCovered) => this.writer.read(read, isCovered, "immutable") };
   }
 
@@ -229,15 +229,15 @@ export class EntityCell extends ActorCell {
   onCallFailed(envelope: Envelope, error: unknown): void {
     if (!this.#isRepeatedAfter(error)) return;
     // A run that streams is written more often than it can be loaded, so the call would lose again.
-    if (this.isBare || this.#sideWork?.mayFence) {
-      this.home.keysToFence.set(this.key, envelope.method);
+    if (this.isBare || this.#backgroundWork?.mayFence) {
+      this.host.keysToFence.set(this.key, envelope.method);
     }
     this.#slot.turnAway([envelope, ...this.takeQueued()], error);
   }
 
   /** Keeps the instance awake, and its key on this node, while some work is busy. */
-  attachSideWork(work: SideWork): void {
-    this.#sideWork = work;
+  attachBackgroundWork(work: BackgroundWork): void {
+    this.#backgroundWork = work;
   }
 
   /** Stops the instance because it was not used. */
@@ -253,7 +253,7 @@ export class EntityCell extends ActorCell {
 
   /** Ends each `follow`, so that its reader goes to the next owner. Side work finishes first. */
   onMoved(): void {
-    const finishing = this.#sideWork?.finish();
+    const finishing = this.#backgroundWork?.finish();
     if (finishing === undefined) {
       this.#hasMoved = true;
       this.collections.notifyFollowers();
@@ -311,7 +311,7 @@ export class EntityCell extends ActorCell {
 
   /** A method of the user is never repeated: it may have had effects before its write was refused. */
   #isRepeatedAfter(error: unknown): error is PulsingRuntimeError {
-    return this.home.definition.isWorkflow && isOwnConflict(error, this.label);
+    return this.host.definition.isWorkflow && isOwnConflict(error, this.label);
   }
 
   #fail(error: Error): void {

@@ -135,7 +135,7 @@ export class EntityWaits {
   /** Sends a probe after an ask. A cycle counts only if the ask is still open when the answer comes. */
   async #follow(ask: OpenAsk, head: Pick<Probe, "id" | "origin">): Promise<Cycle> {
     const { target, method, from: { serial } } = ask;
-    const { actorId, label, home: { services } } = this.#cell;
+    const { actorId, label, host: { services } } = this.#cell;
     const probe: Probe = { ...head, method, sender: this.#identity, actorId, serial };
     const options = { timeoutMs: PROBE_MS, signal: services.ended };
     // The sender has the cell, which selects the actor system, but is no call that anyone waits for.
@@ -152,7 +152,7 @@ export class EntityWaits {
   }
 
   get #identity(): string {
-    return this.#cell.home.definition.name + this.#cell.key;
+    return this.#cell.host.definition.name + this.#cell.key;
   }
 }
 

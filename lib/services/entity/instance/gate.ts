@@ -14,7 +14,7 @@ import { EntityTarget } from "../entity_target.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { CyclicCall, waitsFor } from "./cyclic_call.ts";
-import { SideEnvelope } from "./side_work.ts";
+import { BackgroundEnvelope } from "./background_work.ts";
 
 /** The gate of one instance. After a failed write it lets nothing through. */
 export class Gate implements OutputGate {
@@ -27,7 +27,7 @@ export class Gate implements OutputGate {
   constructor(cell: EntityCell, commit: () => void) {
     this.#cell = cell;
     this.#writer = cell.writer;
-    this.#services = cell.home.services;
+    this.#services = cell.host.services;
     this.#commit = commit;
   }
 
@@ -37,7 +37,7 @@ export class Gate implements OutputGate {
       const copy = this.#services.refs.copy(message) as M; // a copy has the type of its original
       this.#commit();
       const release = () => send(copy);
-      const isFree = this.#writer.isSettled || currentEnvelope() instanceof SideEnvelope;
+      const isFree = this.#writer.isSettled || currentEnvelope() instanceof BackgroundEnvelope;
       if (isFree) return withoutGate(release);
       const { promise, resolve, reject } = Promise.withResolvers<R>();
       const sender = captureSender(this.#services.node);
@@ -62,7 +62,7 @@ export class Gate implements OutputGate {
     if (back === undefined) {
       const isOfTurn = from !== undefined && from === this.#cell.body?.transactions.running;
       if (!(target instanceof EntityTarget)) return send(options);
-      if (from instanceof SideEnvelope) return from.track({ target, method }, send(options));
+      if (from instanceof BackgroundEnvelope) return from.track({ target, method }, send(options));
       if (!isOfTurn) return send(options);
       return this.#cell.entity.waits.ask({ target, method, from }, options, send);
     }

@@ -52,7 +52,7 @@ export class InstanceContext implements EntityScope {
   }
 
   get self(): ActorRef {
-    const { home: { router, definition }, key } = this.#cell;
+    const { host: { router, definition }, key } = this.#cell;
     return new ActorRef(new EntityTarget(definition.name, key, () => router));
   }
 
@@ -67,7 +67,7 @@ export class InstanceContext implements EntityScope {
   }
 
   warn(message: string, fields?: LogFields): void {
-    this.#cell.home.warn(message, { actor: this.#cell.label, ...fields });
+    this.#cell.host.warn(message, { actor: this.#cell.label, ...fields });
   }
 
   explain(error: unknown): unknown {
@@ -80,7 +80,7 @@ export class InstanceContext implements EntityScope {
 
   schedule<T>(name: string, when: ScheduleOptions): ScheduledCalls<T> {
     if (typeof name !== "string") throw new TypeError("Cannot set the timer: expected a name");
-    const { definition, codec } = this.#cell.home;
+    const { definition, codec } = this.#cell.host;
     const schedule = checkSchedule(when);
     const set = (method: string, args: unknown[]) => {
       this.#stateFor("schedule");
@@ -130,7 +130,7 @@ export class InstanceContext implements EntityScope {
     const timer = { ...call, ...planOf(schedule, now), failures: 0 };
     state.timers = withTimer(state.timers, timer, setting);
     this.#loading?.delete(call.name);
-    if (timer.cron !== undefined) warnOfAwsCron(timer.cron, this.#cell.home);
+    if (timer.cron !== undefined) warnOfAwsCron(timer.cron, this.#cell.host);
   }
 
   /** Sets a cron timer once its library has loaded. The turn waits for that, even without an await. */
@@ -149,7 +149,7 @@ export class InstanceContext implements EntityScope {
 
   delete(): void {
     const state = this.#stateFor("delete");
-    const { home: { storage, owners }, label: actor } = this.#cell;
+    const { host: { storage, owners }, label: actor } = this.#cell;
     if (this.#cell.state === "starting") {
       throw new PulsingRuntimeError(
         `Cannot delete ${actor} in onStart: a call waits for it, set a timer that deletes it`,

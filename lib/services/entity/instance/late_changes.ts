@@ -95,9 +95,9 @@ export class LateChanges {
     this.#isUsedOutside = false;
     const { snapshot, value, changes } = this.#state;
     if (changes === undefined && snapshot.surelyMatches(value)) return;
-    const { home, label: actor } = this.#cell;
+    const { host, label: actor } = this.#cell;
     // If the call has used the state too, the callback may only have read it.
-    if (this.#isUsedByTurn) home.warnOnce(MAYBE_UNDONE, { actor, method });
-    else home.warn(UNDONE, { actor, method });
+    if (this.#isUsedByTurn) host.warnOnce(MAYBE_UNDONE, { actor, method });
+    else host.warn(UNDONE, { actor, method });
   }
 }

@@ -73,7 +73,7 @@ export class ReadOnlyCalls implements Runnable {
   /** Runs the code of a call. It is not a turn, so no other call waits for it. */
   run(envelope: Envelope, body: () => unknown): unknown {
     const cell = this.#cell;
-    const isLimited = cell.home.definition.maxCallMs < Infinity;
+    const isLimited = cell.host.definition.maxCallMs < Infinity;
     let result: unknown;
     try {
       result = isLimited ? withinLimit(cell, envelope, { body }) : body();

@@ -42,7 +42,7 @@ export class TimerCall extends LocalAsk {
   }
 
   /** Fills in method, arguments and user, so that interceptors see a timer as they see a call. */
-  prepare({ node, home: { codec, isHeld } }: EntityCell, { timers }: WorkingState): void {
+  prepare({ node, host: { codec, isHeld } }: EntityCell, { timers }: WorkingState): void {
     const timer = earliest(timers);
     if (isHeld || timer === undefined || timer.dueAt > node.clock.wallTime()) return;
     this.timer = timer;
@@ -75,8 +75,8 @@ export class TimerRun implements TurnEnd {
    */
   begin(ownedSince: number): Promise<unknown> | undefined {
     const { name, dueAt, failures, cron } = this.#due;
-    const { home, writer, node: { random } } = this.#cell;
-    if (cron !== undefined) warnOfAwsCron(cron, home); // an earlier release may have set the timer
+    const { host, writer, node: { random } } = this.#cell;
+    if (cron !== undefined) warnOfAwsCron(cron, host); // an earlier release may have set the timer
     const loading = cron === undefined ? undefined : loadCron();
     if (failures === 0 && dueAt > ownedSince) return loading;
     // The jitter separates the timer that killed the process from others that ran at that time.
@@ -92,7 +92,7 @@ export class TimerRun implements TurnEnd {
   }
 
   failed(error: unknown): void {
-    const { home: { services: { logger } }, label: actor } = this.#cell;
+    const { host: { services: { logger } }, label: actor } = this.#cell;
     const { name: timer, failures } = this.#due;
     const fields = { actor, timer, failures: failures + 1, error };
     // After a conflict, the timer belongs to the instance that has stored first.

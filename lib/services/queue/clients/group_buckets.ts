@@ -20,7 +20,7 @@ import { BucketCursor } from "./bucket_cursor.ts";
 import type { GroupUpdate } from "../groups/bucket_group.ts";
 import { Notifier } from "../notifier.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
-import { GroupSeats } from "./group_seats.ts";
+import { GroupMembership } from "./group_membership.ts";
 import type { QueueHandle } from "./queue_handle.ts";
 import type { ReaderBuckets } from "./reader_buckets.ts";
 
@@ -63,7 +63,7 @@ export class GroupBuckets implements ReaderBuckets {
   readonly #closed = new AbortController();
   /** Aborts when the reader is closed, or its system shuts down. */
   readonly #ended: AbortSignal;
-  readonly #seats: GroupSeats;
+  readonly #seats: GroupMembership;
   /** Buckets that are no longer in its share, but have records that are being worked on. */
   readonly #surplus = new Map<number, { readonly dueAt: number; readonly timer: Timer }>();
   #hasJoined = false;
@@ -73,7 +73,7 @@ export class GroupBuckets implements ReaderBuckets {
   constructor(options: GroupBucketsOptions) {
     this.#options = options;
     this.#ended = AbortSignal.any([this.#closed.signal, options.host.ended]);
-    this.#seats = new GroupSeats({
+    this.#seats = new GroupMembership({
       ...options,
       ended: this.#ended,
       grantOf: (bucketId) => this.#rejoin(bucketId),

@@ -13,7 +13,7 @@
 import { newestOf } from "../dead_letter_order.ts";
 import { type DeadReply, type DeadRequest, messageBytesOf } from "../job_messages.ts";
 import { keyAfter, LAST_KEY, textKey } from "../state/typed_rows.ts";
-import type { GroupLedger } from "./group_ledger.ts";
+import type { JobStates } from "./job_states.ts";
 import type { JobStore } from "./job_store.ts";
 
 const PAGE_LETTERS = 256;
@@ -24,7 +24,7 @@ const SCANNED_LETTERS = 2_048;
 /** Handles one page. Runs within `BucketLog.use`. */
 export async function deadPage(
   store: JobStore,
-  ledger: GroupLedger,
+  ledger: JobStates,
   request: DeadRequest,
 ): Promise<DeadReply> {
   const { rows } = ledger;

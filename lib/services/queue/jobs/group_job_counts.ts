@@ -12,7 +12,7 @@
 
 import type { GroupStats } from "../../../base/contracts/queues.ts";
 import type { BucketLog } from "../bucket_log.ts";
-import type { GroupLedger } from "./group_ledger.ts";
+import type { JobStates } from "./job_states.ts";
 import type { JobStore } from "./job_store.ts";
 import { type Label, NEVER } from "./labels.ts";
 
@@ -39,7 +39,7 @@ export interface GroupJobCounts extends Omit<GroupStats, "oldestAgeMs" | "isActi
 export function backlogOf(
   log: BucketLog,
   committed: number,
-  jobs?: readonly [JobStore, GroupLedger],
+  jobs?: readonly [JobStore, JobStates],
 ): GroupJobCounts {
   const from = Math.min(log.end, Math.max(log.start, committed, jobs?.[1].progress.next ?? 0));
   const unread = log.end - from;

@@ -29,7 +29,7 @@ import {
   type TakeRequest,
 } from "../job_messages.ts";
 import { onlyShowsBuckets } from "../backend_loading.ts";
-import { GroupLedger } from "./group_ledger.ts";
+import { JobStates } from "./job_states.ts";
 import type { Lease, Step } from "./group_rows.ts";
 import type { JobStore } from "./job_store.ts";
 import { StartLimiter } from "./start_limiter.ts";
@@ -51,7 +51,7 @@ const NO_NEW_JOBS = { limit: 0, ahead: 0 };
 
 /** The jobs of a group. `take` and `report` run within `BucketLog.use`. */
 export class GroupJobs implements Disposable {
-  readonly ledger: GroupLedger;
+  readonly ledger: JobStates;
   readonly limiter: StartLimiter;
   readonly #store: JobStore;
   readonly #host: ServiceHost;
@@ -66,7 +66,7 @@ export class GroupJobs implements Disposable {
   readonly #ended = new AbortController();
 
   constructor(store: JobStore, group: string, host: ServiceHost) {
-    this.ledger = new GroupLedger(store, group);
+    this.ledger = new JobStates(store, group);
     this.limiter = new StartLimiter(store, this.ledger.rows, host);
     this.#store = store;
     this.#host = host;

@@ -22,7 +22,7 @@
 import { fromHex, toHex } from "../../../base/platform/hex.ts";
 import type { DeadRow } from "../job_messages.ts";
 import { NEVER } from "./labels.ts";
-import type { StartBook } from "./start_book.ts";
+import type { StartLog } from "./start_log.ts";
 import { type Changes, LAST_KEY, numberKey, textKey, TypedRows } from "../state/typed_rows.ts";
 import type { StateTable } from "../storage.ts";
 
@@ -105,7 +105,7 @@ export class GroupRows {
   readonly byTime: TypedRows<PendingJob>;
   readonly dead: TypedRows<DeadRow>;
   readonly receipts: TypedRows<Receipt>;
-  readonly starts: TypedRows<StartBook>;
+  readonly starts: TypedRows<StartLog>;
   readonly #copies: TypedRows<string>;
 
   constructor(table: StateTable, group: string) {

@@ -12,7 +12,7 @@
 import { groupsIn } from "../group_offsets.ts";
 import type { RemoveRequest } from "../job_messages.ts";
 import { type Changes, numberKey, textKey } from "../state/typed_rows.ts";
-import type { GroupLedger } from "./group_ledger.ts";
+import type { JobStates } from "./job_states.ts";
 import { type PendingJob, progressRows, type Step } from "./group_rows.ts";
 import { type JobStore, writeState } from "./job_store.ts";
 import type { Label } from "./labels.ts";
@@ -28,7 +28,7 @@ type Standing = "unread" | "begun" | PendingJob;
  */
 export async function removeJob(
   store: JobStore,
-  ledgers: readonly GroupLedger[],
+  ledgers: readonly JobStates[],
   request: RemoveRequest,
 ): Promise<boolean> {
   const { labels, log, storage, table } = store;
@@ -42,7 +42,7 @@ export async function removeJob(
   if ([...readers.values()].some((committed) => committed > label.offset)) return false;
 
   const changes: Changes = new Map();
-  const steps = new Map<GroupLedger, Step>();
+  const steps = new Map<JobStates, Step>();
   for (const ledger of ledgers) {
     const step = { ...await ledger.begin(), changes };
     const standing = standingOf(label, ledger, step, store.now());
@@ -59,7 +59,7 @@ export async function removeJob(
   return true;
 }
 
-function standingOf(label: Label, { rows }: GroupLedger, step: Step, now: number): Standing {
+function standingOf(label: Label, { rows }: JobStates, step: Step, now: number): Standing {
   const { offset, dueAt = 0 } = label;
   if (offset >= step.progress.next) return "unread";
   if (rows.pending.get(numberKey(offset)) === undefined) return "begun";

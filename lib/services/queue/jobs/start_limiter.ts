@@ -1,6 +1,6 @@
 /**
  * Enforces the rate limit of a queue's consumer group, at bucket 0: gives workers permits, each of
- * which allows some jobs to start. `start_book.ts` has the rule.
+ * which allows some jobs to start. `start_log.ts` has the rule.
  *
  * A permit is stored before its holder gets it, so the next owner knows of it. An owner counts on
  * its monotonic clock. Only the step from one owner to the next relies on wall clocks.
@@ -17,7 +17,7 @@ import type { PermitReply, PermitRequest } from "../job_messages.ts";
 import type { Changes } from "../state/typed_rows.ts";
 import type { GroupRows } from "./group_rows.ts";
 import { type JobStore, writeState } from "./job_store.ts";
-import { decidePermit, type StartBook, type Starts } from "./start_book.ts";
+import { decidePermit, type StartLog, type Starts } from "./start_log.ts";
 
 /** How far the wall clocks of two owners may differ. */
 const SKEW_MS = 1_000;
@@ -28,7 +28,7 @@ export class StartLimiter {
   readonly #rows: GroupRows;
   readonly #host: ServiceHost;
   /** The recent starts, with times on the monotonic clock. */
-  #book: StartBook | undefined = undefined;
+  #book: StartLog | undefined = undefined;
   /** When this owner began with an empty book; cleared once an earlier book is taken as lost. */
   #emptyAt: number | undefined = undefined;
 
@@ -55,7 +55,7 @@ export class StartLimiter {
     return { ...reply, afterMs: Math.max(0, reply.afterMs - (clock.now() - now)), book: id };
   }
 
-  #load({ validMs }: PermitRequest, now: number): StartBook {
+  #load({ validMs }: PermitRequest, now: number): StartLog {
     const { clock, random } = this.#host;
     const stored = this.#rows.starts.get("");
     if (stored === undefined) this.#emptyAt = now;

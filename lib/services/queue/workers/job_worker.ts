@@ -25,7 +25,7 @@ import type { HeldJob } from "./held_leases.ts";
 import { attempt, type AttemptOptions, logOutcome } from "./job_attempt.ts";
 import type { JobSource } from "./job_source.ts";
 import { OpenWorkers } from "./open_workers.ts";
-import { SoloTurns } from "./solo_turns.ts";
+import { SoloAttempts } from "./solo_attempts.ts";
 import { type Permit, StartPermits } from "./start_permits.ts";
 
 /** A worker keeps one job that must run alone. It gives further ones back for this time. */
@@ -48,7 +48,7 @@ export class JobWorker<T> implements QueueWorker {
   readonly #closing = new AbortController();
   readonly #late = new AbortController();
   readonly #ended: Promise<void>;
-  readonly #solos: SoloTurns;
+  readonly #solos: SoloAttempts;
   /** Aborted while an operator's hold applies to the queue, and replaced when the hold ends. */
   #held = new AbortController();
   /** A job that must run alone has permits of its own, since it waits beside the loop. */
@@ -67,7 +67,7 @@ export class JobWorker<T> implements QueueWorker {
       () => this.#end({ timeoutMs: limits.shutdownTimeoutMs * SHUTDOWN_SHARE }),
     );
     const { source, terms: { rateLimit } } = options;
-    this.#solos = options.host.service(SoloTurns);
+    this.#solos = options.host.service(SoloAttempts);
     options.host.service(NodeHolds).onChange(() => this.#followHolds(), this.#closing.signal);
     this.#followHolds();
     this.#permits = rateLimit && {

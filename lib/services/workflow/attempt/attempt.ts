@@ -10,7 +10,7 @@
  */
 
 import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
-import type { SideEnvelope } from "../../entity/workflow_support.ts";
+import type { BackgroundEnvelope } from "../../entity/workflow_support.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";
 import { propertiesOf } from "../../../base/properties.ts";
 import type { ObservedWork, RunningWork } from "../../../actors/system/services/service_host.ts";
@@ -59,7 +59,7 @@ export interface AttemptListener {
 export class Attempt {
   readonly env: RunEnvironment;
   readonly id: AttemptId;
-  readonly envelope: SideEnvelope;
+  readonly envelope: BackgroundEnvelope;
   listener: AttemptListener;
   readonly #plan: AttemptPlan;
   readonly #context: StepContext;
@@ -74,7 +74,7 @@ export class Attempt {
 
   constructor(env: RunEnvironment, plan: AttemptPlan, listener: AttemptListener) {
     const { id, stepId, attempt, isRepeat } = plan;
-    const envelope = env.entity.sideEnvelope(id.step, this, plan.user);
+    const envelope = env.entity.backgroundEnvelope(id.step, this, plan.user);
     this.env = env;
     this.id = id;
     this.envelope = envelope;

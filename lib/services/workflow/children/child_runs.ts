@@ -16,7 +16,7 @@ import { childNeedsUpgrade } from "../errors.ts";
 import { type Child, isCancel } from "../journal/child_table.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callRun } from "../messages/run_calls.ts";
-import type { RunHome } from "../run_home.ts";
+import type { OwningRun } from "../owning_run.ts";
 import { WARNINGS } from "../warnings.ts";
 import {
   type ChildCommand,
@@ -34,15 +34,15 @@ const ENTRIES_PER_IDLE_TIME = 10;
 
 /** The children of one loaded run. */
 export class ChildRuns {
-  readonly #home: RunHome;
+  readonly #run: OwningRun;
   readonly #outbox: Outbox;
   /** The commands whose child has answered `"replaceable"`. */
   readonly #replacing = new WeakSet<ChildCommand>();
   #hasReports = false;
   #hasRevived = false;
 
-  constructor(home: RunHome, outbox: Outbox) {
-    this.#home = home;
+  constructor(run: OwningRun, outbox: Outbox) {
+    this.#run = run;
     this.#outbox = outbox;
   }
 
@@ -53,7 +53,7 @@ export class ChildRuns {
    * the journal keeps a large parent from spending more of its time on replays than a small one.
    */
   get idleFactor(): number {
-    const { entries, children } = this.#home.journal.history;
+    const { entries, children } = this.#run.journal.history;
     if (!this.#hasReports || !children?.hasOpen) return 1;
     return Math.max(1, entries.size / ENTRIES_PER_IDLE_TIME);
   }
@@ -68,7 +68,7 @@ export class ChildRuns {
 
   /** Puts a command into the outbox for each child that may not know its desired state. */
   sendChanges(): void {
-    for (const child of this.#home.journal.history.children?.takeChanged() ?? []) {
+    for (const child of this.#run.journal.history.children?.takeChanged() ?? []) {
       const topic = `child ${child.step}`;
       const isTold = child.phase === "started" ? !isCancel(child.wish) : child.phase === "ended";
       if (isTold) this.#outbox.drop(topic);
@@ -89,13 +89,13 @@ export class ChildRuns {
     if (child?.wish !== command.wish) return false;
     // A retry undoes the abort of a child. Only a replay reveals whether the workflow aborts it
     // again, so a cancelled child may continue only after the replay.
-    return isCancel(child.wish) || !child.wasCancelled || this.#home.hasMatched;
+    return isCancel(child.wish) || !child.wasCancelled || this.#run.hasMatched;
   }
 
   /** Records the end of a child, unless that end is recorded already or comes too late. */
   takeEnd(end: ChildEnd): void {
     const child = this.#openChild(end);
-    const { journal } = this.#home;
+    const { journal } = this.#run;
     if (child === undefined || journal.history.end !== undefined) return;
     this.#hasReports = true;
     this.#markStarted(child);
@@ -104,7 +104,7 @@ export class ChildRuns {
 
   /** Replaces a child's result with an error if it is too large for the parent's storage. */
   #storable(end: ChildEnd): ChildEnd {
-    const { values } = this.#home.env;
+    const { values } = this.#run.env;
     try {
       values.checkSize(end.value ?? end.error?.bytes, `the result of child "${end.step}"`);
       return end.error ? { ...end, error: values.fit(end.error) } : end;
@@ -119,16 +119,16 @@ export class ChildRuns {
     if (answer === "replaceable") this.#replacing.add(command);
     if (answer === "later" || answer === "replaceable") return "later";
     const child = this.#openChild(command);
-    if (child === undefined || this.#home.journal.history.end !== undefined) return "delivered";
+    if (child === undefined || this.#run.journal.history.end !== undefined) return "delivered";
     if (answer === "accepted") this.#markStarted(child);
     else this.#takeRefusal(command, answer);
-    this.#home.writeSoon();
+    this.#run.writeSoon();
     return "delivered";
   }
 
   /** Sends a command to a child. A permanent failure of the call counts as a refusal. */
   async #ask(workflow: string, command: ChildCommand): Promise<CommandAnswer> {
-    const { services, entity, values } = this.#home.env;
+    const { services, entity, values } = this.#run.env;
     const to = { workflow, id: childKey(entity.key, command.step) };
     const call = () => callRun<CommandAnswer>(services, { to, method: "obey", argument: command });
     try {
@@ -144,8 +144,8 @@ export class ChildRuns {
   }
 
   #commandFor({ step, birth, round, wish, wasCancelled, phase, work, args }: Child): ChildCommand {
-    const { journal } = this.#home;
-    const { workflow, entity } = this.#home.env;
+    const { journal } = this.#run;
+    const { workflow, entity } = this.#run.env;
     const { uid = "", user, traceparent } = journal.history.start ?? {};
     const parent = { workflow, id: entity.key };
     const startArgs = phase === "unconfirmed" ? args : undefined;
@@ -168,7 +168,7 @@ export class ChildRuns {
 
   #markStarted({ step, phase }: Child): void {
     if (phase === "unconfirmed") {
-      this.#home.journal.add({ kind: "childState", step, state: "started" });
+      this.#run.journal.add({ kind: "childState", step, state: "started" });
     }
   }
 
@@ -176,13 +176,13 @@ export class ChildRuns {
   #takeRefusal(command: ChildCommand, { refusal, isGone }: Exclude<CommandAnswer, string>): void {
     const { step, birth, round, wish } = command;
     if (round !== birth && !isCancel(wish)) {
-      this.#home.env.entity.warn(WARNINGS.childRefused, { step, reason: refusal.message });
+      this.#run.env.entity.warn(WARNINGS.childRefused, { step, reason: refusal.message });
     }
     this.#recordEnd({ ...command, state: "failed", error: refusal, ...(isGone && { isGone }) });
   }
 
   #recordEnd({ step, state, value, error, tokens, isGone }: ChildEnd & { isGone?: true }): void {
-    const { journal } = this.#home;
+    const { journal } = this.#run;
     const entry = journal.history.entries.get(step);
     journal.add({
       kind: "childState",
@@ -195,11 +195,11 @@ export class ChildRuns {
     if (entry?.kind !== "child" || entry.end !== undefined) return;
     if (error !== undefined) journal.add({ kind: "failed", step, error });
     else journal.add({ kind: "done", step, ...(value && { value }) });
-    this.#home.onChildEnd(step);
+    this.#run.onChildEnd(step);
   }
 
   #openChild({ uid, step, round }: ChildId): Child | undefined {
-    const { start, children } = this.#home.journal.history;
+    const { start, children } = this.#run.journal.history;
     const child = children?.get(step);
     return start?.uid === uid && child?.round === round && child.phase !== "ended"
       ? child

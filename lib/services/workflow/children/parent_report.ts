@@ -13,7 +13,7 @@ import { maxBytesOf } from "../journal/error_stacks.ts";
 import { sumOfTokens } from "../journal/tokens.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callInBatch } from "../messages/run_calls.ts";
-import type { RunHome } from "../run_home.ts";
+import type { OwningRun } from "../owning_run.ts";
 import type { RunAddress } from "../workflow_types.ts";
 import { type ChildEnd, childIdOf, type ParentLink } from "./child_commands.ts";
 
@@ -23,14 +23,14 @@ const TOPIC = "parent";
 export class ParentReport {
   /** The link to the parent that the next write stores. */
   link: ParentLink;
-  readonly #home: RunHome;
+  readonly #run: OwningRun;
   readonly #outbox: Outbox;
   readonly #parent: RunAddress;
   /** The link for which a report has been put into the outbox. */
   #sent: ParentLink | undefined = undefined;
 
-  constructor(home: RunHome, outbox: Outbox, stored: { parent: RunAddress; link: ParentLink }) {
-    this.#home = home;
+  constructor(run: OwningRun, outbox: Outbox, stored: { parent: RunAddress; link: ParentLink }) {
+    this.#run = run;
     this.#outbox = outbox;
     this.#parent = stored.parent;
     this.link = stored.link;
@@ -45,7 +45,7 @@ export class ParentReport {
   /** Puts the end of the run into the outbox, unless the parent has received it. */
   sendChanges(): void {
     const { link } = this;
-    const { end, entries, earlierTokens } = this.#home.journal.history;
+    const { end, entries, earlierTokens } = this.#run.journal.history;
     if (end === undefined || link.isReported || link === this.#sent) return;
     const { state, value, error } = end;
     const tokens = sumOfTokens([...entries.values(), { tokens: earlierTokens }]);
@@ -61,13 +61,13 @@ export class ParentReport {
   #send(end: ChildEnd): Promise<void> {
     const call = { to: this.#parent, method: "takeChildEnds", argument: end };
     const bytes = (end.value ?? end.error?.bytes)?.length ?? 0;
-    return callInBatch(this.#home.env.services, call, bytes + maxBytesOf(end.error?.stacks));
+    return callInBatch(this.#run.env.services, call, bytes + maxBytesOf(end.error?.stacks));
   }
 
   /** Sends the parent an error in place of a result that is too large for a message. */
   #sendFailure(end: ChildEnd, error: unknown): Promise<void> {
     if (!isPulsingError(error, "limit-exceeded") || error.retryable) throw error;
-    const stored = this.#home.env.values.encodeError(error);
+    const stored = this.#run.env.values.encodeError(error);
     return this.#send({ ...childIdOf(end), state: "failed", error: stored, tokens: end.tokens });
   }
 }

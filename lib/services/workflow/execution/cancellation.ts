@@ -17,7 +17,7 @@ import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
 import { cancelled, ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import type { OwnOutput } from "./own_output.ts";
 import type { PendingEntry } from "./pending_entries.ts";
 import type { Ending } from "./run_end.ts";
@@ -36,14 +36,14 @@ export interface CancelTarget {
  * Applies the journal's cancel to one execution. It does nothing in a run that is not cancelled.
  */
 export class Cancellation {
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   readonly #target: CancelTarget;
   readonly #controller = new AbortController();
   #heldEnding: Ending | undefined = undefined;
   #isAnnounced = false;
 
-  constructor(home: ExecutionHome, target: CancelTarget) {
-    this.#home = home;
+  constructor(run: ReplayableRun, target: CancelTarget) {
+    this.#run = run;
     this.#target = target;
   }
 
@@ -64,9 +64,9 @@ export class Cancellation {
 
   /** Rejects the cancellable entries, if the run has a cancel that has rejected no entry yet. */
   deliver(): void {
-    if (this.#home.journal.history.cancel !== "asked") return;
+    if (this.#run.journal.history.cancel !== "asked") return;
     const cancellable = [...this.#target.pending.values()].filter(isCancellable);
-    const error = cancellable.length > 0 ? cancelled(this.#home.env.label) : undefined;
+    const error = cancellable.length > 0 ? cancelled(this.#run.env.label) : undefined;
     for (const pending of cancellable) this.#target.reject(pending, "cancelled", error);
   }
 
@@ -78,7 +78,7 @@ export class Cancellation {
    * @returns Whether the cancel was announced just now. The turn must then settle no entry.
    */
   announce(next: PendingEntry | undefined): boolean {
-    const { cancel, entries } = this.#home.journal.history;
+    const { cancel, entries } = this.#run.journal.history;
     if (cancel === undefined || next === undefined || this.#isAnnounced) return false;
     if (entries.get(next.id)?.end?.kind !== "cancelled") return false;
     this.#isAnnounced = true;
@@ -93,7 +93,7 @@ export class Cancellation {
 
   /** Aborts `run.signal` if {@link abortsSignal} holds for the entry that is being settled. */
   onSettled({ end }: Entry): void {
-    const { journal, env } = this.#home;
+    const { journal, env } = this.#run;
     const { pending, envelope } = this.#target;
     const cancelIndex = journal.history.cancelled?.index;
     if (cancelIndex === undefined || end === undefined || this.signal.aborted) return;
@@ -106,18 +106,18 @@ export class Cancellation {
    * until the clean-up is over.
    */
   onReturn(ending: Ending): void {
-    const { cancel, children } = this.#home.journal.history;
+    const { cancel, children } = this.#run.journal.history;
     if (cancel === undefined) return;
     for (const { step } of children?.open() ?? []) {
       const child = this.#target.pending.get(step);
-      if (child !== undefined) this.#target.reject(child, "aborted", ended(this.#home.env.label));
+      if (child !== undefined) this.#target.reject(child, "aborted", ended(this.#run.env.label));
     }
     if (this.#isCleaningUp) this.#heldEnding = ending;
   }
 
   /** Whether a cancelled child has not ended, or a step is pending that a cancel does not abort. */
   get #isCleaningUp(): boolean {
-    if (this.#home.journal.history.children?.hasCancelling) return true;
+    if (this.#run.journal.history.children?.hasCancelling) return true;
     return this.#target.pending.values().some((pending) => !isCancellable(pending));
   }
 }

@@ -11,24 +11,24 @@
 
 import { currentEnvelope } from "../../../actors/actor/current_call.ts";
 import { Attempt } from "../attempt/attempt.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import { WARNINGS } from "../warnings.ts";
 
 /** The calls of `run.continueWith` in one execution. */
 export class Continuation {
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   readonly #endRound: (nextArgs: Uint8Array) => void;
   #isIgnored = false;
 
   /** @param endRound Gets the encoded arguments of the next round. */
-  constructor(home: ExecutionHome, endRound: (nextArgs: Uint8Array) => void) {
-    this.#home = home;
+  constructor(run: ReplayableRun, endRound: (nextArgs: Uint8Array) => void) {
+    this.#run = run;
     this.#endRound = endRound;
   }
 
   /** Throws if the call is misplaced, or its arguments cannot be stored. */
   readonly continueWith = (...args: unknown[]): never => {
-    const { readArgs, env: { values, label, entity } } = this.#home;
+    const { readArgs, env: { values, label, entity } } = this.#run;
     refuseInsideStep();
     if (readArgs !== undefined) {
       throw new TypeError(`Cannot call continueWith in ${label}: a chat's run gives one answer`);
@@ -47,7 +47,7 @@ export class Continuation {
   checkReturn(): void {
     if (!this.#isIgnored) return;
     throw new TypeError(
-      `Cannot continue ${this.#home.env.label}: it has ignored the result of continueWith, write ` +
+      `Cannot continue ${this.#run.env.label}: it has ignored the result of continueWith, write ` +
         '"return run.continueWith(…)" and call retry()',
     );
   }

@@ -2,7 +2,7 @@
  * Handles a workflow's calls of `run.step`, `run.sleep`, `run.waitFor` and `run.child`.
  *
  * Each call gets an id, is compared with the run's journal, and becomes a pending _entry_, whose
- * promise the workflow awaits. Nothing here begins a step or settles an entry. `Turns`, the loop
+ * promise the workflow awaits. Nothing here begins a step or settles an entry. `ExecutionLoop`, the loop
  * that drives the workflow's code, does that.
  *
  * The `gate` decides whether replayed code fits the journal, and _holds_ new records back until
@@ -19,11 +19,11 @@ import { type Entry, nameOf } from "../journal/history.ts";
 import { admitFormat3 } from "../journal/journal_format.ts";
 import { keyOf } from "../journal/step_keys.ts";
 import type { Mismatch } from "../mismatches.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import { type CheckedWaitOptions, checkKey, checkName } from "../step_options.ts";
 import { WARNINGS } from "../warnings.ts";
 import type { Blame } from "./blame.ts";
-import type { Mistakes } from "./mistakes.ts";
+import type { UsageWarnings } from "./usage_warnings.ts";
 import type { PendingEntries, PendingEntry } from "./pending_entries.ts";
 import type { Replay } from "./replay.ts";
 import type { ReplayGate } from "./replay_gate.ts";
@@ -37,7 +37,7 @@ export interface OpenerTarget {
   readonly replay: Replay;
   readonly gate: ReplayGate;
   readonly blame: Blame;
-  readonly mistakes: Mistakes;
+  readonly mistakes: UsageWarnings;
   /** Whether no turn of the execution's loop is running or scheduled. */
   isIdle(): boolean;
   isStopped(): boolean;
@@ -53,12 +53,12 @@ export interface OpenerTarget {
 
 /** Opens the entries of one execution, which is one call of the workflow's function. */
 export class EntryOpener {
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   readonly #target: OpenerTarget;
   #hasNewChild = false;
 
-  constructor(home: ExecutionHome, target: OpenerTarget) {
-    this.#home = home;
+  constructor(run: ReplayableRun, target: OpenerTarget) {
+    this.#run = run;
     this.#target = target;
   }
 
@@ -93,7 +93,7 @@ export class EntryOpener {
       blame.onAsked(planned);
       // If the loop is idle, no entry has resumed the workflow. So it has awaited something outside
       // of its steps, such as a timer or I/O.
-      if (this.#target.isIdle()) this.#home.env.entity.warn(WARNINGS.awaitOutside, { step: id });
+      if (this.#target.isIdle()) this.#run.env.entity.warn(WARNINGS.awaitOutside, { step: id });
       mistakes.checkAsk(name, id);
       this.#open(kind, pending, planned);
       return promise as Promise<unknown> as Promise<T>; // the user has declared the type
@@ -108,7 +108,7 @@ export class EntryOpener {
    */
   admits(feature: string): boolean {
     try {
-      admitFormat3(this.#home, feature);
+      admitFormat3(this.#run, feature);
       return true;
     } catch (error) {
       this.#target.failUnlessMissed(error);
@@ -136,7 +136,9 @@ export class EntryOpener {
       if (entry === undefined && !this.admits("waitFor with a list")) return;
       pending.hasList = true;
     }
-    if (planned instanceof Step && planned.needsLine && !this.admits('the option "rateLimit"')) {
+    if (
+      planned instanceof Step && planned.mustAskRateLimit && !this.admits('the option "rateLimit"')
+    ) {
       return;
     }
     const { signal } = planned instanceof Step ? planned.code.options : planned;
@@ -152,7 +154,7 @@ export class EntryOpener {
 
   /** Returns the error that ends the run, if it may not have one more entry of this kind. */
   #checkNewEntry(kind: Entry["kind"]): Error | undefined {
-    const { label, entity, workflow } = this.#home.env;
+    const { label, entity, workflow } = this.#run.env;
     const { settledCount, byId } = this.#target.entries;
     const total = settledCount + byId.size;
     if (total >= MAX_STEPS) return tooManySteps(label);
@@ -165,7 +167,7 @@ export class EntryOpener {
 
   /** Records a child if it is new, and watches its timeout. The timeout restarts after a retry. */
   #openChild(step: string, { workflow, args, timeoutMs }: ChildPlan): void {
-    const { journal } = this.#home;
+    const { journal } = this.#run;
     const recorded = this.#entry(step);
     // The child may have ended while the replay gate deferred this call.
     if (recorded?.end !== undefined) return;
@@ -193,7 +195,7 @@ export class EntryOpener {
       mistakes.checkWait(step, earlier.find(Boolean));
     }
     gate.hold(() => {
-      this.#home.journal.add({ kind, step, dueAt: recorded ?? dueAt, ...(names && { names }) });
+      this.#run.journal.add({ kind, step, dueAt: recorded ?? dueAt, ...(names && { names }) });
       watch();
     });
   }
@@ -214,6 +216,6 @@ export class EntryOpener {
   }
 
   #entry(id: string): Entry | undefined {
-    return this.#home.journal.history.entries.get(id);
+    return this.#run.journal.history.entries.get(id);
   }
 }

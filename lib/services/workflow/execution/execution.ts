@@ -3,7 +3,7 @@
  * run's journal has recorded, and then goes on with new ones.
  *
  * ```text
- * the workflow ─ run.step, … ─► EntryOpener ─► PendingEntries ─► Turns ─ settles ─► the workflow
+ * the workflow ─ run.step, … ─► EntryOpener ─► PendingEntries ─► ExecutionLoop ─ settles ─► the workflow
  * ```
  *
  * `Execution` connects these parts and calls the function. It alone stops the function, pauses the
@@ -13,7 +13,7 @@
  * happens otherwise. `Cancellation` has the rules for cancels.
  *
  * An _entry_ is a step, sleep, wait or child run that the workflow has asked for. A _turn_ is one
- * pass of the execution's loop, which settles the promise of at most one entry. `home` is the run
+ * pass of the execution's loop, which settles the promise of at most one entry. `run` is the run
  * that owns the execution.
  *
  * @module
@@ -24,14 +24,14 @@ import { outsideCalls, runAcrossTurns } from "../../../actors/actor/current_call
 import { inMicrotask } from "../../../base/platform/microtask.ts";
 import type { Mismatch } from "../mismatches.ts";
 import type { EmittedItem } from "../run_control.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import { WARNINGS } from "../warnings.ts";
 import { Blame } from "./blame.ts";
 import { Cancellation } from "./cancellation.ts";
 import { Continuation } from "./continuation.ts";
 import { EntryOpener } from "./entry_opener.ts";
 import { ExecutionControl } from "./execution_control.ts";
-import { Mistakes } from "./mistakes.ts";
+import { UsageWarnings } from "./usage_warnings.ts";
 import { OwnOutput } from "./own_output.ts";
 import { PendingEntries } from "./pending_entries.ts";
 import { Replay } from "./replay.ts";
@@ -40,52 +40,52 @@ import { ReplayGate } from "./replay_gate.ts";
 import { runContext } from "./run_context.ts";
 import type { Ending, Outcome } from "./run_end.ts";
 import { neverSettled } from "./step_promise.ts";
-import { Turns } from "./turns.ts";
+import { ExecutionLoop } from "./execution_loop.ts";
 
 /** Runs a workflow's function once. After `stop`, none of the workflow's promises settles. */
 export class Execution {
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   /** The context of the workflow's own code. */
   readonly #envelope: Envelope;
   readonly #blame = new Blame();
   readonly #entries: PendingEntries;
-  readonly #mistakes: Mistakes;
+  readonly #mistakes: UsageWarnings;
   readonly #output: OwnOutput;
   readonly #replay: Replay;
   readonly #gate: ReplayGate;
   readonly #cancellation: Cancellation;
   readonly #opener: EntryOpener;
-  readonly #turns: Turns;
+  readonly #loop: ExecutionLoop;
   readonly #control: ExecutionControl;
   #isStopped = false;
   #onLateCode: (() => void) | undefined = undefined;
 
   /** Calls the workflow in a microtask. `guard` is `undefined` unless this is a replay. */
-  constructor(home: ExecutionHome, guard: ReplayCrashGuard | undefined) {
-    this.#home = home;
-    this.#envelope = home.env.entity.envelope(home.journal.history.start?.user);
-    this.#entries = new PendingEntries(home, this.#blame, () => this.wake());
-    this.#mistakes = new Mistakes(home, this.#entries.byId);
-    this.#output = new OwnOutput(home);
-    this.#replay = new Replay(home);
-    this.#gate = new ReplayGate(home, this.#replay);
-    this.#cancellation = new Cancellation(home, {
+  constructor(run: ReplayableRun, guard: ReplayCrashGuard | undefined) {
+    this.#run = run;
+    this.#envelope = run.env.entity.envelope(run.journal.history.start?.user);
+    this.#entries = new PendingEntries(run, this.#blame, () => this.wake());
+    this.#mistakes = new UsageWarnings(run, this.#entries.byId);
+    this.#output = new OwnOutput(run);
+    this.#replay = new Replay(run);
+    this.#gate = new ReplayGate(run, this.#replay);
+    this.#cancellation = new Cancellation(run, {
       envelope: this.#envelope,
       pending: this.#entries.byId,
       output: this.#output,
       reject: (pending, kind, error) => this.#entries.reject(pending, kind, error),
     });
     this.#opener = this.#createOpener();
-    this.#turns = this.#createTurns(guard);
+    this.#loop = this.#createLoop(guard);
     this.#control = this.#createControl();
     // Any caller may wake a run, so the workflow must not inherit its caller's async values.
-    outsideCalls(() => inMicrotask(() => this.#run()));
+    outsideCalls(() => inMicrotask(() => this.#callWorkflow()));
   }
 
   /** Whether the execution is working, as opposed to waiting for a time, an event or a slot. */
   get isActive(): boolean {
-    return !this.#turns.isIdle || this.awaitsOutside || this.#entries.steps.isWorking ||
-      (this.isBlocked && !this.#home.lacksSlot);
+    return !this.#loop.isIdle || this.awaitsOutside || this.#entries.steps.isWorking ||
+      (this.isBlocked && !this.#run.lacksSlot);
   }
 
   /** Whether steps are ready to begin, but the run does not allow that yet. */
@@ -95,7 +95,7 @@ export class Execution {
 
   /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
   get awaitsOutside(): boolean {
-    return this.#entries.byId.size === 0 && this.#turns.isIdle && !this.#cancellation.isHoldingEnd;
+    return this.#entries.byId.size === 0 && this.#loop.isIdle && !this.#cancellation.isHoldingEnd;
   }
 
   /** Whether only sleeps, waits and children are open. */
@@ -115,7 +115,7 @@ export class Execution {
 
   /** Schedules a turn, unless one is scheduled already. */
   wake(): void {
-    this.#turns.wake();
+    this.#loop.wake();
   }
 
   /** Abandons the workflow's function where it is. Running attempts go on. */
@@ -160,13 +160,13 @@ export class Execution {
   }
 
   #createOpener(): EntryOpener {
-    return new EntryOpener(this.#home, {
+    return new EntryOpener(this.#run, {
       entries: this.#entries,
       replay: this.#replay,
       gate: this.#gate,
       blame: this.#blame,
       mistakes: this.#mistakes,
-      isIdle: () => this.#turns.isIdle,
+      isIdle: () => this.#loop.isIdle,
       isStopped: () => this.#isStopped,
       onLateCode: () => this.#onLateCode?.(),
       pause: (mismatch) => this.#pause(mismatch),
@@ -175,8 +175,8 @@ export class Execution {
     });
   }
 
-  #createTurns(guard: ReplayCrashGuard | undefined): Turns {
-    return new Turns(this.#home, {
+  #createLoop(guard: ReplayCrashGuard | undefined): ExecutionLoop {
+    return new ExecutionLoop(this.#run, {
       entries: this.#entries,
       replay: this.#replay,
       gate: this.#gate,
@@ -193,7 +193,7 @@ export class Execution {
   }
 
   #createControl(): ExecutionControl {
-    return new ExecutionControl(this.#home, {
+    return new ExecutionControl(this.#run, {
       ownCall: this.#envelope,
       blame: this.#blame,
       gate: this.#gate,
@@ -214,9 +214,9 @@ export class Execution {
     });
   }
 
-  async #run(): Promise<void> {
+  async #callWorkflow(): Promise<void> {
     if (this.#isStopped) return;
-    const { readArgs, env: { definition: { body } } } = this.#home;
+    const { readArgs, env: { definition: { body } } } = this.#run;
     const mismatch = this.#gate.checkVersion();
     if (mismatch !== undefined) return this.#pause(mismatch);
     const reading = readArgs && this.#readArgs(readArgs);
@@ -224,14 +224,14 @@ export class Execution {
     // read has failed, the `try` below treats that as an error of the workflow.
     if (reading !== undefined) await Promise.allSettled([reading]);
     if (this.#isStopped) return;
-    this.#turns.start();
+    this.#loop.start();
     try {
       const args = reading === undefined ? this.#storedArgs() : await reading;
       const { signal } = this.#cancellation;
       const { ask } = this.#opener;
-      const continuation = new Continuation(this.#home, (next) => this.#onResult(undefined, next));
+      const continuation = new Continuation(this.#run, (next) => this.#onResult(undefined, next));
       const { continueWith } = continuation;
-      const context = runContext(this.#home, { signal, continueWith, ask, control: this.#control });
+      const context = runContext(this.#run, { signal, continueWith, ask, control: this.#control });
       const value = await runAcrossTurns(this.#envelope, body, context, ...args);
       continuation.checkReturn();
       this.#onResult(value, undefined);
@@ -245,23 +245,23 @@ export class Execution {
 
   /** Handles the function's return value, or else the arguments of `continueWith`. */
   #onResult(value: unknown, nextArgs: Uint8Array | undefined): void {
-    const { journal, env: { entity } } = this.#home;
+    const { journal, env: { entity } } = this.#run;
     if (!this.#passGate({ value })) return;
-    if (this.#turns.isIdle) entity.warn(WARNINGS.awaitOutside);
+    if (this.#loop.isIdle) entity.warn(WARNINGS.awaitOutside);
     this.#mistakes.checkReturn(this.#entries.steps.fresh);
     const refusal = this.#replay.onReturn();
     if (refusal !== undefined) return this.#fail(refusal);
     const continues = nextArgs !== undefined && journal.history.cancel === undefined;
     if (!continues) this.#onReturn({ outcome: { value } });
-    else if (this.#opener.admits("continueWith")) this.#home.beginRound(nextArgs);
+    else if (this.#opener.admits("continueWith")) this.#run.beginRound(nextArgs);
   }
 
   #storedArgs(): unknown[] {
-    const { journal, env: { values } } = this.#home;
+    const { journal, env: { values } } = this.#run;
     return values.decode(journal.history.start?.args) as unknown[]; // checked by `start`
   }
 
-  async #readArgs(read: NonNullable<ExecutionHome["readArgs"]>): Promise<unknown[]> {
+  async #readArgs(read: NonNullable<ReplayableRun["readArgs"]>): Promise<unknown[]> {
     const stopped = new AbortController();
     this.#control.onStop(() => stopped.abort());
     return await read(this.#storedArgs(), stopped.signal);
@@ -283,7 +283,7 @@ export class Execution {
   #takeOutput(steps: readonly string[]): Promise<EmittedItem[]> {
     if (this.#isStopped) this.#onLateCode?.();
     return new Promise((resolve) => {
-      this.#turns.queueRead(async () => {
+      this.#loop.queueRead(async () => {
         const items = await this.#output.take(new Set(steps));
         if (!this.#isStopped) resolve(items);
       });
@@ -294,7 +294,7 @@ export class Execution {
   #pause(mismatch: Mismatch): void {
     this.stop();
     // Code that also kills its process must not be tried for ever.
-    this.#turns.afterSurvival(() => this.#home.pause(mismatch));
+    this.#loop.afterSurvival(() => this.#run.pause(mismatch));
   }
 
   /** Ends the run when its function has returned or thrown, unless a cancel has to clean up. */
@@ -316,6 +316,6 @@ export class Execution {
   #end(ending: Ending): void {
     if (this.#isStopped) return;
     if ("error" in ending.outcome) this.#replay.onFailure();
-    this.#home.end(ending);
+    this.#run.end(ending);
   }
 }

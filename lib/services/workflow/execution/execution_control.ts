@@ -17,7 +17,7 @@ import { OutputTicks } from "../attempt/output_ticks.ts";
 import { causeChain } from "../journal/error_fields.ts";
 import type { Entry } from "../journal/history.ts";
 import type { RunControl, TimeoutPlace } from "../run_control.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import type { Blame } from "./blame.ts";
 import type { OwnOutput } from "./own_output.ts";
 import type { Replay } from "./replay.ts";
@@ -51,7 +51,7 @@ export class ExecutionControl implements RunControl {
   readonly currentCall: RunControl["currentCall"] = currentEnvelope;
   readonly ownCall: object;
   readonly clock: Clock;
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   readonly #target: ControlTarget;
   /**
    * The value of `Journal.firstUnseen` when this execution began. Earlier records count as
@@ -62,12 +62,12 @@ export class ExecutionControl implements RunControl {
   readonly #timeouts: FiredTimeout[] = [];
   #isStopped = false;
 
-  constructor(home: ExecutionHome, target: ControlTarget) {
-    this.#home = home;
+  constructor(run: ReplayableRun, target: ControlTarget) {
+    this.#run = run;
     this.#target = target;
-    this.#firstUnseen = home.journal.firstUnseen;
+    this.#firstUnseen = run.journal.firstUnseen;
     this.ownCall = target.ownCall;
-    this.clock = home.env.services.clock;
+    this.clock = run.env.services.clock;
     this.refuseResult = target.refuseResult;
     this.fail = target.fail;
     this.takeOutput = target.takeOutput;
@@ -87,15 +87,15 @@ export class ExecutionControl implements RunControl {
   }
 
   warn(message: string, fields?: LogFields): void {
-    this.#home.env.entity.warn(message, fields);
+    this.#run.env.entity.warn(message, fields);
   }
 
   readonly onNextTick = (callback: () => void): Timer =>
-    this.#home.env.services.service(OutputTicks).onNext(callback);
+    this.#run.env.services.service(OutputTicks).onNext(callback);
 
   isReplaying(): boolean {
     const end = this.#target.gate.lastSettled?.end;
-    return end ? end.index < this.#firstUnseen : this.#home.journal.history.entries.size > 0;
+    return end ? end.index < this.#firstUnseen : this.#run.journal.history.entries.size > 0;
   }
 
   onStop(callback: () => void): void {
@@ -122,9 +122,9 @@ export class ExecutionControl implements RunControl {
       const fired = this.#timeouts.find((one) => one.step === step);
       if (fired !== undefined) fired.lastOfLoop ??= gate.lastSettled;
     };
-    const entry = this.#home.journal.history.entries.get(step);
+    const entry = this.#run.journal.history.entries.get(step);
     if (entry?.error === undefined || entry.isSkipped) return { record, onLoopEnd };
-    const reason = this.#home.env.values.decodeError(entry.error);
+    const reason = this.#run.env.values.decodeError(entry.error);
     blame.onStoredError(entry, reason);
     return { record, onLoopEnd, recorded: { reason, fired: fire(reason) } };
   }
@@ -142,7 +142,7 @@ export class ExecutionControl implements RunControl {
    * tool has run steps since, because it treats the timeout as handled.
    */
   onThrown(error: unknown, culprit: string | undefined): void {
-    const { journal } = this.#home;
+    const { journal } = this.#run;
     if (journal.history.cancel !== undefined) return;
     const { lastSettled } = this.#target.gate;
     for (const { step, reason, lastOfLoop } of this.#timeouts) {

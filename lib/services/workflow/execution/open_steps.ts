@@ -6,14 +6,14 @@
  * _postponed_ if the run lets no step begin yet. After an attempt, a step has ended, pauses in
  * `OpenWaits`, or is fresh again. A step that is queued at a rate limit pauses there too.
  *
- * A step that was running when its process died is a _suspect_. It may have to wait in `Suspects`,
+ * A step that was running when its process died is a _suspect_. It may have to wait in `CrashIsolation`,
  * so that another crash is not blamed on other steps.
  *
  * @module
  */
 
 import type { Entry } from "../journal/history.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import type { OpenWaits } from "./open_waits.ts";
 import type { Step } from "./step.ts";
 
@@ -22,15 +22,15 @@ type StepEndListener = (id: string, endIndex: number) => void;
 
 /** The fresh, postponed and active steps of one execution. */
 export class OpenSteps {
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   readonly #waits: Pick<OpenWaits, "add" | "delete">;
   readonly #onEnd: StepEndListener;
   #fresh: Step[] = [];
-  /** The steps that would have begun, and wait for `ExecutionHome.mayBegin`. */
+  /** The steps that would have begun, and wait for `ReplayableRun.mayBegin`. */
   #postponed: Step[] = [];
   /**
    * The steps that have a running attempt, wait for the answer of a rate limit, or wait in
-   * `Suspects` because their process has died before.
+   * `CrashIsolation` because their process has died before.
    */
   readonly #active = new Set<Step>();
   /** The steps that pause because they are queued at a rate limit. */
@@ -38,11 +38,11 @@ export class OpenSteps {
   #hasEndedSuspect = false;
 
   constructor(
-    home: ExecutionHome,
+    run: ReplayableRun,
     waits: Pick<OpenWaits, "add" | "delete">,
     onEnd: StepEndListener,
   ) {
-    this.#home = home;
+    this.#run = run;
     this.#waits = waits;
     this.#onEnd = onEnd;
   }
@@ -63,14 +63,14 @@ export class OpenSteps {
 
   /** Adds a step. It is active at once if an attempt of an earlier execution is still running. */
   add(step: Step): void {
-    if (this.#home.attempts.has(step.id)) this.#active.add(step);
+    if (this.#run.attempts.has(step.id)) this.#active.add(step);
     else this.#fresh.push(step);
   }
 
   /** Makes the postponed steps fresh if they may begin. If not, drops those that were aborted. */
   reviewPostponed(): void {
     if (!this.hasPostponed) return;
-    if (this.#home.mayBegin) this.#fresh = this.#postponed.splice(0).concat(this.#fresh);
+    if (this.#run.mayBegin) this.#fresh = this.#postponed.splice(0).concat(this.#fresh);
     else this.#postponed = this.#postponed.filter(({ id }) => this.#entry(id)?.end === undefined);
   }
 
@@ -105,7 +105,7 @@ export class OpenSteps {
     this.#active.delete(step);
     this.#limited?.delete(step);
     step.release();
-    this.#home.attempts.abort(step.id, reason);
+    this.#run.attempts.abort(step.id, reason);
   }
 
   /** Returns whether a step that once died with its process has ended since the last call. */
@@ -115,7 +115,7 @@ export class OpenSteps {
     return hasEnded;
   }
 
-  /** Withdraws the steps that wait in `Suspects` or ask a rate limit. Running attempts go on. */
+  /** Withdraws the steps that wait in `CrashIsolation` or ask a rate limit. Running attempts go on. */
   release(): void {
     for (const step of [...this.#active, ...this.#fresh, ...this.#postponed]) step.release();
   }
@@ -136,6 +136,6 @@ export class OpenSteps {
   }
 
   #entry(id: string): Entry | undefined {
-    return this.#home.journal.history.entries.get(id);
+    return this.#run.journal.history.entries.get(id);
   }
 }

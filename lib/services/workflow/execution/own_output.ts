@@ -10,13 +10,13 @@
 import type { Entry } from "../journal/history.ts";
 import type { StoredOutput } from "../journal/journal_records.ts";
 import type { EmittedItem } from "../run_control.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 
 /** Reads each event of the output at most once for one execution. */
 export class OwnOutput {
   /** The steps whose ends the workflow has reached, and whose items `take` has not returned yet. */
   readonly steps: Set<string> = new Set();
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   /**
    * The items that were read from the output, except those that a retry has voided or `take` has
    * returned.
@@ -24,9 +24,9 @@ export class OwnOutput {
   #items: (StoredOutput & { readonly kind: "item" })[] = [];
   #length: number;
 
-  constructor(home: ExecutionHome) {
-    this.#home = home;
-    this.#length = home.journal.history.start?.round?.outputLength ?? 0;
+  constructor(run: ReplayableRun) {
+    this.#run = run;
+    this.#length = run.journal.history.start?.round?.outputLength ?? 0;
   }
 
   onEnded({ step, hasOutput }: Entry): void {
@@ -35,7 +35,7 @@ export class OwnOutput {
 
   /** Removes the items of some steps and returns them. Only one call may run at a time. */
   async take(steps: ReadonlySet<string>): Promise<EmittedItem[]> {
-    for (const event of await this.#home.readOutput(this.#length)) {
+    for (const event of await this.#run.readOutput(this.#length)) {
       if (event.kind === "item") this.#items.push(event);
       if (event.kind === "retry") {
         this.#items = this.#items.filter(({ step }) => step !== event.step);
@@ -45,6 +45,6 @@ export class OwnOutput {
     const taken = this.#items.filter(({ step }) => steps.has(step));
     this.#items = this.#items.filter(({ step }) => !steps.has(step));
     for (const step of steps) this.steps.delete(step);
-    return taken.map(({ step, value }) => ({ step, value: this.#home.env.values.decode(value) }));
+    return taken.map(({ step, value }) => ({ step, value: this.#run.env.values.decode(value) }));
   }
 }

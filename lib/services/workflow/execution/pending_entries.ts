@@ -3,7 +3,7 @@
  * asked for, until their promises settle.
  *
  * ```text
- * EntryOpener ─► add ─┬─► OpenSteps ─┬─► ready ─► Turns settles the promise
+ * EntryOpener ─► add ─┬─► OpenSteps ─┬─► ready ─► ExecutionLoop settles the promise
  *                     ├─► OpenWaits ─┤
  *                     └──────────────┘ if the journal has the entry's end already
  * ```
@@ -16,7 +16,7 @@
 
 import { timedOut } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import type { Blame } from "./blame.ts";
 import { OpenSteps } from "./open_steps.ts";
 import { OpenWaits } from "./open_waits.ts";
@@ -42,7 +42,7 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
 export class PendingEntries {
   readonly waits: OpenWaits = new OpenWaits();
   readonly steps: OpenSteps;
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   readonly #blame: Blame;
   readonly #wake: () => void;
   readonly #byId = new Map<string, PendingEntry>();
@@ -53,11 +53,11 @@ export class PendingEntries {
   #stepCount = 0;
 
   /** @param wake Schedules a turn. It is called when an entry is added or rejected. */
-  constructor(home: ExecutionHome, blame: Blame, wake: () => void) {
-    this.#home = home;
+  constructor(run: ReplayableRun, blame: Blame, wake: () => void) {
+    this.#run = run;
     this.#blame = blame;
     this.#wake = wake;
-    this.steps = new OpenSteps(home, this.waits, (id, endIndex) => {
+    this.steps = new OpenSteps(run, this.waits, (id, endIndex) => {
       const pending = this.#byId.get(id) as PendingEntry; // an open step is not settled yet
       this.markReady(pending, endIndex);
     });
@@ -105,7 +105,7 @@ export class PendingEntries {
 
   /** Ends an open entry with an error, and aborts its attempt. A later turn rejects the promise. */
   reject(pending: PendingEntry, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
-    const { journal, env: { values } } = this.#home;
+    const { journal, env: { values } } = this.#run;
     const entry = this.#entry(pending.id);
     if (entry?.end !== undefined) return;
     if (entry !== undefined) this.waits.delete(entry);
@@ -122,7 +122,7 @@ export class PendingEntries {
    * The same turn settles the ready entry, so no abort can come between its end and its promise.
    */
   endNextWait(): void {
-    const { journal, env: { services: { clock }, label } } = this.#home;
+    const { journal, env: { services: { clock }, label } } = this.#run;
     while (this.firstReady === undefined) {
       const { entry, event } = this.waits.take(journal.history, clock.wallTime()) ?? {};
       const pending = entry && this.#byId.get(entry.step);
@@ -149,7 +149,7 @@ export class PendingEntries {
   }
 
   /**
-   * Stops listening to the entries' signals, and withdraws the steps that wait in `Suspects` or ask
+   * Stops listening to the entries' signals, and withdraws the steps that wait in `CrashIsolation` or ask
    * a rate limit.
    */
   release(): void {
@@ -158,7 +158,7 @@ export class PendingEntries {
   }
 
   #entry(id: string): Entry | undefined {
-    return this.#home.journal.history.entries.get(id);
+    return this.#run.journal.history.entries.get(id);
   }
 }
 

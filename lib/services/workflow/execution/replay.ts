@@ -10,7 +10,7 @@ import { changedKind, keyIsUsed, leftOut, takesLaterStep } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
 import { countIn, idInRound } from "../journal/rounds.ts";
 import { keyedId, keyOf } from "../journal/step_keys.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import { WARNINGS } from "../warnings.ts";
 import {
   decideUnasked,
@@ -32,15 +32,15 @@ export interface AskingPoint {
  * run with it.
  */
 export class Replay {
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   /** How often the workflow has asked for each name. */
   readonly #counts = new Map<string, number>();
   /** The ids of the steps and children with a `key` that the workflow has asked for. */
   readonly #keyed = new Set<string>();
   #isOver = false;
 
-  constructor(home: ExecutionHome) {
-    this.#home = home;
+  constructor(run: ReplayableRun) {
+    this.#run = run;
   }
 
   /**
@@ -49,7 +49,7 @@ export class Replay {
    * @throws {TypeError} The workflow has used the key under this name before.
    */
   nextId(name: string, key?: string): string {
-    const { round } = this.#home.journal.history;
+    const { round } = this.#run.journal.history;
     if (key === undefined) return idInRound(`${name}#${this.#countOf(name) + 1}`, round);
     const id = idInRound(keyedId(name, key), round);
     if (this.#keyed.has(id)) throw keyIsUsed(name, key);
@@ -64,7 +64,7 @@ export class Replay {
 
   /** The recorded entries that the workflow has not asked for. */
   unasked(): Entry[] {
-    return [...this.#home.journal.history.entries.values()].filter(({ step }) =>
+    return [...this.#run.journal.history.entries.values()].filter(({ step }) =>
       !this.hasAsked(step)
     );
   }
@@ -82,7 +82,7 @@ export class Replay {
    * with their own steps, so they are checked only where they have just finished an item.
    */
   checkRecorded(entry: Entry, kind: Entry["kind"], point: AskingPoint): Error | undefined {
-    const { env: { label }, journal: { history } } = this.#home;
+    const { env: { label }, journal: { history } } = this.#run;
     if (entry.kind !== kind) return changedKind(label, entry, kind);
     if (entry.follows === undefined || this.hasAsked(entry.follows)) return undefined;
     const repairs = history.repairs.filter(({ step }) => this.hasAsked(step));
@@ -97,12 +97,12 @@ export class Replay {
    * entry.
    */
   onProgress(progress: ReplayProgress): Error | undefined {
-    if (this.#isOver || !isPastRecords(this.#home.journal.history, progress)) return undefined;
+    if (this.#isOver || !isPastRecords(this.#run.journal.history, progress)) return undefined;
     this.#isOver = true;
     const refusal = this.#handleUnasked("past-records");
     if (refusal !== undefined) return refusal;
     const first = this.unasked().find(({ isAhead }) => !isAhead);
-    if (first !== undefined) this.#home.env.entity.warn(WARNINGS.notAsked, { step: first.step });
+    if (first !== undefined) this.#run.env.entity.warn(WARNINGS.notAsked, { step: first.step });
     return undefined;
   }
 
@@ -121,7 +121,7 @@ export class Replay {
    * nothing, and returns the error for the run.
    */
   #handleUnasked(moment: ReplayMoment): Error | undefined {
-    const { journal, attempts, env } = this.#home;
+    const { journal, attempts, env } = this.#run;
     const { retry, cancel } = journal.history;
     const decide = (entry: Entry) =>
       decideUnasked(entry, { moment, retry, cancel, hasAttempt: attempts.has(entry.step) });

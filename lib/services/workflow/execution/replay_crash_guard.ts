@@ -3,7 +3,7 @@
  *
  * Code that kills its process cannot record the crash. So each replay is counted as a death in
  * advance, and no step begins until the process has outlived the replay. A replay that has died
- * before runs apart from other steps and replays that have (see `suspects.ts`), so that another
+ * before runs apart from other steps and replays that have (see `crash_isolation.ts`), so that another
  * crash is not blamed on them.
  *
  * @module
@@ -11,7 +11,7 @@
 
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { Timer } from "../../../base/platform/clock.ts";
-import { Suspects } from "./suspects.ts";
+import { CrashIsolation } from "./crash_isolation.ts";
 
 /**
  * How many timers in a row the process must outlive, indexed by the number of earlier deaths.
@@ -28,7 +28,7 @@ export const MAX_DEAD_REPLAYS: number = TIMERS.length;
 export class ReplayCrashGuard {
   readonly #services: ServiceHost;
   readonly #deaths: number;
-  #leaveSuspects: (() => void) | undefined = undefined;
+  #leaveIsolation: (() => void) | undefined = undefined;
   #timer: Timer | undefined = undefined;
 
   /** @param deaths How many replays in a row have died before this one. */
@@ -38,10 +38,14 @@ export class ReplayCrashGuard {
   }
 
   /** Calls back when the replay may begin, perhaps at once. */
-  awaitTurn(begin: () => void): void {
+  whenAllowed(begin: () => void): void {
     const deaths = this.#deaths;
     if (deaths === 0) begin();
-    else this.#leaveSuspects = this.#services.service(Suspects).enter({ deaths, limit: 1, begin });
+    else {this.#leaveIsolation = this.#services.service(CrashIsolation).enter({
+        deaths,
+        limit: 1,
+        begin,
+      });}
   }
 
   /** Calls back if the process stays alive for some timers. A later call replaces this one. */
@@ -57,6 +61,6 @@ export class ReplayCrashGuard {
   /** Stops watching, and lets the next suspect begin. A second call is harmless. */
   end(): void {
     this.#timer?.cancel();
-    this.#leaveSuspects?.();
+    this.#leaveIsolation?.();
   }
 }

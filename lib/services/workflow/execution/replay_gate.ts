@@ -24,7 +24,7 @@ import {
   refusedResult,
   threwEarly,
 } from "../mismatches.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import { differInKeyUse, KeyChanges } from "./key_changes.ts";
 import type { Replay } from "./replay.ts";
 import { firstMissed, isBinding } from "./replay_rules.ts";
@@ -32,7 +32,7 @@ import type { Outcome } from "./run_end.ts";
 
 /** The gate of one execution. If a method returns a mismatch, the caller has to pause the run. */
 export class ReplayGate {
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   readonly #replay: Replay;
   /**
    * Whether the run is paused, and a forced retry lets this replay skip the recorded entries that
@@ -53,11 +53,11 @@ export class ReplayGate {
   /** Set when the workflow meets the gate. */
   #keyChanges: KeyChanges | undefined = undefined;
 
-  constructor(home: ExecutionHome, replay: Replay) {
-    this.#home = home;
+  constructor(run: ReplayableRun, replay: Replay) {
+    this.#run = run;
     this.#replay = replay;
-    this.#isForced = home.isForced;
-    this.#followsForcedRetry = home.journal.history.retry === "forced";
+    this.#isForced = run.isForced;
+    this.#followsForcedRetry = run.journal.history.retry === "forced";
   }
 
   get lastSettled(): Entry | undefined {
@@ -86,14 +86,14 @@ export class ReplayGate {
 
   /** Returns a mismatch if the run was started under a higher version than this host has. */
   checkVersion(): Mismatch | undefined {
-    const { env: { definition, label }, journal } = this.#home;
+    const { env: { definition, label }, journal } = this.#run;
     const versions = { run: journal.history.version, host: definition.version ?? 1 };
     return versions.run > versions.host ? newerVersion(label, versions) : undefined;
   }
 
   /** Notes that the workflow asks for an entry, and checks its kind against the recorded kind. */
   checkAsk(id: string, kind: Entry["kind"]): Mismatch | undefined {
-    const entry = this.#home.journal.history.entries.get(id);
+    const entry = this.#run.journal.history.entries.get(id);
     if (entry === undefined) return this.#onNew(id, kind);
     if (entry.kind !== kind) return this.#onOtherKind(entry, kind);
     this.#justAsked.push(entry);
@@ -107,8 +107,8 @@ export class ReplayGate {
   refuseResult(reason: { why: string; advice: string }): Mismatch | undefined {
     const entry = this.#lastSettled;
     if (entry === undefined || entry.isSkipped) return undefined;
-    if (!this.#isForced) return refusedResult(this.#home.env.label, entry, reason);
-    this.#home.journal.add({ kind: "skipped", step: entry.step });
+    if (!this.#isForced) return refusedResult(this.#run.env.label, entry, reason);
+    this.#run.journal.add({ kind: "skipped", step: entry.step });
     return undefined;
   }
 
@@ -122,13 +122,13 @@ export class ReplayGate {
     if (this.#isOpen) return undefined;
     const mismatch = this.#findMissed(outcome);
     if (mismatch !== undefined && !this.#skipByForce(this.#bindingUnasked())) return mismatch;
-    this.#keyChanges = new KeyChanges(this.#home.journal.history, this.#replay);
+    this.#keyChanges = new KeyChanges(this.#run.journal.history, this.#replay);
     for (const id of this.#newSteps.splice(0)) {
       const change = this.#checkKey(id);
       if (change !== undefined) return change;
     }
     this.#isOpen = true;
-    this.#home.onMatch();
+    this.#run.onMatch();
     return undefined;
   }
 
@@ -145,7 +145,7 @@ export class ReplayGate {
     const replaced = this.#keyChanges?.replacedBy(asked) ?? [];
     const [stored] = replaced;
     if (stored === undefined) return undefined;
-    const { env: { label }, journal: { history } } = this.#home;
+    const { env: { label }, journal: { history } } = this.#run;
     const entries = replaced.flatMap((step) => history.entries.get(step) ?? []);
     const isSkipped = this.#skipByForce(entries.filter((one) => !one.isSkipped));
     return isSkipped ? undefined : changedKey(label, { stored, asked });
@@ -157,7 +157,7 @@ export class ReplayGate {
    * `Replay.checkRecorded` fails the run.
    */
   #onOtherKind(entry: Entry, kind: Entry["kind"]): Mismatch | undefined {
-    const { env: { definition, label }, journal, attempts } = this.#home;
+    const { env: { definition, label }, journal, attempts } = this.#run;
     if (definition.version === undefined) return undefined;
     const mayForget = this.#isForced || (this.#followsForcedRetry && this.#isOpen);
     if (!mayForget || attempts.has(entry.step)) {
@@ -168,7 +168,7 @@ export class ReplayGate {
   }
 
   #findMissed(outcome: Outcome | undefined): Mismatch | undefined {
-    const { env: { definition, label }, journal: { history } } = this.#home;
+    const { env: { definition, label }, journal: { history } } = this.#run;
     const failure = outcome !== undefined && "error" in outcome ? outcome : undefined;
     const missed = firstMissed({
       hasVersion: definition.version !== undefined,
@@ -187,7 +187,7 @@ export class ReplayGate {
   }
 
   #bindingUnasked(): Entry[] {
-    return this.#replay.unasked().filter((entry) => isBinding(entry, this.#home.journal.history));
+    return this.#replay.unasked().filter((entry) => isBinding(entry, this.#run.journal.history));
   }
 
   /**
@@ -197,7 +197,7 @@ export class ReplayGate {
    * skipped while an unasked step is running, and the forced retry then applies to the next try.
    */
   #skipByForce(unasked: readonly Entry[]): boolean {
-    const { journal, attempts } = this.#home;
+    const { journal, attempts } = this.#run;
     if (!this.#isForced || unasked.some(({ step }) => attempts.has(step))) return false;
     for (const { step } of unasked) journal.add({ kind: "skipped", step });
     return true;

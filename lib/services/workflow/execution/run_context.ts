@@ -10,7 +10,7 @@ import { captureScopes } from "../../../base/platform/async_scope.ts";
 import { childKey } from "../children/child_commands.ts";
 import type { Entry } from "../journal/history.ts";
 import { CONTROL, type RunControl } from "../run_control.ts";
-import type { ExecutionEnvironment, ExecutionHome } from "../run_home.ts";
+import type { ExecutionEnvironment, ReplayableRun } from "../owning_run.ts";
 import {
   checkChildOptions,
   type CheckedChildOptions,
@@ -51,15 +51,15 @@ interface ContextParts extends Pick<WorkflowContext, "signal" | "continueWith"> 
 
 /** Makes the first argument of a workflow's function. */
 export function runContext(
-  home: ExecutionHome,
+  run: ReplayableRun,
   { signal, continueWith, ask, control }: ContextParts,
 ): WorkflowContext & { readonly [CONTROL]: RunControl } {
-  const { user, plannedAt } = home.journal.history.start ?? {};
-  const now = () => home.env.services.clock.wallTime();
+  const { user, plannedAt } = run.journal.history.start ?? {};
+  const now = () => run.env.services.clock.wallTime();
   return {
     [CONTROL]: control,
-    id: home.env.entity.key,
-    version: home.journal.history.version,
+    id: run.env.entity.key,
+    version: run.journal.history.version,
     plannedAt: plannedAt === undefined ? undefined : new Date(plannedAt),
     user: user === undefined ? undefined : JSON.parse(user),
     signal,
@@ -68,7 +68,7 @@ export function runContext(
       ask("step", name, (id) => {
         const options = checkStepOptions(name, body, given);
         options.watcher?.onAsked(id);
-        return new Step(home, id, { body, options, inScopes: captureScopes() });
+        return new Step(run, id, { body, options, inScopes: captureScopes() });
       }, given?.key),
     sleep: (name, options) => ask("sleep", name, () => checkSleepOptions(name, options, now())),
     waitFor: <T>(events: string | readonly string[], options?: WaitForOptions) => {
@@ -82,7 +82,7 @@ export function runContext(
       ask(
         "child",
         name,
-        (id) => planChild(home.env, id, checkChildOptions(name, workflow, options)),
+        (id) => planChild(run.env, id, checkChildOptions(name, workflow, options)),
         options?.key,
       ),
   };

@@ -4,7 +4,7 @@
  * crash.
  *
  * A `Step` lasts for one _execution_, which is one call of the workflow's function; a run has another
- * after each crash. It reaches its run through `home`. Its `StepTurn` queues it in the _line_ of its
+ * after each crash. It reaches its run through `run`. Its `StepThrottle` queues it in the _line_ of its
  * rate limit, and gets the permit for each attempt.
  *
  * A step that was running when its process died is a _suspect_. Suspects run again in ever smaller
@@ -17,10 +17,10 @@
 import type { Attempt, StepCode } from "../attempt/attempt.ts";
 import { died } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
-import { StepTurn } from "../rates/step_turn.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import { StepThrottle } from "../rates/step_throttle.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import { SHORT_PAUSE_MS } from "../step_options.ts";
-import { Suspects } from "./suspects.ts";
+import { CrashIsolation } from "./crash_isolation.ts";
 
 /**
  * The state of a step after {@link Step.advance}.
@@ -36,36 +36,38 @@ export class Step {
   /** The step's name and count, such as `"add#3"`. */
   readonly id: string;
   readonly code: StepCode;
-  readonly #home: ExecutionHome;
+  readonly #run: ReplayableRun;
   /** Gets the permits for the step's attempts from its rate limit; `undefined` if it has none. */
-  readonly #turn: StepTurn | undefined;
+  readonly #throttle: StepThrottle | undefined;
   /**
-   * Withdraws the step from `Suspects`. It is set only while the step waits for its group there.
+   * Withdraws the step from `CrashIsolation`. It is set only while the step waits for its group there.
    */
-  #leaveSuspects: (() => void) | undefined = undefined;
+  #leaveIsolation: (() => void) | undefined = undefined;
 
-  constructor(home: ExecutionHome, id: string, code: StepCode) {
-    this.#home = home;
+  constructor(run: ReplayableRun, id: string, code: StepCode) {
+    this.#run = run;
     this.id = id;
     this.code = code;
     const { rateLimit } = code.options;
-    this.#turn = rateLimit === undefined ? undefined : new StepTurn(home, { step: id, rateLimit });
+    this.#throttle = rateLimit === undefined
+      ? undefined
+      : new StepThrottle(run, { step: id, rateLimit });
   }
 
   /**
    * Whether the step has yet to ask its rate limit: it has one, has not ended, has no running
    * attempt, and is not queued at the limit.
    */
-  get needsLine(): boolean {
-    if (this.#turn === undefined || this.#home.attempts.has(this.id)) return false;
-    const { end, limited } = this.#home.journal.history.entries.get(this.id) ?? {};
+  get mustAskRateLimit(): boolean {
+    if (this.#throttle === undefined || this.#run.attempts.has(this.id)) return false;
+    const { end, limited } = this.#run.journal.history.entries.get(this.id) ?? {};
     return end === undefined && limited === undefined;
   }
 
   /** Begins the next attempt, unless it is too early or none is left. */
   advance(): StepPhase {
-    const { journal } = this.#home;
-    const { services, values } = this.#home.env;
+    const { journal } = this.#run;
+    const { services, values } = this.#run.env;
     const entry = journal.history.entries.get(this.id);
     const lastState = entry?.history.at(-1)?.state;
     if (entry !== undefined && !this.#hasAttemptsLeft(entry)) {
@@ -75,18 +77,18 @@ export class Step {
       return "resting";
     }
     if (entry?.dueAt !== undefined && entry.dueAt > services.clock.wallTime()) return "resting";
-    if (!this.#home.mayBegin) return "ready";
-    if (this.#turn?.hasPermit === false) this.#turn.ask();
+    if (!this.#run.mayBegin) return "ready";
+    if (this.#throttle?.hasPermit === false) this.#throttle.ask();
     else if (entry?.deaths && lastState !== "failed") this.#beginAsSuspect(entry);
-    else this.#home.attempts.begin(this.id, this.code, undefined, this.#turn?.take());
+    else this.#run.attempts.begin(this.id, this.code, undefined, this.#throttle?.take());
     return "active";
   }
 
-  /** Withdraws the step from `Suspects` and from its rate limit, and returns an unused permit. */
+  /** Withdraws the step from `CrashIsolation` and from its rate limit, and returns an unused permit. */
   release(): void {
-    this.#turn?.release();
-    this.#leaveSuspects?.();
-    this.#leaveSuspects = undefined;
+    this.#throttle?.release();
+    this.#leaveIsolation?.();
+    this.#leaveIsolation = undefined;
   }
 
   /** Whether the run keeps its slot during the pause that follows the step's last attempt. */
@@ -104,31 +106,31 @@ export class Step {
   }
 
   #beginAsSuspect(entry: Entry): void {
-    const { journal, attempts } = this.#home;
-    const { services } = this.#home.env;
+    const { journal, attempts } = this.#run;
+    const { services } = this.#run.env;
     const step = this.id;
     let attempt: Attempt | undefined;
-    const leave: () => void = services.service(Suspects).enter({
+    const leave: () => void = services.service(CrashIsolation).enter({
       deaths: entry.deaths,
       limit: entry.deaths === 1 ? Infinity : Math.ceil((entry.group ?? Infinity) / 2),
       begin: (group) => {
-        if (!this.#home.mayBegin) {
+        if (!this.#run.mayBegin) {
           this.release();
-          return this.#home.wakeStep(step); // it is postponed, and becomes a suspect again later
+          return this.#run.wakeStep(step); // it is postponed, and becomes a suspect again later
         }
-        this.#leaveSuspects = undefined;
-        attempt = attempts.begin(step, this.code, group, this.#turn?.take());
+        this.#leaveIsolation = undefined;
+        attempt = attempts.begin(step, this.code, group, this.#throttle?.take());
         // The next suspect may kill the process, so this attempt's end has to be stored first.
         attempt.whenClosed(() => leave());
       },
       onJoined: () => {
         if (entry.group !== 1 || entry.token !== attempt?.id.token || !attempts.has(step)) return;
         journal.add({ kind: "joined", step });
-        this.#home.writeSoon();
+        this.#run.writeSoon();
       },
     });
     if (attempt !== undefined) return;
-    this.#leaveSuspects = leave;
+    this.#leaveIsolation = leave;
     if (!entry.isHeldBack) journal.add({ kind: "held", step });
   }
 }

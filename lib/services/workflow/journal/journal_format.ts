@@ -23,7 +23,7 @@ export const RUN_VERSION_SINCE_0_5 = 3;
 /** The entity version of a run that version 0.5.0 would misread. */
 export const RUN_VERSION_SINCE_0_6 = 4;
 
-/** The run that wants to use a feature. `LoadedRun` and `ExecutionHome` both have this shape. */
+/** The run that wants to use a feature. `LoadedRun` and `ReplayableRun` both have this shape. */
 export interface FeatureUser {
   readonly env: {
     readonly workflow: string;

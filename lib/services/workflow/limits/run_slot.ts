@@ -12,7 +12,7 @@
 import { SLOTS_KEY } from "../../entity/key.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { callInBatch } from "../messages/run_calls.ts";
-import type { RunHome } from "../run_home.ts";
+import type { OwningRun } from "../owning_run.ts";
 import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
 
 const TOPIC = "slot";
@@ -33,7 +33,7 @@ export type Activity = "working" | "blocked" | "idle";
 export class RunSlot {
   /** The state of the slot that the next write stores. */
   stored: StoredRunSlot;
-  readonly #home: RunHome;
+  readonly #run: OwningRun;
   readonly #outbox: Outbox;
   /** The state of the slot for which a message has been put into the outbox. */
   #sent: StoredRunSlot | undefined = undefined;
@@ -43,8 +43,8 @@ export class RunSlot {
    */
   #queued = Infinity;
 
-  constructor(home: RunHome, outbox: Outbox, stored: StoredRunSlot) {
-    this.#home = home;
+  constructor(run: OwningRun, outbox: Outbox, stored: StoredRunSlot) {
+    this.#run = run;
     this.#outbox = outbox;
     this.stored = stored;
   }
@@ -56,7 +56,7 @@ export class RunSlot {
 
   /** Whether steps may begin. The clean-up after a cancel needs no slot. */
   get mayWork(): boolean {
-    return this.isGranted || this.#home.journal.history.cancel !== undefined;
+    return this.isGranted || this.#run.journal.history.cancel !== undefined;
   }
 
   /** Whether the run waits for its first slot, so that none of its code has run. */
@@ -84,7 +84,7 @@ export class RunSlot {
     this.stored = this.#next(activity);
     const { stored } = this;
     if (stored.isTold || stored === this.#sent) return;
-    const { services, workflow } = this.#home.env;
+    const { services, workflow } = this.#run.env;
     const change: RunTicketChange = {
       kind: stored.phase === "queued" ? "request" : "return",
       ticket: this.#ticket(),
@@ -103,7 +103,7 @@ export class RunSlot {
     const { key, phase, number } = stored;
     if (phase === "free") {
       if (activity !== "blocked" || this.mayWork) return stored;
-      const since = this.#home.env.services.clock.wallTime();
+      const since = this.#run.env.services.clock.wallTime();
       return { key, number: number + 1, since, phase: "queued", isTold: false };
     }
     const isNeedless = activity === "idle" || (phase === "queued" && this.mayWork);
@@ -112,7 +112,7 @@ export class RunSlot {
 
   #ticket(): RunTicket {
     const { key, number, since } = this.stored;
-    const { uid = "", at: startedAt = 0 } = this.#home.journal.history.start ?? {};
-    return { id: this.#home.env.entity.key, uid, number, key, startedAt, since };
+    const { uid = "", at: startedAt = 0 } = this.#run.journal.history.start ?? {};
+    return { id: this.#run.env.entity.key, uid, number, key, startedAt, since };
   }
 }

@@ -94,7 +94,9 @@ export class Outbox {
       this.#inFlight--;
       this.#sendAll(messages);
     };
-    outsideCalls(() => this.#entity.turn(undefined, () => {}).then(onStored, () => this.stop()));
+    outsideCalls(() =>
+      this.#entity.transact(undefined, () => {}).then(onStored, () => this.stop())
+    );
   }
 
   stop(): void {

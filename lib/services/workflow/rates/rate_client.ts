@@ -1,6 +1,6 @@
 /**
  * A node's side of a rate limit for workflow steps. It sends the node's requests for permits, and
- * its reports of what was used, to the limit's entity (`rate_keeper.ts`), one batch at a time.
+ * its reports of what was used, to the limit's entity (`rate_limiter.ts`), one batch at a time.
  *
  * A batch has all reports so far. So the limit knows the tokens and the 429 of an attempt before it
  * answers the node's next request, also after a failed call.

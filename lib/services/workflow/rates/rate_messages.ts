@@ -3,7 +3,7 @@
  * fields are fixed.
  *
  * ```text
- * StepTurn ─ asks ─► RateClient ═ exchange ═► RateKeeper ─► RateWindow
+ * StepThrottle ─ asks ─► RateClient ═ exchange ═► RateLimiter ─► RateWindow
  *    ▲                   ▲                        ║
  *    │               RatePermit ◄─ Attempt        ║
  *    └────────── the run ◄══════ callSteps ═══════╝

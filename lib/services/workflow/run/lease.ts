@@ -62,8 +62,8 @@ export class Lease {
   }
 
   /** Whether a process outside of this cluster holds the lease, or has died holding it just now. */
-  get isForeign(): boolean {
-    return foreignLease(this.#services, this.stored) !== "none";
+  get isLeasedByReplica(): boolean {
+    return replicaLease(this.#services, this.stored) !== "none";
   }
 
   /** How many replays in a row have died with their process. Read this before `take` resets it. */
@@ -129,7 +129,7 @@ export class Lease {
  * Each write by this process makes the holder load the run again. A series of such writes could
  * keep a late holder from renewing, and the holder's running steps would count as lost.
  */
-export function foreignLease(
+export function replicaLease(
   services: ServiceHost,
   lease: StoredLease | undefined,
 ): "none" | "fresh" | "late" {

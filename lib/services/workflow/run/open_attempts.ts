@@ -13,7 +13,7 @@
  * @module
  */
 
-import type { SideEnvelope } from "../../entity/workflow_support.ts";
+import type { BackgroundEnvelope } from "../../entity/workflow_support.ts";
 import { Attempt, type AttemptListener, type StepCode } from "../attempt/attempt.ts";
 import { NodeAttempts } from "../attempt/node_attempts.ts";
 import { Reporter } from "../attempt/reporter.ts";
@@ -24,7 +24,7 @@ import type { StepRecord } from "../journal/journal_records.ts";
 import { withAsciiKey } from "../journal/step_keys.ts";
 import type { RatePermit } from "../rates/rate_permit.ts";
 import type { Callee } from "../run_control.ts";
-import type { RunHome } from "../run_home.ts";
+import type { OwningRun } from "../owning_run.ts";
 import { isInCluster, SHORTEST_LEASE_MS } from "./lease.ts";
 
 /**
@@ -57,7 +57,7 @@ interface OpenAttempt {
 
 /** Tracks the running attempts for their run. {@link Attempt} runs one of them on its node. */
 export class OpenAttempts {
-  readonly #home: RunHome;
+  readonly #run: OwningRun;
   readonly #open = new Map<string, OpenAttempt>();
   /** The attempts that this instance began, until they have their last receipt. */
   readonly #locals = new Set<Attempt>();
@@ -66,9 +66,9 @@ export class OpenAttempts {
   #isDetached = false;
 
   /** @param leaseUntil The end of the stored lease. */
-  constructor(home: RunHome, leaseUntil: number) {
-    this.#home = home;
-    for (const { step, token, hasOutput, history } of home.journal.history.entries.values()) {
+  constructor(run: OwningRun, leaseUntil: number) {
+    this.#run = run;
+    for (const { step, token, hasOutput, history } of run.journal.history.entries.values()) {
       const last = history.at(-1);
       if (last?.state !== "running") continue;
       const open = this.#add({ step, nodeId: last.nodeId, token });
@@ -95,7 +95,7 @@ export class OpenAttempts {
   }
 
   /** The contexts of the attempts that this instance began. */
-  get envelopes(): Iterable<SideEnvelope> {
+  get envelopes(): Iterable<BackgroundEnvelope> {
     return this.#locals.values().map(({ envelope }) => envelope);
   }
 
@@ -110,8 +110,8 @@ export class OpenAttempts {
    * @param permit The permit of its rate limit, which the attempt ends.
    */
   begin(step: string, code: StepCode, group: number | undefined, permit?: RatePermit): Attempt {
-    const { journal } = this.#home;
-    const { services } = this.#home.env;
+    const { journal } = this.#run;
+    const { services } = this.#run.env;
     const { entries, start, generations } = journal.history;
     const attempts = services.service(NodeAttempts);
     const id = { step, nodeId: services.nodeId, token: attempts.nextToken() };
@@ -121,7 +121,7 @@ export class OpenAttempts {
     const entry = entries.get(step) as Entry; // the record has made the entry
     const generation = generations.get(step);
     const open = this.#add(id);
-    const attempt = new Attempt(this.#home.env, {
+    const attempt = new Attempt(this.#run.env, {
       id,
       code,
       permit,
@@ -150,7 +150,7 @@ export class OpenAttempts {
     const open = this.#find(id);
     if (open === undefined) return this.#receiptOfEnded(id.step);
     // An earlier instance may have stored items whose receipt was lost.
-    open.itemCount ??= since.itemCount + await this.#home.countItems(id.step, since.outputLength);
+    open.itemCount ??= since.itemCount + await this.#run.countItems(id.step, since.outputLength);
     if (this.#find(id) === undefined) return this.#receiptOfEnded(id.step);
     const known = Math.max(0, open.itemCount - since.itemCount);
     open.itemCount = since.itemCount + known;
@@ -194,8 +194,8 @@ export class OpenAttempts {
 
   /** Records attempts as lost if their nodes have been silent too long. */
   expire(): void {
-    const { journal } = this.#home;
-    const { services } = this.#home.env;
+    const { journal } = this.#run;
+    const { services } = this.#run.env;
     for (const open of this.#open.values()) {
       if (open.local !== undefined || open.watchers?.size) continue;
       open.silentRenewals++;
@@ -247,7 +247,7 @@ export class OpenAttempts {
   #calleeFields(step: string, callee: Callee | undefined): { model?: string; input?: Uint8Array } {
     if (callee === undefined) return {};
     if (callee.kind === "model") return { model: callee.model };
-    const { journal, env } = this.#home;
+    const { journal, env } = this.#run;
     if (journal.history.entries.get(step)?.attempts) return {};
     try {
       return { input: env.values.encode(callee.readInput(), "the input") };
@@ -293,20 +293,20 @@ export class OpenAttempts {
 
   #onContact(open: OpenAttempt): void {
     open.watchers ??= new Set();
-    open.aliveUntil = this.#home.env.services.clock.wallTime() + SHORTEST_LEASE_MS;
+    open.aliveUntil = this.#run.env.services.clock.wallTime() + SHORTEST_LEASE_MS;
     open.silentRenewals = 0;
   }
 
   #addItem(open: OpenAttempt, item: Uint8Array): void {
-    this.#home.journal.addItem(open.step, item);
+    this.#run.journal.addItem(open.step, item);
     open.itemCount = (open.itemCount ?? 0) + 1;
     this.#touch(open);
   }
 
   #end(open: OpenAttempt, record: AttemptOutcome | StepRecord & { readonly kind: "lost" }): void {
-    this.#home.journal.add({ ...record, step: open.step });
+    this.#run.journal.add({ ...record, step: open.step });
     this.#close(open);
-    this.#home.onAttemptEnd(open.step);
+    this.#run.onAttemptEnd(open.step);
   }
 
   #close(open: OpenAttempt): void {
@@ -322,12 +322,12 @@ export class OpenAttempts {
   #touch(open: OpenAttempt): void {
     if (open.local === undefined) return;
     this.#touched.add(open);
-    this.#home.writeSoon();
+    this.#run.writeSoon();
   }
 
   #receiptOf(open: OpenAttempt): Receipt {
     if (!this.#isOpen(open)) return OVER;
-    const { outputLength } = this.#home.journal;
+    const { outputLength } = this.#run.journal;
     return { kind: "running", itemCount: open.itemCount ?? 0, outputLength };
   }
 
@@ -335,8 +335,8 @@ export class OpenAttempts {
    * Returns the receipt for an attempt that is over, with the reason to abort its signal, if any.
    */
   #receiptOfEnded(step: string): Receipt {
-    const { journal: { history } } = this.#home;
-    const { values, label } = this.#home.env;
+    const { journal: { history } } = this.#run;
+    const { values, label } = this.#run.env;
     const { end, error } = history.entries.get(step) ?? {};
     const isAborted = end?.kind === "cancelled" || end?.kind === "aborted";
     if (isAborted && error) return { kind: "over", reason: values.decodeError(error) };

@@ -15,7 +15,7 @@ import { ParentReport } from "../children/parent_report.ts";
 import { RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
 import { type Activity, RunSlot } from "../limits/run_slot.ts";
 import { Outbox, RESEND_MS } from "../messages/outbox.ts";
-import type { RunHome } from "../run_home.ts";
+import type { OwningRun } from "../owning_run.ts";
 import type { RunSummary } from "./run_fields.ts";
 
 /** The children, the parent and the slot of one run, which share one outbox. */
@@ -24,19 +24,19 @@ export class Relations {
   readonly parent: ParentReport | undefined;
   readonly slot: RunSlot | undefined;
   readonly outbox: Outbox;
-  readonly #home: RunHome;
+  readonly #run: OwningRun;
   #resendAt = 0;
 
-  constructor(home: RunHome, { parent, link, slot }: RunSummary) {
-    const outbox = new Outbox(home.env.entity, () => home.writeSoon());
-    this.#home = home;
+  constructor(run: OwningRun, { parent, link, slot }: RunSummary) {
+    const outbox = new Outbox(run.env.entity, () => run.writeSoon());
+    this.#run = run;
     this.outbox = outbox;
-    this.children = new ChildRuns(home, outbox);
-    this.parent = parent && link && new ParentReport(home, outbox, {
+    this.children = new ChildRuns(run, outbox);
+    this.parent = parent && link && new ParentReport(run, outbox, {
       parent: { ...parent, id: typeof parent.id === "string" ? parent.id : [...parent.id] },
       link: { ...link },
     });
-    this.slot = slot && new RunSlot(home, outbox, { ...slot });
+    this.slot = slot && new RunSlot(run, outbox, { ...slot });
   }
 
   /**
@@ -47,7 +47,7 @@ export class Relations {
    */
   store(state: RunSummary, activity: Activity): number {
     const { outbox, parent, slot } = this;
-    this.#home.env.entity.raiseVersion(RUN_VERSION_SINCE_0_3);
+    this.#run.env.entity.raiseVersion(RUN_VERSION_SINCE_0_3);
     this.children.sendChanges();
     parent?.sendChanges();
     slot?.sendChanges(activity);
@@ -58,7 +58,7 @@ export class Relations {
       if (state.hasUnsent) state.hasUnsent = undefined;
       return Infinity;
     }
-    const now = this.#home.env.services.clock.wallTime();
+    const now = this.#run.env.services.clock.wallTime();
     if (this.#resendAt <= now) this.#resendAt = now + RESEND_MS;
     state.hasUnsent = true;
     return this.#resendAt;

@@ -2,7 +2,7 @@
  * The changes that calls make to a workflow run whose journal is in memory: adding an event,
  * cancelling it, linking it anew to its parent, and granting it a slot under `concurrency`.
  *
- * These functions work in memory, and return how the run goes on. `RunKeeper` loads the run before,
+ * These functions work in memory, and return how the run goes on. `RunController` loads the run before,
  * and continues and stores it afterwards.
  *
  * @module

@@ -3,7 +3,7 @@
  * that the retry is safe, and adds the records that reopen the run to its journal. A `forgotten`
  * record drops a step, so that the step runs again.
  *
- * Like those of `run_changes.ts`, these functions work in memory. `RunKeeper` loads the run before,
+ * Like those of `run_changes.ts`, these functions work in memory. `RunController` loads the run before,
  * and continues and stores it afterwards.
  *
  * The `culprit` is the step whose failure has ended the run. A _clean-up_ is a step that began

@@ -10,14 +10,14 @@ import { neverSettled } from "../execution/step_promise.ts";
 import type { History } from "../journal/history.ts";
 import { ARGUMENT_RULES, type ArgumentRules } from "../run_control.ts";
 import type { RunEnvironment } from "../run_environment.ts";
-import type { ExecutionHome } from "../run_home.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import type { RunFields } from "./run_fields.ts";
 
 /**
  * Returns the function that completes a run's stored arguments before the workflow is called;
  * `undefined` if the workflow stores its whole arguments.
  */
-export function argumentReader(env: RunEnvironment, history: History): ExecutionHome["readArgs"] {
+export function argumentReader(env: RunEnvironment, history: History): ReplayableRun["readArgs"] {
   const rules = rulesOf(env);
   if (rules === undefined) return undefined;
   const { services, entity: { key: id } } = env;

@@ -75,11 +75,11 @@ export function isWorking({ code, hasAttempts }: RunFacts): boolean {
  */
 export function planLease(
   run: RunFacts,
-  lease: { readonly isForeign: boolean },
+  lease: { readonly isLeasedByReplica: boolean },
 ): "take" | "keep" | "release" {
   if (isWorking(run)) return "take";
   if (run.code.execution !== undefined || run.end !== undefined) return "release";
-  return run.hasAttempts || lease.isForeign ? "keep" : "release";
+  return run.hasAttempts || lease.isLeasedByReplica ? "keep" : "release";
 }
 
 /**

@@ -12,11 +12,11 @@
 import { needsRelease } from "../../../base/releases.ts";
 import { SCHEDULE_KEY } from "../../entity/key.ts";
 import {
-  attachSideWork,
+  attachBackgroundWork,
+  type BackgroundWork,
   type EntityInstance,
   loadCron,
   type ScheduleHost,
-  type SideWork,
   warnOfAwsCron,
 } from "../../entity/workflow_support.ts";
 import { admitFormat3 } from "../journal/journal_format.ts";
@@ -41,14 +41,14 @@ export interface SchedulerState {
 }
 
 /** Keeps the schedule of one workflow, from `onStart` of its entity until `onStop`. */
-export class Scheduler implements SideWork {
+export class Scheduler implements BackgroundWork {
   readonly isBusy = false;
   readonly #entity: EntityInstance;
   readonly #fields: { readonly state: SchedulerState };
   readonly #definition: WorkflowDefinition;
 
   constructor(fields: { readonly state: SchedulerState }, definition: WorkflowDefinition) {
-    this.#entity = attachSideWork(this);
+    this.#entity = attachBackgroundWork(this);
     this.#fields = fields;
     this.#definition = definition;
   }

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import type { BucketLog } from "../../../../lib/services/queue/bucket_log.ts";
 import { backlogOf } from "../../../../lib/services/queue/jobs/group_job_counts.ts";
-import { GroupLedger } from "../../../../lib/services/queue/jobs/group_ledger.ts";
+import { JobStates } from "../../../../lib/services/queue/jobs/job_states.ts";
 import type { Step } from "../../../../lib/services/queue/jobs/group_rows.ts";
 import type { JobStore } from "../../../../lib/services/queue/jobs/job_store.ts";
 import { Labels } from "../../../../lib/services/queue/jobs/labels.ts";
@@ -29,7 +29,7 @@ test("the counts of a group show a step only when it is stored", async () => {
     labels: new Labels(table),
     now: () => 10,
   } as unknown as JobStore;
-  const ledger = new GroupLedger(store, "g");
+  const ledger = new JobStates(store, "g");
   const counts = () => {
     const { waiting, delayed } = backlogOf(log, 1, [store, ledger]);
     return { waiting, delayed };

@@ -1,7 +1,7 @@
 /** What reports say of running work, last errors and dead members, and how work is cancelled. */
 
 import assert from "node:assert/strict";
-import { Survey } from "../../../../lib/operations/queries/survey.ts";
+import { ClusterPoller } from "../../../../lib/operations/queries/cluster_poller.ts";
 import { hostOf } from "../../../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import * as pul from "../../../../mod.ts";
@@ -164,7 +164,7 @@ test("a leaked stream over a link is reported as unread before its window is ful
   void kindOf(streams[1]!.next());
   await stage.cluster.advance(1_000);
   for (const nodeId of [undefined, stage.cluster.at(1).system.nodeId]) {
-    const survey = new Survey(stage.system, { query: { running: 10 }, nodeId });
+    const survey = new ClusterPoller(stage.system, { query: { running: 10 }, nodeId });
     const { running } = await stage.cluster.run(survey.complete());
     assert.deepEqual(running.map((one) => one.waitsFor), ["its reader", undefined, "its reader"]);
   }
@@ -214,7 +214,7 @@ test("an entity that calls from another node is shown by its name, not by an id"
   for (const index of [0, 1]) await stage.clerk(`bank-${index}`, index);
   const paid = kindOf(carts!.at("7").pay());
   await stage.cluster.advance(5_000);
-  const survey = new Survey(stage.system, { query: { running: 10 } });
+  const survey = new ClusterPoller(stage.system, { query: { running: 10 } });
   const { running } = await stage.cluster.run(survey.complete());
   const { id, caller, actor } = running.find(({ method }) => method === "wait")!;
   await stage.cancel(id, Number(actor.at(-1)));

@@ -2,7 +2,7 @@
 
 import { KeyChanges } from "../../../../lib/services/workflow/execution/key_changes.ts";
 import { Journal } from "../../../../lib/services/workflow/journal/journal.ts";
-import { RunKeeper } from "../../../../lib/services/workflow/run/run_keeper.ts";
+import { RunController } from "../../../../lib/services/workflow/run/run_controller.ts";
 import { findIn, replaced } from "../../../entity/check/planting.ts";
 import { simulatorTest } from "../../../harness.ts";
 import { afterApplied } from "../journal_planting.ts";
@@ -13,8 +13,8 @@ const CHARGED_TWICE = /^no finished step runs again: charge/;
 /** Each changes a class of the runtime until its result is disposed. */
 const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposable]>> = {
   "a retry from a failed item that repeats the later ones": [CHARGED_TWICE, () => {
-    const { retryFrom } = RunKeeper.prototype;
-    return replaced(RunKeeper.prototype, "retryFrom", function (this: RunKeeper, step) {
+    const { retryFrom } = RunController.prototype;
+    return replaced(RunController.prototype, "retryFrom", function (this: RunController, step) {
       return retryFrom.call(this, step, "forced");
     });
   }],
@@ -27,8 +27,8 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
     });
   }],
   "a plain retry that starts an expired child anew": [CHARGED_TWICE, () => {
-    const { obey } = RunKeeper.prototype;
-    return replaced(RunKeeper.prototype, "obey", function (this: RunKeeper, command) {
+    const { obey } = RunController.prototype;
+    return replaced(RunController.prototype, "obey", function (this: RunController, command) {
       return obey.call(this, { ...command, earlier: undefined });
     });
   }],

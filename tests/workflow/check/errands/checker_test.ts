@@ -3,7 +3,7 @@
 import { History } from "../../../../lib/services/workflow/journal/history.ts";
 import { Journal } from "../../../../lib/services/workflow/journal/journal.ts";
 import { keyOf } from "../../../../lib/services/workflow/journal/step_keys.ts";
-import { RunKeeper } from "../../../../lib/services/workflow/run/run_keeper.ts";
+import { RunController } from "../../../../lib/services/workflow/run/run_controller.ts";
 import { find, replaced } from "../../../entity/check/planting.ts";
 import { simulatorTest } from "../../../harness.ts";
 import { afterApplied, whenAdded } from "../journal_planting.ts";
@@ -31,8 +31,8 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
     });
   }],
   "a retry from a step that needs no force": [/^no step gets a new stepId.*had finished/, () => {
-    const { retryFrom } = RunKeeper.prototype;
-    return replaced(RunKeeper.prototype, "retryFrom", function (this: RunKeeper, step) {
+    const { retryFrom } = RunController.prototype;
+    return replaced(RunController.prototype, "retryFrom", function (this: RunController, step) {
       return retryFrom.call(this, step, "forced");
     });
   }],
@@ -42,7 +42,7 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
   ],
   "a retry from a step that only says so": [
     /^a retry from a step runs it again/,
-    () => replaced(RunKeeper.prototype, "retryFrom", () => Promise.resolve()),
+    () => replaced(RunController.prototype, "retryFrom", () => Promise.resolve()),
   ],
   "a forgotten wait that keeps its event": [
     /^no event is lost/,

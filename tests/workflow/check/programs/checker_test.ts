@@ -3,7 +3,7 @@
 import { ReplayGate } from "../../../../lib/services/workflow/execution/replay_gate.ts";
 import { Journal } from "../../../../lib/services/workflow/journal/journal.ts";
 import { Pause } from "../../../../lib/services/workflow/run/pause.ts";
-import { RunKeeper } from "../../../../lib/services/workflow/run/run_keeper.ts";
+import { RunController } from "../../../../lib/services/workflow/run/run_controller.ts";
 import { findIn, replaced } from "../../../entity/check/planting.ts";
 import { simulatorTest } from "../../../harness.ts";
 import { afterApplied, whenAdded } from "../journal_planting.ts";
@@ -67,10 +67,14 @@ const IN_DEPLOYS: Planted = {
     });
   }],
   "a paused run that drops its events": [/^no event is lost/, () => {
-    const { send } = RunKeeper.prototype;
-    return replaced(RunKeeper.prototype, "send", async function (this: RunKeeper, ...event) {
-      if (this.fields.state.paused === undefined) await send.apply(this, event);
-    });
+    const { send } = RunController.prototype;
+    return replaced(
+      RunController.prototype,
+      "send",
+      async function (this: RunController, ...event) {
+        if (this.fields.state.paused === undefined) await send.apply(this, event);
+      },
+    );
   }],
   "a second try without the values that the first has used": [
     /^no event is lost/,
@@ -84,14 +88,18 @@ const IN_DEPLOYS: Planted = {
   "a retried parent that starts its cancelled child again": [
     /^a stored step never runs again/,
     () => {
-      const { obey } = RunKeeper.prototype;
-      return replaced(RunKeeper.prototype, "obey", async function (this: RunKeeper, command) {
-        const { state, link, hasUnsent } = this.fields.state;
-        const isRetried = state === "cancelled" && command.round > link!.round;
-        if (!isRetried) return await obey.call(this, command);
-        if (!hasUnsent) this.env.entity.delete();
-        return "later";
-      });
+      const { obey } = RunController.prototype;
+      return replaced(
+        RunController.prototype,
+        "obey",
+        async function (this: RunController, command) {
+          const { state, link, hasUnsent } = this.fields.state;
+          const isRetried = state === "cancelled" && command.round > link!.round;
+          if (!isRetried) return await obey.call(this, command);
+          if (!hasUnsent) this.env.entity.delete();
+          return "later";
+        },
+      );
     },
   ],
 };

@@ -102,7 +102,7 @@ export class CollectionField {
   /** The head for a change, with a new id before the first one. Throws if the code may not change. */
   headToChange(): CollectionHead {
     const state = this.#state;
-    const { home: { storage }, node: { random }, entity } = this.#cell;
+    const { host: { storage }, node: { random }, entity } = this.#cell;
     if (entity.ownState === undefined && state.isInStream) refuseChange();
     const head = this.#headIn(state.collections);
     assertMethods(storage, ["commit", "readItems"], "stored collections");
@@ -190,11 +190,11 @@ export class CollectionField {
   }
 
   encode(value: unknown): Uint8Array {
-    return this.#cell.home.codec.encodeItem(value);
+    return this.#cell.host.codec.encodeItem(value);
   }
 
   decode<T>(bytes: Uint8Array): T {
-    return this.#cell.home.codec.decode(bytes) as T; // the user's type says what was put in
+    return this.#cell.host.codec.decode(bytes) as T; // the user's type says what was put in
   }
 
   /** The error for items that the head counts, but the storage lacks. */

@@ -56,7 +56,7 @@ export class InstanceCollections {
 
   /** Caches the items of a write that is durable, unless the storage is in memory itself. */
   remember(changes: ChangeSet | undefined): void {
-    if (changes === undefined || this.#cell.home.definition.backend === "memory") return;
+    if (changes === undefined || this.#cell.host.definition.backend === "memory") return;
     this.cache ??= new ItemCache();
     this.cache.add(changes);
   }

@@ -1,0 +1,206 @@
+/**
+ * Finds a member from which a visitor can get the cluster's members and actor names. A visitor is a
+ * node that uses a cluster without being a member, and the member that it polls is its contact.
+ *
+ * The search tries the members that the visitor knows, then the seeds and the addresses that
+ * `discovery` lists.
+ *
+ * @module
+ */
+
+import type { NodeBasics } from "../../actor/cell/cell_node.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { lastingRefusal } from "../../link/dialling/refusal_log.ts";
+import { isRejected } from "../../link/handshake/handshake_messages.ts";
+import type { Link } from "../../link/link.ts";
+import type { Links } from "../../link/links.ts";
+import { abortAfter, endsWithin } from "../../../base/platform/clock.ts";
+import { type Random, shuffled } from "../../../base/platform/random.ts";
+import { lookUpSeeds } from "../joining/seeds.ts";
+import { isReachable, type Member } from "../membership/member.ts";
+
+/** The next address is tried after this time, while those before it may still answer. */
+const HEAD_START_MS = 250;
+
+/** The most addresses that the error of a failed search lists in its message. */
+const NAMED_FAILURES = 3;
+
+/** Where a visitor looks for its cluster. */
+export interface Entrances {
+  /** The seeds, or the address of the head. */
+  readonly seeds: readonly string[];
+  /** Reads the addresses that the database of `discovery` lists now. */
+  readonly discover: ((signal: AbortSignal) => Promise<readonly string[]>) | undefined;
+  /**
+   * Asks a follower for the cluster's members, to find its head among them. A follower does not
+   * answer the visitor's polls; only the head does.
+   */
+  membersOf(follower: Link, signal: AbortSignal): Promise<readonly Member[]>;
+}
+
+/** What a search depends on. */
+export interface SearchOptions extends Entrances {
+  readonly node: NodeBasics;
+  readonly links: Links;
+  readonly random: Random;
+  /** Aborts when the visitor stops using the cluster. */
+  readonly signal: AbortSignal;
+  /** The members that the visitor has known so far. */
+  members(): readonly Member[];
+  /** Makes the visitor introduce itself as a follower from now on. */
+  becomeFollower(): void;
+  /** Asks a member for all members and names, and returns whether it has answered in time. */
+  ask(link: Link, signal: AbortSignal): Promise<boolean>;
+}
+
+/** One search, which tries each address once. */
+export class ContactSearch {
+  readonly #options: SearchOptions;
+  readonly #tried = new Set<string>();
+  readonly #failures = new Map<string, Error>();
+  readonly #found = new AbortController();
+  #contact: Link | undefined = undefined;
+
+  constructor(options: SearchOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the link to the first member that has sent its complete state.
+   *
+   * Known members come before the seeds: a seed that has just restarted knows only itself.
+   *
+   * @throws {PulsingRuntimeError} kind `"join-failed"`; its cause has the error of each address.
+   * @throws The reason of the signal that ends the visit.
+   */
+  async run(timeoutMs: number): Promise<Link> {
+    const { node: { clock }, signal: ended } = this.#options;
+    using limit = abortAfter(clock, timeoutMs, [ended, this.#found.signal], silent);
+    const { signal } = limit;
+    const known = this.#tryAll(this.#knownAddresses(), signal);
+    await endsWithin(clock, known, HEAD_START_MS);
+    if (!signal.aborted) await Promise.all([this.#trySeeds(signal), this.#tryListed(signal)]);
+    await known;
+    ended.throwIfAborted();
+    if (this.#contact === undefined) throw notReached(this.#failures);
+    return this.#contact;
+  }
+
+  /**
+   * The addresses of the known members, the linked ones first. Dead members are included, since it
+   * may be the visitor that was cut off.
+   */
+  #knownAddresses(): readonly string[] {
+    const { links, random, members } = this.#options;
+    const rank = (member: Member) => {
+      const link = links.get(member.nodeId);
+      if (link !== undefined) return link.peer.role === "follower" ? 1 : 0;
+      return isReachable(member) ? 2 : 3;
+    };
+    return shuffled(random, members().filter(({ status }) => status !== "left"))
+      .sort((one, other) => rank(one) - rank(other))
+      .map(({ addr }) => addr);
+  }
+
+  async #trySeeds(signal: AbortSignal): Promise<void> {
+    const found = await lookUpSeeds({ ...this.#options, own: undefined, signal });
+    for (const [seed, error] of found.failures) this.#failures.set(seed, error);
+    await this.#tryAll(found.candidates.map(({ target }) => target), signal);
+  }
+
+  async #tryListed(signal: AbortSignal): Promise<void> {
+    const { discover, random } = this.#options;
+    if (discover === undefined) return;
+    try {
+      const listed = await discover(signal);
+      if (listed.length === 0) throw notListed();
+      await this.#tryAll(shuffled(random, listed), signal);
+    } catch (error) {
+      this.#failures.set("discovery", asError(error));
+    }
+  }
+
+  /** Tries each new address, with overlapping attempts. Records failures, and never rejects. */
+  async #tryAll(addresses: readonly string[], signal: AbortSignal): Promise<void> {
+    const tries: Promise<unknown>[] = [];
+    for (const address of addresses) {
+      if (signal.aborted) break;
+      if (this.#tried.has(address)) continue;
+      this.#tried.add(address);
+      const attempt = this.#try(address, signal)
+        .catch((error) => this.#failures.set(address, asError(error)));
+      tries.push(attempt);
+      await endsWithin(this.#options.node.clock, attempt, HEAD_START_MS);
+    }
+    await Promise.all(tries);
+  }
+
+  async #try(address: string, signal: AbortSignal): Promise<void> {
+    const { membersOf, ask } = this.#options;
+    const link = await this.#dial(address, signal);
+    if (link.peer.role === "follower") {
+      const members = (await membersOf(link, signal)).filter(isReachable);
+      await this.#tryAll(members.map(({ addr }) => addr), signal);
+      throw unanswered("it is a follower, and its head does not answer");
+    }
+    while (!await ask(link, signal)) {
+      if (!link.isOpen) throw unanswered("the link has ended");
+    }
+    this.#contact ??= link;
+    this.#found.abort();
+  }
+
+  /**
+   * Dials an address. If the cluster turns out to have a head, it accepts only followers, so the
+   * visitor dials again as one.
+   */
+  async #dial(address: string, signal: AbortSignal): Promise<Link> {
+    const { links, becomeFollower } = this.#options;
+    try {
+      return await links.dial(address, signal);
+    } catch (error) {
+      if (!wantsFollower(error)) throw error;
+      becomeFollower();
+      return await links.dial(address, signal);
+    }
+  }
+}
+
+/**
+ * Whether the visitor was refused because the cluster has a head. The rejection has no reason of
+ * its own for that, so its text is matched.
+ */
+function wantsFollower(error: unknown): boolean {
+  return isRejected(error, "cluster") && String(error).endsWith("by a head");
+}
+
+function notReached(failures: ReadonlyMap<string, Error>): PulsingRuntimeError {
+  const reasons = [...failures].slice(0, NAMED_FAILURES)
+    .map(([address, { message }]) => `${address} (${message})`);
+  const errors = [...failures.values()];
+  return new PulsingRuntimeError(`Cannot reach the cluster: ${reasons.join(", ")}`, {
+    kind: "join-failed",
+    retryable: errors.length === 0 || !errors.every(isLasting),
+    cause: new AggregateError(errors, "all addresses failed"),
+  });
+}
+
+/** Whether a node or the database has refused the visitor, and would do so again. */
+function isLasting(error: Error): boolean {
+  if (isPulsingError(error, "storage-failed")) return !error.retryable;
+  return lastingRefusal(error) !== undefined;
+}
+
+function notListed(): PulsingRuntimeError {
+  const options = { kind: "node-unreachable", retryable: true } as const;
+  return new PulsingRuntimeError("Cannot find a member: the database lists none", options);
+}
+
+function silent(): PulsingRuntimeError {
+  return unanswered("it did not answer in time, or is not a Pulsing node");
+}
+
+function unanswered(why: string): PulsingRuntimeError {
+  const options = { kind: "node-unreachable", retryable: true } as const;
+  return new PulsingRuntimeError(`Cannot ask the node: ${why}`, options);
+}

@@ -1,0 +1,76 @@
+/**
+ * A member's side of `spawn` with `unique`, which allows one actor of a name in the whole cluster.
+ *
+ * The spawning node locks the name on every member, and asks each whether it has such an actor.
+ * This file answers both requests; `unique_spawns.ts` sends them.
+ *
+ * @module
+ */
+
+import type { ActorRef } from "../../actor/actor_ref.ts";
+import { type NodeId, pathOfName } from "../../../base/address.ts";
+import type { NodeCluster } from "../network.ts";
+import type { LocalNode } from "../node/local_node.ts";
+import { untilAborted } from "../services/waiting.ts";
+import { NameLocks } from "./name_locks.ts";
+
+/**
+ * Whether a public name is in use on a node.
+ *
+ * - `"taken"`: an actor has it.
+ * - `"leaving"`: an actor has it, but the node shuts down. Only that node's own calls still get it.
+ * - `"changing"`: its actor is starting or ending, so ask again.
+ * - `"free"`: no actor has it. One of the members that the node knows may have one.
+ *
+ * @category Monitoring
+ */
+export type NameState =
+  | { readonly kind: "taken" | "leaving"; readonly actor: ActorRef }
+  | { readonly kind: "changing" }
+  | {
+    readonly kind: "free";
+    readonly members: readonly { readonly nodeId: NodeId; readonly address: string | undefined }[];
+  };
+
+/** Answers `nameState` and `lockName` of a node's system actor. */
+export class UniqueNameResponder {
+  readonly #node: LocalNode;
+  readonly #cluster: () => NodeCluster;
+  readonly #locks = new NameLocks();
+
+  /** @param cluster Called at each use, because the cluster is made after the system actor. */
+  constructor(node: LocalNode, cluster: () => NodeCluster) {
+    this.#node = node;
+    this.#cluster = cluster;
+  }
+
+  stateOf(name: string): NameState {
+    const node = this.#node;
+    const cell = node.cellAt(pathOfName(name));
+    if (cell === undefined || !node.isPublic(cell)) {
+      return { kind: "free", members: membersOf(this.#cluster()) };
+    }
+    const isServed = cell.state === "running" || cell.state === "restarting";
+    if (!isServed || cell.lifecycle.draining !== undefined) return { kind: "changing" };
+    return { kind: node.isDraining ? "leaving" : "taken", actor: cell.ref };
+  }
+
+  /** Yields once when the caller has the lock, and holds it until the signal aborts. */
+  async *lock(name: string, signal: AbortSignal): AsyncGenerator<void> {
+    const unlock = await this.#locks.take(pathOfName(name), signal);
+    try {
+      yield;
+      await untilAborted(new Promise(() => {}), signal);
+    } finally {
+      unlock();
+    }
+  }
+}
+
+/** A member that a unique spawn asks whether it has an actor of the name. */
+export type AskedNode = Extract<NameState, { kind: "free" }>["members"][number];
+
+/** The members that are alive or suspect. */
+export function membersOf(cluster: NodeCluster): readonly AskedNode[] {
+  return cluster.reachable().map(({ nodeId }) => ({ nodeId, address: cluster.addressOf(nodeId) }));
+}

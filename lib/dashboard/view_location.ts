@@ -1,0 +1,86 @@
+/**
+ * A place is what a viewer of the dashboard looks at: a view, and what is selected in it. It is all
+ * in the URL, so links, bookmarks and the back button work.
+ *
+ * @module
+ */
+
+import { WORKFLOW_PREFIX } from "../services/entity/key.ts";
+import { ACTOR_SORTS, type ActorSort } from "../operations/queries/actor_rows.ts";
+import { parseKey, shownKey } from "../operations/queries/entity_queries.ts";
+
+const MAX_TEXT = 1_024;
+
+/** The label of a run, unless its id was shortened. */
+const RUN_LABEL = new RegExp(`^${WORKFLOW_PREFIX}([^(]+)\\(([^…]+)\\)$`);
+
+/** The views that have a tab. */
+export const TABS = [
+  "overview",
+  "actors",
+  "calls",
+  "queues",
+  "entities",
+  "workflows",
+  "models",
+  "log",
+] as const;
+
+/** A view and what is chosen in it. A text is empty if nothing is. */
+export interface ViewLocation {
+  readonly view: typeof TABS[number] | "actor";
+  /** The path or id of an actor, the name of a queue, a class or a workflow, or a search text. */
+  readonly name: string;
+  /** The key of an entity, the id of a run, or the group of a queue. */
+  readonly key: string;
+  /** What the ids of the listed runs begin with. */
+  readonly prefix: string;
+  /** The state of the listed runs, or `"all"` for a list that is not folded. */
+  readonly state: string;
+  /** The step of a run whose values are shown whole. */
+  readonly step: string;
+  /** The stored list or map whose items are paged. */
+  readonly items: string;
+  /** Where the page before has ended, such as its last failed job or run. */
+  readonly after: string;
+  /** The id of a node. */
+  readonly node: string;
+  readonly sort: ActorSort | undefined;
+}
+
+/** Reads a query. What is unknown in it is ignored. */
+export function locationOf(query: URLSearchParams): ViewLocation {
+  const text = (name: string) => query.get(name)?.slice(0, MAX_TEXT) ?? "";
+  return {
+    view: ([...TABS, "actor"] as const).find((view) => view === text("view")) ?? "overview",
+    name: text("name"),
+    key: text("key"),
+    prefix: text("prefix"),
+    state: text("state"),
+    step: text("step"),
+    items: text("items"),
+    after: text("after"),
+    node: text("node"),
+    sort: ACTOR_SORTS.find((sort) => sort === text("sort")),
+  };
+}
+
+/** The timeline of the run that has a label; `undefined` for other labels. */
+export function locationOfRun(label: string): Partial<ViewLocation> | undefined {
+  const [, name, id] = RUN_LABEL.exec(label) ?? [];
+  return name && id ? { view: "workflows", name, key: shownKey(parseKey(id)) } : undefined;
+}
+
+/** The whole values of a step of the run that a place shows. */
+export function locationOfStep(
+  { view, name, key }: ViewLocation,
+  step: string,
+): Partial<ViewLocation> {
+  return { view, name, key, step };
+}
+
+/** The relative URL of a place. */
+export function linkTo(place: Partial<ViewLocation>): string {
+  const chosen = Object.entries(place).filter((entry): entry is [string, string] => !!entry[1]);
+  return `?${new URLSearchParams(chosen)}`;
+}

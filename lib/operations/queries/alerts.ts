@@ -1,0 +1,296 @@
+/**
+ * Finds what needs an operator's attention in a snapshot of a cluster, for the command line and the
+ * live page. Each finding names its subject, such as an actor's method, a queue or a node.
+ *
+ * @module
+ */
+
+import { isStarved } from "../../actors/system/node_log.ts";
+import type { ReportQuery } from "../../actors/system/node_report.ts";
+import {
+  isFailing,
+  isOverloaded,
+  needsAttention,
+} from "../../actors/system/telemetry/actor_load.ts";
+import { ITS_READER, type RunningReport } from "../../actors/system/diagnostic_reports.ts";
+import { actorName, type ActorRow, labelOf } from "./actor_rows.ts";
+import { blockCause, delayTone, recentBlocks, runnerName } from "./causes.ts";
+import { age, ago, count, counted, duration, percent, sum } from "./number_formats.ts";
+import { omittedIn } from "./queue_queries.ts";
+import { groupRows, type Located, runsIn, type Snapshot } from "./snapshot.ts";
+
+/** What the nodes have to be asked for {@link alertsIn}. */
+export const ALERT_QUERY: ReportQuery = { actors: 30, running: 200, folded: true };
+
+/** An actor is also hot with half of all calls, this rate, and this many times the rate of the next one. */
+const OUTLIER = { callsPerSecond: 25, times: 5 };
+
+/** A call, job or step that runs longer than this is reported. */
+export const LONG_MS = 30_000;
+
+/** A few old streams are usual, as long as they are read. */
+const MANY_STREAMS = 10;
+
+/** Older blocks are only in the log. */
+const BLOCK_SHOWN_MS = 300_000;
+
+/** One problem, as `pulsing status --json` lists it under `troubles`. */
+export interface Alert {
+  /** The kind of problem, such as `"Hot actor"`. */
+  readonly title: string;
+  readonly tone: "bad" | "warn";
+  /**
+   * What is affected: `actor.method`, a queue, a workflow, a rate limit, a storage, or the address
+   * of a node.
+   */
+  readonly subject: string;
+  /** The figures that show it. */
+  readonly text: string;
+  /** The node, unless that is the subject. */
+  readonly addr?: string;
+  /** Where to find out more. */
+  readonly lead:
+    | { readonly kind: "log" }
+    | { readonly kind: "actor" | "running" | "step"; readonly actor: string }
+    | { readonly kind: "paused" | "failed" | "limited"; readonly workflow: string }
+    | { readonly kind: "jobs"; readonly queue: string; readonly group: string };
+}
+
+/**
+ * Nodes come first, since their problems cause others. Within a kind, the worst comes first.
+ *
+ * @param now Milliseconds since 1970.
+ */
+export function alertsIn(snapshot: Snapshot, now: number): Alert[] {
+  const blocked = blockedLoops(snapshot, now);
+  return [
+    ...lostNodes(snapshot, now),
+    ...failingStorages(snapshot, now),
+    ...blocked,
+    ...hotActors(snapshot).filter((hot) =>
+      !blocked.some(({ subject, addr }) => subject === hot.subject && addr === hot.addr)
+    ),
+    ...snapshot.actors.flatMap(failingActor),
+    ...failedJobs(snapshot),
+    ...failedRuns(snapshot),
+    ...pausedRuns(snapshot),
+    ...limitedSteps(snapshot, now),
+    ...longRunning(snapshot),
+  ].map((one) => ({ ...one, text: one.text.replace(/\s+/g, " ") })); // errors may have many lines
+}
+
+/** Says where {@link alertsIn} may have missed something, because a list was cut. */
+export function uncheckedIn(snapshot: Snapshot): string | undefined {
+  const { actors, totals, running, runningCount } = snapshot;
+  const mayHideTroubled = totals.actors > actors.length && actors.length > 0 &&
+    actors.every((one) => needsAttention(one, one.mailboxDepth));
+  const mayHideLong = runningCount > running.length && running.every((one) => one.ageMs >= LONG_MS);
+  return [
+    mayHideTroubled &&
+    `More actors may be hot or failing: only the first ${actors.length} of ${totals.actors} were checked.`,
+    mayHideLong &&
+    `Only the oldest ${running.length} of ${runningCount} running methods were checked.`,
+    omittedIn(snapshot, ["queues", "groups"]),
+  ].filter(Boolean).join(" ") || undefined;
+}
+
+function lostNodes({ nodes, deaths }: Snapshot, now: number): Alert[] {
+  const lead = { kind: "log" } as const;
+  const unwell = nodes.filter(({ state, nodeId }) =>
+    state === "silent" || state === "suspect" ||
+    state === "dead" && !deaths.some((death) => death.nodeId === nodeId)
+  );
+  return [
+    ...unwell.map(({ addr, state, problem }): Alert => ({
+      ...{
+        title: state === "dead" ? "Dead node" : "Silent node",
+        tone: "bad",
+        subject: addr,
+        lead,
+      },
+      text: problem ?? "does not answer the other members",
+    })),
+    ...deaths.map(({ addr, at, lost }): Alert => ({
+      ...{ title: "Dead node", tone: "bad", subject: addr, lead },
+      text: `died ${ago(at, now)}. Lost: ${lost}`,
+    })),
+  ];
+}
+
+/** One entry for each node, since a full disk or a lost server fails all that is stored there. */
+function failingStorages({ nodes }: Snapshot, now: number): Alert[] {
+  return nodes.flatMap(({ addr, findings }): Alert[] => {
+    const [latest, ...others] = findings?.storageTroubles ?? [];
+    if (latest === undefined) return [];
+    const more = others.length > 0 ? ` and ${count(others.length)} more` : "";
+    return [{
+      title: "Failing storage",
+      tone: "bad",
+      subject: latest.subject + more,
+      text: `failed ${ago(latest.at, now)}. ${latest.error}`,
+      addr,
+      lead: { kind: "log" },
+    }];
+  });
+}
+
+function blockedLoops({ nodes, blocks }: Snapshot, now: number): Alert[] {
+  const title = "Blocked loop";
+  const lead = { kind: "log" } as const;
+  // A start or a busy machine causes blocks in no actor. Only long and fresh ones count.
+  const recent = recentBlocks(
+    blocks.filter(({ at, actor, ms }) =>
+      actor !== undefined
+        ? now - at < BLOCK_SHOWN_MS
+        : now - at < LONG_MS && delayTone(ms) === "bad"
+    ),
+  );
+  const named = recent.map((block): Alert => {
+    const { ms, times, at, addr } = block;
+    const length = times > 1 ? `up to ${duration(ms)}, the last time` : `${duration(ms)},`;
+    const cpu = block.isCertain && isStarved(block) ? ", with little CPU time" : "";
+    const text = `held the thread for ${length} ${ago(at, now)}${cpu}`;
+    return { title, tone: delayTone(ms) ?? "warn", subject: blockCause(block), text, addr, lead };
+  });
+  const worstFirst = nodes.toSorted(({ findings: one }, { findings: other }) =>
+    (other?.process?.loopDelayMs ?? 0) - (one?.process?.loopDelayMs ?? 0)
+  );
+  // A shorter delay is only coloured in the list of members.
+  const others = worstFirst.flatMap(({ addr, findings }): Alert[] => {
+    const delayMs = findings?.process?.loopDelayMs ?? 0;
+    const tone = delayTone(delayMs);
+    if (tone !== "bad" || recent.some((block) => block.addr === addr)) return [];
+    return [{ title, tone, subject: addr, text: `was ${duration(delayMs)} late`, lead }];
+  });
+  return [...named, ...others];
+}
+
+function hotActors({ actors, totals }: Snapshot): Alert[] {
+  const [, nextRate = Infinity] = actors.map((one) => one.callsPerSecond ?? 0).sort((a, b) =>
+    b - a
+  );
+  const hotRate = Math.max(
+    OUTLIER.callsPerSecond,
+    OUTLIER.times * nextRate,
+    totals.callsPerSecond / 2,
+  );
+  return actors.filter((actor) =>
+    isOverloaded(actor, actor.mailboxDepth) || (actor.callsPerSecond ?? 0) >= hotRate
+  ).map((actor) => hotActor(actor, totals.callsPerSecond));
+}
+
+function hotActor(actor: ActorRow, allCallsPerSecond: number): Alert {
+  const { mailboxDepth, busy = 0, callsPerSecond = 0, busiestMethod } = actor;
+  const share = callsPerSecond / allCallsPerSecond;
+  const facts = [
+    `${count(callsPerSecond)} calls a second`,
+    share >= 0.5 && `${percent(share)} of all calls`,
+    mailboxDepth > 0 && `${count(mailboxDepth)} in its mailbox`,
+    busy >= 0.01 && `${percent(busy)} of the thread's time`,
+  ];
+  const text = facts.filter(Boolean).join(", ");
+  return { title: "Hot actor", tone: "warn", text, ...about(actor, busiestMethod) };
+}
+
+function failingActor(actor: ActorRow): Alert[] {
+  if (!isFailing(actor)) return [];
+  const { errorsPerSecond = 0, callsPerSecond = 0, lastError } = actor;
+  const share = errorsPerSecond / callsPerSecond;
+  const text = `${percent(share)} of its calls fail. ${lastError?.text ?? ""}`.trim();
+  return [{ title: "Failing calls", tone: "bad", text, ...about(actor, lastError?.method) }];
+}
+
+function about(row: ActorRow, method?: string): Pick<Alert, "subject" | "addr" | "lead"> {
+  const actor = labelOf(row);
+  const subject = method === undefined ? actorName(actor) : `${actorName(actor)}.${method}`;
+  return { subject, addr: row.addr, lead: { kind: "actor", actor } };
+}
+
+/** The groups that have dead letters. */
+export function failedJobs({ queues, warnings }: Snapshot): Alert[] {
+  const rows = groupRows(queues)
+    .flatMap(({ queue, group }) =>
+      group?.failed ? [[queue.name, group.name, group.failed] as const] : []
+    );
+  return rows.sort((one, other) => other[2] - one[2]).map(([queue, group, failed]) => {
+    const error = warnings.find(({ message, fields }) =>
+      fields["queue"] === queue && fields["group"] === group && message.endsWith("dead letter")
+    )?.fields["error"];
+    const text = `${counted(failed, "job")} of the group ${group}${error ? `. ${error}` : ""}`;
+    const lead = { kind: "jobs", queue, group } as const;
+    return { title: "Failed jobs", tone: "bad", subject: `queue ${queue}`, text, lead };
+  });
+}
+
+function failedRuns(snapshot: Snapshot): Alert[] {
+  return runsIn(snapshot, "failedRuns").map(({ name, runs, error }) => ({
+    title: "Failed runs",
+    tone: "bad",
+    subject: `workflow ${name}`,
+    text: `${counted(runs, "run")} within a day. ${runs > 1 ? "One of them: " : ""}${error}`,
+    lead: { kind: "failed", workflow: name },
+  }));
+}
+
+function pausedRuns(snapshot: Snapshot): Alert[] {
+  return runsIn(snapshot, "pausedRuns").map(({ name, runs, error }) => ({
+    title: "Paused runs",
+    tone: "bad",
+    subject: `workflow ${name}`,
+    text: `${counted(runs, "run")}. ${runs > 1 ? "One of them: " : ""}${error}`,
+    lead: { kind: "paused", workflow: name },
+  }));
+}
+
+function limitedSteps({ nodes }: Snapshot, now: number): Alert[] {
+  const limits = nodes.flatMap(({ findings }) => findings?.rateLimits ?? []);
+  return limits.sort((one, other) => other.waiting - one.waiting).map((limit) => {
+    const { name, waiting, workflow, tokens, perMs, heldUntil = now } = limit;
+    const andTokens = tokens === undefined ? "" : ` and ${counted(tokens, "token")}`;
+    const sentences = [
+      `${counted(waiting, "step")} in line.`,
+      `It allows ${counted(limit.count, "attempt")}${andTokens} in ${age(perMs)}.`,
+      heldUntil > now && `A 429 holds it back for ${age(heldUntil - now)}.`,
+    ];
+    return {
+      title: "Waiting steps",
+      tone: "warn",
+      subject: `rate limit ${name}`,
+      text: sentences.filter(Boolean).join(" "),
+      lead: { kind: "limited", workflow },
+    };
+  });
+}
+
+/** Lists long-running work. The same work on several nodes is one entry, for its oldest case. */
+function longRunning({ running }: Snapshot): Alert[] {
+  const kinds = Map.groupBy(
+    running,
+    ({ kind, actor, method }) => JSON.stringify([kind, actor, method]),
+  );
+  return [...kinds.values()].flatMap((all) => {
+    const alike = sum(all, (one) => one.alike);
+    return all.flatMap((one) => longOne(one, alike)).slice(0, 1);
+  });
+}
+
+function longOne(oldest: Located<RunningReport>, alike: number): Alert[] {
+  const { kind, actor, method, ageMs, waitsFor, caller, addr } = oldest;
+  const isUsual = kind === "stream" && alike < MANY_STREAMS && waitsFor !== ITS_READER;
+  if (ageMs < LONG_MS || isUsual) return [];
+  const facts = [
+    alike > 1
+      ? `${count(alike)} are open, the oldest for ${age(ageMs)}`
+      : `has run for ${age(ageMs)}`,
+    caller !== undefined && `called by ${actorName(caller)}`,
+    waitsFor !== undefined && `waits for ${waitsFor}`,
+  ];
+  return [{
+    title: { call: "Long call", stream: "Open streams", job: "Long job", step: "Long step" }[kind],
+    tone: "warn",
+    subject: `${runnerName(actor)}.${method}`,
+    text: facts.filter(Boolean).join(", "),
+    addr,
+    lead: { kind: kind === "step" ? "step" : "running", actor },
+  }];
+}

@@ -1,0 +1,184 @@
+/**
+ * Polls all nodes for their reports, at a pace that the cluster does not notice, and combines the
+ * answers into snapshots for the command line and the live page.
+ *
+ * A survey has no timer of its own: when nobody looks, nothing is asked.
+ *
+ * @module
+ */
+
+import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
+import type { NodeId } from "../../base/address.ts";
+import { isReachable, type Member } from "../../actors/cluster/membership/member.ts";
+import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import type { ReportQuery } from "../../actors/system/node_report.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { type Clock, endsWithin } from "../../base/platform/clock.ts";
+import { sum } from "./number_formats.ts";
+import { NodePoller } from "./node_poller.ts";
+import { type Snapshot, snapshotOf, type Totals } from "./snapshot.ts";
+
+/** The time between two rounds grows with their cost; see `bench/dashboard_bench.ts`. */
+const PACE = { minMs: 2_000, perNodeMs: 250, perActorMs: 0.5, maxMs: 30_000 };
+
+/** Nodes follow an actor for twenty seconds after they were asked. */
+const FOLLOWING_INTERVAL_MS = 18_000;
+
+/** A node starts to measure at its first report, so the second one comes early. */
+const SECOND_ROUND_MS = 900;
+
+/** A snapshot does not wait longer for slow nodes. Their answers go into the next one. */
+const PATIENCE_MS = 400;
+
+/** How many nodes list their links in one round. The links of all nodes grow quadratically. */
+const LINK_REPORTS = 10;
+
+/** A node lists this many times its even share of the actors. */
+const SHARES = 3;
+
+/** How many times its even share of the actors a node lists until the busy nodes are known. */
+const FIRST_SHARES = 10;
+
+const HISTORY_LENGTH = 60;
+
+/** What to ask, and how. */
+export interface ClusterPollerOptions extends Pick<CallOptions, "timeoutMs" | "signal"> {
+  /** `actors` is the length of the list for the whole cluster. */
+  readonly query?: ReportQuery;
+  /** Lists only the actors of this node. */
+  readonly nodeId?: NodeId | undefined;
+  /** The time between two rounds; by default it grows with the cluster. */
+  readonly intervalMs?: number | undefined;
+  /** The least that this default can be. */
+  readonly minIntervalMs?: number;
+}
+
+/** The reports of all nodes for one query. */
+export class ClusterPoller {
+  /** The totals of the earlier rounds, the oldest first. */
+  readonly history: Totals[] = [];
+  readonly #system: ActorSystem;
+  readonly #clock: Clock;
+  readonly #options: ClusterPollerOptions;
+  readonly #pollers = new Map<NodeId, NodePoller>();
+  #members: readonly Member[] = [];
+  #snapshot: Snapshot | undefined = undefined;
+  #rounds = 0;
+  #roundAt = -Infinity;
+  #waiting: Promise<unknown> | undefined = undefined;
+
+  constructor(system: ActorSystem, options: ClusterPollerOptions) {
+    this.#system = system;
+    this.#clock = hostOf(system).clock;
+    this.#options = options;
+  }
+
+  /** The time between two rounds. */
+  get intervalMs(): number {
+    const { query, intervalMs, minIntervalMs = PACE.minMs } = this.#options;
+    const { nodes } = this.#current();
+    const actors = sum(nodes, ({ findings }) => findings?.metrics?.actors);
+    const pacedMs = nodes.length * PACE.perNodeMs + actors * PACE.perActorMs;
+    const maxMs = query?.follow === undefined ? PACE.maxMs : FOLLOWING_INTERVAL_MS;
+    return intervalMs ?? Math.min(maxMs, Math.max(minIntervalMs, pacedMs));
+  }
+
+  /**
+   * Asks the nodes, and waits until each has answered or timed out.
+   *
+   * @param whom `"answering"` leaves out those that did not answer the last time.
+   */
+  async complete(whom: "all" | "answering" = "all"): Promise<Snapshot> {
+    await this.#round(whom);
+    this.#options.signal?.throwIfAborted();
+    return this.#current();
+  }
+
+  /**
+   * Returns the current members with their last reports, and asks again if those are too old.
+   *
+   * The result is the same object for as long as nothing has changed.
+   */
+  async latest(maxAgeMs: number = this.intervalMs): Promise<Snapshot> {
+    const dueMs = this.#rounds === 1 ? Math.min(maxAgeMs, SECOND_ROUND_MS) : maxAgeMs;
+    const asking = this.#clock.now() - this.#roundAt >= dueMs ? this.#round() : this.#askMissing();
+    if (asking !== undefined) this.#waiting = endsWithin(this.#clock, asking, PATIENCE_MS);
+    await this.#waiting;
+    return this.#current();
+  }
+
+  #current(): Snapshot {
+    const members = this.#system.members();
+    if (
+      members.length !== this.#members.length ||
+      members.some((one, at) => one !== this.#members[at])
+    ) {
+      this.#members = members;
+      this.#snapshot = undefined;
+      const known = new Set(members.map(({ nodeId }) => nodeId));
+      for (const nodeId of this.#pollers.keys()) {
+        if (!known.has(nodeId)) this.#pollers.delete(nodeId);
+      }
+    }
+    this.#snapshot ??= snapshotOf(members, this.#pollers, this.#options.query ?? {});
+    return this.#snapshot;
+  }
+
+  async #round(whom: "all" | "answering" = "all"): Promise<void> {
+    const { totals, actors } = this.#current();
+    const round = this.#rounds;
+    this.#rounds++;
+    if (round > 1 && this.history.push(totals) > HISTORY_LENGTH) this.history.shift();
+    this.#roundAt = this.#clock.now();
+    const members = this.#members.filter((one) =>
+      isReachable(one) && (whom === "all" || this.#pollers.get(one.nodeId)?.problem === undefined)
+    );
+    const { actors: wanted = 0, links = false } = this.#options.query ?? {};
+    const shown = Map.groupBy(actors, ({ nodeId }) => nodeId);
+    const turns = Math.ceil(members.length / LINK_REPORTS);
+    const spare = Math.ceil((round < 2 ? FIRST_SHARES : SHARES) * wanted / members.length);
+    await Promise.all(members.map((member, at) =>
+      this.#ask(member, {
+        actors: Math.min(wanted, 2 * (shown.get(member.nodeId)?.length ?? 0) + spare),
+        links: links && (round === 0 || (at + round) % turns === 0),
+      })
+    ));
+    await this.#completeList(wanted);
+  }
+
+  /** A node whose actors have all made it into the list may have more that belong there. */
+  async #completeList(wanted: number): Promise<void> {
+    const shown = Map.groupBy(this.#current().actors, ({ nodeId }) => nodeId);
+    await Promise.all(this.#members.map(async (member) => {
+      const poller = this.#pollers.get(member.nodeId);
+      const listed = shown.get(member.nodeId)?.length;
+      if (poller?.findings === undefined || poller.problem !== undefined) return;
+      const { actors, matched = 0, cpu } = poller.findings;
+      if (listed !== actors.length || listed >= Math.min(wanted, matched)) return;
+      await this.#ask(member, { links: false });
+      poller.findings = { ...poller.findings, cpu }; // the two reports are too close to measure it
+    }));
+  }
+
+  /** Members that have joined since the last round do not have to wait for the next one. */
+  #askMissing(): Promise<unknown> | undefined {
+    const missing = this.#system.members().filter((one) =>
+      isReachable(one) && !this.#pollers.has(one.nodeId)
+    );
+    return missing.length === 0 ? undefined : Promise.all(missing.map((one) => this.#ask(one, {})));
+  }
+
+  async #ask(member: Member, changes: ReportQuery): Promise<void> {
+    const { query, nodeId = member.nodeId, timeoutMs, signal } = this.#options;
+    const poller = this.#pollers.get(member.nodeId) ?? new NodePoller(this.#system);
+    this.#pollers.set(member.nodeId, poller);
+    if (poller.isAsking) return;
+    const own = {
+      ...query,
+      ...changes,
+      ...(nodeId !== member.nodeId && { actors: 0, running: 0 }),
+    };
+    await poller.ask(member, own, { timeoutMs, signal });
+    this.#snapshot = undefined;
+  }
+}

@@ -1,0 +1,435 @@
+/**
+ * A _slot_ stands for one key of an entity class on the node that owns the key. It queues the calls
+ * for that key, wakes the entity from the storage, and keeps its instance while it is awake.
+ *
+ * Before a call reaches the instance, the slot checks that the storage still has the instance's
+ * revision. The check begins after the call has arrived, and one check covers all waiting calls. So
+ * an instance that was replaced on another node ends before it runs them, and the calls go to a new
+ * instance with the stored state.
+ *
+ * The instance is the slot's `cell`. It _retires_ when its key moves or its class is declared
+ * again: it finishes its running call, and its streams and read-only calls get a _grace_ period. A
+ * _fence_ raises the stored revision, so that the next write of an instance in another cluster
+ * fails.
+ *
+ * @module
+ */
+
+import type { Callee } from "../../../actors/actor/call_observer.ts";
+import { breakCycle } from "../../../actors/actor/calls/ask_cycle.ts";
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import type { Runnable } from "../../../actors/actor/cell/dispatcher.ts";
+import { DELETE } from "../../../actors/actor/classes/methods.ts";
+import { mailboxFull } from "../../../actors/actor/mailbox.ts";
+import { asError, isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
+import { isOwnConflict, labelOf } from "../errors.ts";
+import type { CellActivator, EntityCell } from "../instance/entity_cell.ts";
+import { TimerCall } from "../instance/timer_run.ts";
+import type { RecordContent } from "../storage/record_codec.ts";
+import {
+  fence,
+  InitialStateCall,
+  load,
+  loadRevision,
+  NO_RECORD,
+  start,
+  startsNewRun,
+  wakesToDelete,
+} from "./activation.ts";
+import type { EntityHost } from "./entity_host.ts";
+import { Grace } from "./grace.ts";
+
+/** One conflict is normal after a freeze or a partition. Only PostgreSQL shows another cluster. */
+const CONFLICT_REMEDY =
+  "if this keeps coming, another cluster uses the same storage: join the two, or give each its own";
+
+/**
+ * A workflow run whose id is said to be new is inserted without a load. If the storage refuses an
+ * insert, the host loads all runs for this long, so that the repeated start finds the stored run.
+ */
+const DISTRUST_MS = 10_000;
+
+/** A slot exists while its key has calls or an instance. A sleeping entity has none. */
+export class KeyActivator implements CellActivator, Runnable {
+  readonly host: EntityHost;
+  readonly key: string;
+  readonly hasWork = false;
+  cell: EntityCell | undefined = undefined;
+  #waiting: Envelope[] = [];
+  #isScheduled = false;
+  /** Whether the slot is waiting for the storage or for an instance to start. */
+  #isPending = false;
+  /** Whether the instance should end as soon as its running call has ended. */
+  #isRetiring = false;
+  /** The instances that have only streams and read-only calls left. */
+  #graces: Map<EntityCell, Grace> | undefined = undefined;
+  #settled: PromiseWithResolvers<void> | undefined = undefined;
+
+  constructor(host: EntityHost, key: string) {
+    this.host = host;
+    this.key = key;
+  }
+
+  /** Whether the entity is awake and has nothing to do. */
+  get isIdle(): boolean {
+    const { cell } = this;
+    return cell?.state === "running" && cell.inFlight === 0 && this.#waiting.length === 0 &&
+      !cell.backgroundWork?.isBusy;
+  }
+
+  get idleFactor(): number {
+    return this.cell?.backgroundWork?.idleFactor ?? 1;
+  }
+
+  get cacheBytes(): number {
+    return this.cell?.collections.cache?.bytes ?? 0;
+  }
+
+  dropCache(): void {
+    if (this.cell !== undefined) this.cell.collections.cache = undefined;
+  }
+
+  post(envelope: Envelope): PulsingRuntimeError | undefined {
+    const { cell } = this;
+    const { limits, nodeId, observer } = this.host.services.node;
+    observer?.held(cell ?? this.#sleeping, envelope);
+    const length = this.#waiting.length + (cell?.mailboxLength ?? 0);
+    if (length >= limits.mailboxCapacity + limits.mailboxWaiters) {
+      const error = mailboxFull({ label: this.#label, nodeId }, "wait");
+      this.host.refuse(envelope, error);
+      return error;
+    }
+    const mayWait = cell?.isSequential &&
+      !(cell.state === "running" && cell.reads?.takes(envelope));
+    if (envelope.wantsReply && mayWait) breakCycle(envelope, cell);
+    this.#waiting.push(envelope);
+    this.#schedule();
+    return undefined;
+  }
+
+  /** Whether a call is read-only, and the instance can answer it beside its running call. */
+  canPass(envelope: Envelope): boolean {
+    const { cell } = this;
+    if (cell?.state !== "running" || !cell.isSequential) return false;
+    return cell.reads?.takes(envelope) === true && this.host.skipsMove(this.key, envelope);
+  }
+
+  runTurn(): number {
+    const { cell, host } = this;
+    this.#isScheduled = false;
+    if (this.#isPending) return 0;
+    if (cell === undefined) {
+      if (this.#waiting.length === 0) host.remove(this);
+      else this.#await(host.services.node.observer?.apart(() => this.#wake()) ?? this.#wake());
+    } else if (this.#isRetiring) this.#endWhenDone(cell);
+    else if (cell.state === "running" && this.#waiting.length > 0) this.#confirm(cell);
+    if (this.#settled !== undefined && !this.#isPending && !this.#isRetiring) {
+      this.#settled.resolve();
+      this.#settled = undefined;
+    }
+    return 1;
+  }
+
+  /** Resolves when a wake or a retirement that is in progress has ended. */
+  settled(): Promise<void> {
+    this.#schedule();
+    this.#settled ??= Promise.withResolvers();
+    return this.#settled.promise;
+  }
+
+  /** Gives up the key. Waiting calls are refused, and the running one may finish. */
+  retire(): void {
+    this.renew();
+    this.host.turnAway(this.#takeAll());
+  }
+
+  /** Ends the instance after its running call. Waiting calls go to a new one. */
+  renew(): void {
+    this.requeue(this.cell?.takeQueued() ?? []);
+    this.#isRetiring = this.cell !== undefined;
+    this.cell?.onMoved();
+    this.#schedule();
+  }
+
+  /** Ends an idle instance. */
+  sleep(): void {
+    this.cell?.sleep();
+  }
+
+  /**
+   * Runs once a second. Detects a replaced instance that has only readers, and so gets no check
+   * from a call.
+   */
+  check(): void {
+    const { cell } = this;
+    cell?.entity.tick();
+    if (this.#isRetiring || this.#waiting.length > 0) return this.#schedule();
+    if (cell?.state === "running" && readersOf(cell) > 0 && !this.#isPending) this.#confirm(cell);
+  }
+
+  requeue(envelopes: readonly Envelope[]): void {
+    if (envelopes.length > 0) this.#waiting = [...envelopes, ...this.#waiting];
+  }
+
+  turnAway(envelopes: readonly Envelope[], error: PulsingRuntimeError): void {
+    this.host.turnAway([...envelopes, ...this.#takeAll()], error);
+  }
+
+  onStored(content: RecordContent, revision: number): void {
+    this.host.onStored(this, content, revision);
+  }
+
+  onDeleted(): void {
+    this.host.onDeleted(this.key);
+  }
+
+  onFailure(error: Error): void {
+    // The record may have changed: the failed write may be stored after all, or another host's.
+    this.host.watchers.readAgain(this.key);
+    const isConflict = isPulsingError(error, "not-owner");
+    if (isConflict) this.host.counts.conflicts++;
+    if (isConflict && this.cell?.writer.revision === 0) {
+      this.host.loadsNewRunsUntil = this.host.services.clock.now() + DISTRUST_MS;
+    }
+    const isReplaced = isConflict && !this.cell?.writer.hasLostWrites;
+    if (isReplaced && this.host.definition.isWorkflow) return; // no call and no step fails
+    const fields = { actor: this.#label, error, ...(isReplaced && { remedy: CONFLICT_REMEDY }) };
+    this.host.warn("an entity has ended because it cannot store", fields);
+  }
+
+  onProgress(cell: EntityCell): void {
+    if (cell !== this.cell) {
+      if (cell.inFlight === 0) void cell.stop(this.#stopReason);
+    } else if (this.#isRetiring) this.#schedule();
+    else {
+      this.host.awake.touch(this);
+      if (this.#waiting.length > 0 && !this.#isPending) this.#schedule();
+    }
+  }
+
+  onEnd(cell: EntityCell): void {
+    this.#graces?.get(cell)?.end();
+    this.#graces?.delete(cell);
+    if (cell !== this.cell) return;
+    this.cell = undefined;
+    this.#isRetiring = false;
+    this.host.awake.delete(this);
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.host.services.node.dispatcher.schedule(this);
+  }
+
+  /** @param work Does not reject. */
+  #await(work: Promise<void>): void {
+    this.#isPending = true;
+    void work.then(() => {
+      this.#isPending = false;
+      this.#schedule();
+    });
+  }
+
+  async #wake(): Promise<void> {
+    const { host, key } = this;
+    try {
+      const sendBack = () => {
+        this.#waiting = this.#waiting.filter((one) => !host.sendBack(key, one));
+      };
+      if (!await host.handover.untilFree(key, sendBack)) return host.turnAway(this.#takeAll());
+      const first = this.#waiting[0];
+      const last = this.#waiting.at(-1);
+      if (first === undefined) return;
+      if (this.#takeFence()) await fence(host, key);
+      const { version, latestVersion } = host.definition;
+      const mayNeedState = first.method === DELETE && latestVersion > version;
+      const isBare = mayNeedState ? !await wakesToDelete(host, key) : isBareCall(first);
+      if (isBare) return await this.#runBare(first);
+      const isNew = startsNewRun(host, first) &&
+        host.services.clock.now() >= host.loadsNewRunsUntil;
+      const loaded = isNew ? NO_RECORD : await load(host, key);
+      if (!host.owners.isOwn(key) || !host.handover.isFree(key)) return;
+      if (!isNew && loaded.revision === 0 && this.#dropTimerCalls()) return;
+      const cell = await start(this, loaded);
+      if (cell !== this.cell || cell.state !== "running") throw cell.stoppedError();
+      host.onAwake(this);
+      // If the load was skipped, the calls after the first still need the check of the revision.
+      this.#deliver(cell, isNew ? first : last);
+    } catch (thrown) {
+      const error = asError(thrown);
+      const mayRetry = isOwnConflict(error, this.#label) || host.services.node.isClosed;
+      if (mayRetry) return host.turnAway(this.#takeAll());
+      host.warn("an entity cannot wake", { actor: this.#label, error });
+      // A waiting delete must still run: it is the way to remove an entity that cannot wake.
+      const deletes = this.#waiting.findIndex(({ method }, at) => at > 0 && method === DELETE);
+      const kept = deletes < 0 ? [] : this.#waiting.splice(deletes);
+      this.#failAll(error);
+      this.requeue(kept);
+    }
+  }
+
+  /** Whether a call that has lost a conflict is back. A fence for a reader would be wasted. */
+  #takeFence(): boolean {
+    const { keysToFence } = this.host;
+    const lost = keysToFence.get(this.key);
+    if (lost === undefined || !this.#waiting.some(({ method }) => method === lost)) return false;
+    keysToFence.delete(this.key);
+    return true;
+  }
+
+  /**
+   * Drops the waiting timer calls of a deleted entity, whose `onStart` might bring it back.
+   *
+   * @returns Whether there were any.
+   */
+  #dropTimerCalls(): boolean {
+    const calls = this.#takeAll();
+    for (const call of calls) {
+      if (call instanceof TimerCall) {
+        call.succeed(undefined);
+        call.done();
+      } else this.#waiting.push(call);
+    }
+    return this.#waiting.length < calls.length;
+  }
+
+  /**
+   * Runs a call on an instance without state or hooks, so that interceptors and traces still see
+   * it.
+   */
+  async #runBare(call: Envelope): Promise<void> {
+    const { host, key } = this;
+    const revision = call.method === DELETE ? await loadRevision(host, key) : 0;
+    if (!host.owners.isOwn(key) || !host.handover.isFree(key)) return;
+    const cell = await start(this, { revision, content: undefined }, "bare");
+    this.#deliver(cell, call);
+    this.#isRetiring = cell === this.cell;
+  }
+
+  /** Checks that the instance was not replaced, and then delivers the calls that wait now. */
+  #confirm(cell: EntityCell): void {
+    if (!this.#isRetiring && isRacing(cell)) return; // `onProgress` tries again
+    const last = this.#waiting.at(-1);
+    if (last !== undefined && this.#areAllSelfChecking) return this.#deliver(cell, last);
+    const failed = (error: unknown) => {
+      if (!cell.writer.isOpen) return; // the next instance gets the calls
+      this.host.noteError(error);
+      this.#failAll(asError(error));
+    };
+    try {
+      const confirmed = cell.writer.confirm();
+      if (confirmed === undefined) this.#deliver(cell, last);
+      else this.#await(confirmed.then(() => this.#deliver(cell, last), failed));
+    } catch (error) {
+      failed(error);
+    }
+  }
+
+  /** Delivers the waiting calls up to and including `last`. */
+  #deliver(cell: EntityCell, last: Envelope | undefined): void {
+    if (last === undefined || cell.state !== "running") return;
+    const covered = last === this.#waiting.at(-1)
+      ? this.#takeAll()
+      : this.#waiting.splice(0, this.#waiting.indexOf(last) + 1);
+    if (this.#isRetiring) return this.#deliverReads(cell, covered);
+    for (const envelope of covered) cell.deliver(envelope);
+    this.host.awake.touch(this);
+  }
+
+  /** Delivers only the read-only calls. The others wait for the next instance. */
+  #deliverReads(cell: EntityCell, covered: readonly Envelope[]): void {
+    const reads = new Set(covered.filter((one) => this.canPass(one)));
+    this.requeue(covered.filter((one) => !reads.has(one)));
+    for (const envelope of reads) cell.deliver(envelope);
+  }
+
+  /**
+   * Retires the instance once its call has ended. Its readers get a grace period and delay nobody.
+   */
+  #endWhenDone(cell: EntityCell): void {
+    if (this.#waiting.some((one) => this.canPass(one))) return this.#confirm(cell);
+    const readers = readersOf(cell);
+    if (cell.state !== "running" || cell.inFlight > readers || cell.isSequential) return;
+    if (cell.backgroundWork?.isBusy) {
+      // The last call began this work after the move. It might wait for the next owner.
+      if (cell.hasMoved) cell.onMoved();
+      return;
+    }
+    const stop = () => {
+      void cell.stop(this.#stopReason);
+    };
+    if (readers === 0) return stop();
+    cell.writer.close();
+    this.onEnd(cell);
+    const grace = new Grace(this.host, cell, stop);
+    cell.beginGrace(grace);
+    this.#graces ??= new Map();
+    this.#graces.set(cell, grace);
+  }
+
+  /**
+   * Fails the waiting calls. Only after an error of the storage do they count as refused, since no
+   * user code ran.
+   */
+  #failAll(error: Error): void {
+    const isOfStorage = isPulsingError(error) && error.retryable && /^storage-/.test(error.kind);
+    for (const envelope of this.#takeAll()) {
+      envelope.observed?.failed(error);
+      if (isOfStorage) this.host.refuse(envelope, error);
+      else envelope.fail(error);
+      envelope.done();
+    }
+  }
+
+  #takeAll(): readonly Envelope[] {
+    const all = this.#waiting;
+    this.#waiting = [];
+    return all;
+  }
+
+  get #areAllSelfChecking(): boolean {
+    const { selfChecking } = this.host.definition;
+    return selfChecking !== undefined &&
+      this.#waiting.every(({ method }) => selfChecking.has(method));
+  }
+
+  get #stopReason(): "shutdown" | "stopped" {
+    return this.host.services.node.isDraining ? "shutdown" : "stopped";
+  }
+
+  get #sleeping(): Callee {
+    const { services: { node }, definition: { name: className } } = this.host;
+    return {
+      node,
+      nodeId: node.nodeId,
+      className,
+      label: this.#label,
+      path: undefined,
+      actorId: "",
+    };
+  }
+
+  get #label(): string {
+    return labelOf(this.host.definition.name, this.key);
+  }
+}
+
+/** Whether a call needs neither the stored state nor the hooks. */
+function isBareCall(envelope: Envelope): boolean {
+  return envelope.method === DELETE || envelope instanceof InitialStateCall;
+}
+
+/**
+ * Whether an instance has running calls while another cluster keeps writing its record.
+ *
+ * A check would end its reads and delay its write, so calls that overlap would never get an answer.
+ */
+function isRacing({ runner, backgroundWork }: EntityCell): boolean {
+  return runner.runningCalls > runner.openStreams && backgroundWork?.isLeasedByReplica === true;
+}
+
+function readersOf({ runner, reads }: EntityCell): number {
+  return runner.openStreams + (reads?.running ?? 0);
+}

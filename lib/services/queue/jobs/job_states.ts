@@ -1,0 +1,348 @@
+/**
+ * Tracks the state of each job of one consumer group at one bucket (partition) of a queue: leased,
+ * pending, finished or dead. It has no timers; those are in `group_jobs.ts`.
+ *
+ * Each step collects its changes, writes them at once, and only then changes what is in memory. So
+ * an attempt is stored before its worker gets the job. Steps run within `BucketLog.use`.
+ *
+ * A job is a record of the bucket's log, and its _label_ has its id and due time. A _pending_ job
+ * was delayed or given back, and waits for a lease. A _suspect_ job has let its lease expire, so it
+ * may have killed its worker. For its last attempt it is _reserved_: it runs alone. A job that is
+ * _ahead_ was prefetched. A dead letter has a _copy_ of its record, which outlives the log's.
+ *
+ * @module
+ */
+
+import { MAX_BUCKET_LEASES } from "../../../base/fixed_limits.ts";
+import {
+  jobIdOf,
+  type JobOutcome,
+  type JobRecord,
+  LEASE_LOST,
+  type LeasedJob,
+  messageBytesOf,
+  type TakeRequest,
+} from "../job_messages.ts";
+import { type Changes, numberKey, textKey } from "../state/typed_rows.ts";
+import type { ReadLimits } from "../storage.ts";
+import { ONE_BATCH } from "../batch_scan.ts";
+import { canCommit } from "../committing_table.ts";
+import {
+  GroupRows,
+  type Lease,
+  type OpenJob,
+  type PendingJob,
+  type Progress,
+  progressRows,
+  type Step,
+} from "./group_rows.ts";
+import { DueShare } from "./due_share.ts";
+import { decideFate } from "./job_decision.ts";
+import { type JobStore, writeState } from "./job_store.ts";
+import { NEVER } from "./labels.ts";
+import { RecordCache } from "./record_cache.ts";
+
+const READ_AHEAD: ReadLimits = { records: 1_024, bytes: 262_144 };
+
+/** How many records one step looks at. Most of them may be delayed. */
+const MAX_SCANNED = 1_024;
+
+/** Prefetching leaves this many leases to jobs that can begin at once. */
+const SPARE_LEASES = MAX_BUCKET_LEASES / 2;
+
+/** Gives out and ends the leases of a group. */
+export class JobStates {
+  readonly rows: GroupRows;
+  readonly #store: JobStore;
+  readonly #leases: Map<number, Lease>;
+  /**
+   * The caches for new jobs and for retried ones. With one, a retry would discard the read-ahead.
+   */
+  readonly #ahead: RecordCache;
+  readonly #behind: RecordCache;
+  readonly #turns = new DueShare();
+  #progress: Progress;
+  #dueAt: number;
+  /** The step that is being stored. The table may show its rows before they are durable. */
+  #storing: Step | undefined = undefined;
+
+  constructor(store: JobStore, group: string) {
+    const { table, storage } = store;
+    this.#store = store;
+    this.rows = new GroupRows(table, group);
+    this.#leases = new Map(this.rows.leases.values(Infinity).map((lease) => [lease.offset, lease]));
+    this.#ahead = new RecordCache(store, READ_AHEAD);
+    this.#behind = new RecordCache(store, ONE_BATCH);
+    const stored = progressRows(table).get(textKey(group)) ??
+      { group, next: 0, pending: 0, dead: 0 };
+    // A power failure may have taken the end of the log, but not of the state.
+    this.#progress = { ...stored, next: Math.min(stored.next, storage.end) };
+    this.#dueAt = this.#firstDueAt();
+  }
+
+  get progress(): Readonly<Progress> {
+    return this.#progress;
+  }
+
+  /** The leases by their offsets. */
+  get leases(): ReadonlyMap<number, Lease> {
+    return this.#leases;
+  }
+
+  /** When the first pending job is due; `Infinity` if there is none. */
+  get dueAt(): number {
+    return this.#dueAt;
+  }
+
+  /** Whether it is worth asking for jobs. */
+  get hasMore(): boolean {
+    const { log, now } = this.#store;
+    if (this.#leases.size >= MAX_BUCKET_LEASES) return false;
+    return this.#progress.next < log.end || this.#dueAt <= now();
+  }
+
+  /** The due jobs among those that {@link JobStates.progress} counts, the oldest first. */
+  due(now: number, limit: number): PendingJob[] {
+    const { postponed = [], resumed = [] } = this.#storing ?? {};
+    const changed = new Set([...postponed, ...resumed].map(({ offset }) => offset));
+    const others = this.rows.due(now, limit + changed.size)
+      .filter(({ offset }) => !changed.has(offset));
+    return [...resumed, ...others].slice(0, limit);
+  }
+
+  /**
+   * Adds leases to a step. A repeated request gets those that it got before.
+   *
+   * Only jobs straight from the log are prefetched, so a job gets at most one uncounted attempt.
+   * Nothing is prefetched while delayed or retried jobs are due.
+   */
+  async take(step: Step, request: TakeRequest): Promise<LeasedJob[]> {
+    const { holder, serial, attempts, leaseMs, canReserve } = request;
+    const jobs = await this.#takenBy(request);
+    const room = MAX_BUCKET_LEASES - this.#leases.size + step.ended.length;
+    if (jobs.length > 0 || room <= 0) return jobs;
+    const limit = Math.min(request.limit, room);
+    const now = this.#store.now();
+    const ahead = attempts > 1 && this.#dueAt > now ? request.ahead ?? 0 : 0;
+    const total = Math.max(limit, Math.min(limit + ahead, room - SPARE_LEASES));
+    const node = this.#store.storage.loneOwner;
+    let bytes = 0;
+    await this.#offer(step, { limit: total, now }, (job, record) => {
+      bytes += messageBytesOf(record);
+      if (jobs.at(-1)?.isReserved || (jobs.length > 0 && bytes > this.#store.replyBytes)) {
+        return false;
+      }
+      const { offset, copy, isSuspect } = job;
+      const isReserved = isSuspect && canReserve && job.attempt + 1 >= attempts || undefined;
+      const attempt = isReserved ? job.attempt : job.attempt + 1;
+      const { jobId } = record;
+      const isAhead = jobs.length >= limit || undefined;
+      const plain = {
+        offset,
+        copy,
+        attempt,
+        jobId,
+        holder,
+        serial,
+        attempts,
+        leaseMs,
+        node,
+        isAhead,
+      };
+      const lease = isSuspect ? { ...plain, isSuspect, isReserved } : plain;
+      step.begun.push(lease);
+      jobs.push(leasedJob(record, lease));
+      return true;
+    });
+    return jobs;
+  }
+
+  /** Begins a step. It skips what was deleted, and what readers of the group have committed. */
+  async begin(): Promise<Step> {
+    const { storage, log } = this.#store;
+    const committed = Math.min(await storage.committed(this.#progress.group), log.end);
+    const next = Math.max(this.#progress.next, committed, log.start);
+    const progress = { ...this.#progress, next };
+    return { changes: new Map(), progress, begun: [], ended: [], postponed: [], resumed: [] };
+  }
+
+  /**
+   * Adds to a step what follows from the end of a lease.
+   *
+   * @param reported `undefined` if the lease has expired.
+   */
+  async settle(step: Step, lease: Lease, reported: JobOutcome | undefined): Promise<void> {
+    const { offset, copy, jobId, attempt: attempts } = lease;
+    const { labels, name, log } = this.#store;
+    const now = this.#store.now();
+    const fate = decideFate(
+      lease,
+      reported ?? (lease.isAhead ? { kind: "unused" } : LEASE_LOST),
+      now,
+    );
+    step.ended.push(lease);
+    const isDropped = fate.kind !== "finished" && copy === undefined && offset < log.start;
+    if (isDropped) this.#store.onDropped(step.progress.group, 1);
+    else if (fate.kind === "pending") {
+      const { attempt, dueAt } = fate;
+      const hasRun = !lease.isReserved && (reported?.kind !== "unused" || "delayMs" in reported);
+      const isStillSuspect = hasRun ? undefined : lease.isSuspect;
+      const isSuspect = reported === undefined ? true : isStillSuspect;
+      const job = { offset, copy, attempt, dueAt, isSuspect };
+      return this.rows.addPending(step, hasRun ? { ...job, hasRun } : job);
+    }
+    if (jobId !== undefined) labels.release(step.changes, jobId, offset, now);
+    if (fate.kind !== "dead") {
+      if (copy !== undefined) this.rows.removeCopy(step, offset);
+      return;
+    }
+    const record = await this.#recordOf(lease);
+    if (record === undefined) return;
+    const row = { offset, jobId: jobIdOf(name.bucketId, record), putAt: record.putAt };
+    this.rows.addDead(step, { ...row, error: fate.error, attempts, failedAt: now }, record.bytes);
+  }
+
+  /**
+   * Stores a step. It writes even if nothing has changed, so that a former owner is refused.
+   *
+   * Committing the group's offset is a second write, unless the step ends the last job. A step that
+   * gives out leases leaves it to the next {@link JobStates.commit}, which follows while they run.
+   */
+  async finish(step: Step): Promise<void> {
+    const { changes, progress, begun, ended, isErasing } = step;
+    // Deleting first lets the new rows take the same pages of a file.
+    for (const { offset } of ended) this.rows.leases.delete(changes, numberKey(offset));
+    for (const lease of begun) this.rows.leases.set(changes, numberKey(lease.offset), lease);
+    progressRows(this.#store.table).set(changes, textKey(progress.group), progress);
+    const isAllDone = begun.length === 0 && ended.length === this.#leases.size &&
+      progress.pending === 0 && progress.dead === this.#progress.dead;
+    this.#storing = step;
+    if (isAllDone) await this.#writeAndCommit(changes, progress);
+    else await writeState(this.#store, changes);
+    this.#storing = undefined;
+    if (isErasing) this.#store.table.eraseDeleted?.();
+    for (const lease of begun) this.#leases.set(lease.offset, lease);
+    for (const { offset } of ended) this.#leases.delete(offset);
+    this.#progress = progress;
+    this.#dueAt = this.#firstDueAt();
+    if (begun.length === 0 || this.#store.log.newCommits.waiting > 0) await this.commit();
+  }
+
+  /** How many jobs in a range of the log are unfinished, apart from running ones and copies. */
+  unfinishedIn(from: number, to: number): number {
+    const pending = this.rows.pending.values(Infinity, numberKey(from), numberKey(to));
+    const first = Math.min(to, Math.max(from, this.#progress.next));
+    const labels = this.#store.labels.between(first, to, Infinity);
+    const unread = to - first - labels.filter(({ dueAt }) => dueAt === NEVER).length;
+    return unread + pending.filter((offset) => !this.rows.hasCopy(offset)).length;
+  }
+
+  /** Commits the offset of the oldest unfinished job. That is all that readers know of jobs. */
+  async commit(): Promise<void> {
+    const { storage, log } = this.#store;
+    const { group, next, pending } = this.#progress;
+    const committed = await storage.committed(group);
+    let [oldest = next] = pending === 0 ? [] : this.rows.pending.values(1, numberKey(committed));
+    for (const offset of this.#leases.keys()) {
+      if (offset >= committed && offset < oldest) oldest = offset;
+    }
+    if (oldest <= committed) return;
+    await storage.commit(group, oldest);
+    log.noteCommit(group, oldest);
+  }
+
+  /** Stores a step after which no job is open. The commit shares its sync or its round trip. */
+  async #writeAndCommit(changes: Changes, progress: Progress): Promise<void> {
+    const { storage, log, table } = this.#store;
+    const { group, next: offset } = progress;
+    if (log.state.isLogged) return await this.#writeBesideCommit(changes, progress);
+    const commits = canCommit(table) && offset > await storage.committed(group);
+    await writeState(this.#store, changes, commits ? { group, offset } : undefined);
+    if (commits) log.noteCommit(group, offset);
+  }
+
+  /**
+   * Sends both writes at once. The commit may be stored alone, which is harmless only because all jobs
+   * before it have succeeded.
+   */
+  async #writeBesideCommit(changes: Changes, { group, next }: Progress): Promise<void> {
+    const { storage, log } = this.#store;
+    const commit = async () => {
+      if (next <= await storage.committed(group)) return;
+      await storage.commit(group, next);
+      log.noteCommit(group, next);
+    };
+    const committed = commit().catch(() => {}); // `finish` tries it again
+    await writeState(this.#store, changes).finally(() => committed);
+  }
+
+  async #takenBy({ holder, serial }: TakeRequest): Promise<LeasedJob[]> {
+    const jobs: LeasedJob[] = [];
+    for (const lease of this.#leases.values()) {
+      if (lease.serial !== serial || lease.holder !== holder) continue;
+      const record = await this.#recordOf(lease);
+      if (record !== undefined) jobs.push(leasedJob(record, lease));
+    }
+    return jobs;
+  }
+
+  /** Offers due jobs and new ones in their turns, until one is refused. */
+  async #offer(
+    step: Step,
+    { limit, now }: { readonly limit: number; readonly now: number },
+    accept: (job: OpenJob, record: JobRecord) => boolean,
+  ): Promise<void> {
+    const { log, labels } = this.#store;
+    const { progress } = step;
+    const due = this.#dueAt > now ? [] : this.rows.due(now, limit).reverse();
+    const end = Math.min(log.end, progress.next + MAX_SCANNED);
+    const labelOf = labels.scan(limit);
+    for (let left = limit; left > 0;) {
+      const job = due.at(-1);
+      const hasNew = progress.next < end;
+      if (job !== undefined && !this.#turns.mustWait(job.dueAt, now, { hasNew })) {
+        const record = await this.#recordOf(job);
+        if (record !== undefined && !accept(job, record)) return;
+        this.rows.removePending(step, job);
+        this.#turns.onStart("due");
+        due.pop();
+        left--;
+        continue;
+      }
+      if (!hasNew) return;
+      const record = this.#ahead.at(progress.next) ?? await this.#ahead.from(progress.next);
+      progress.next = record?.offset ?? log.end;
+      if (record === undefined) continue;
+      const { offset, bytes, putAt } = record;
+      const { dueAt = 0, jobId, traceparent } = labelOf(offset) ?? {};
+      if (dueAt <= now) {
+        if (!accept({ offset, attempt: 0 }, { offset, bytes, putAt, jobId, traceparent })) return;
+        this.#turns.onStart("new");
+        left--;
+      } else if (dueAt !== NEVER) this.rows.addPending(step, { offset, attempt: 0, dueAt });
+      progress.next++;
+    }
+  }
+
+  /** @returns `undefined` if retention has deleted the record. */
+  async #recordOf({ offset, copy }: OpenJob): Promise<JobRecord | undefined> {
+    if (copy !== undefined) return { ...copy, offset, bytes: this.rows.copyOf(offset) };
+    const record = offset < this.#store.log.start ? undefined : await this.#behind.from(offset);
+    if (record?.offset !== offset) return undefined;
+    const { jobId, traceparent } = this.#store.labels.of(offset) ?? {};
+    return { ...record, jobId, traceparent };
+  }
+
+  #firstDueAt(): number {
+    if (this.#progress.pending === 0) return Infinity;
+    return this.rows.byTime.values(1)[0]?.dueAt ?? Infinity;
+  }
+}
+
+/** Leaves out absent fields, since each job crosses the network. */
+function leasedJob(record: JobRecord, { attempt, isReserved, isAhead }: Lease): LeasedJob {
+  const { offset, bytes, putAt, jobId, traceparent } = record;
+  const plain = { offset, bytes, putAt, attempt: isReserved ? attempt + 1 : attempt };
+  const job = isAhead ? { ...plain, isAhead } : plain;
+  return jobId ?? traceparent ?? isReserved ? { ...job, jobId, traceparent, isReserved } : job;
+}

@@ -1,0 +1,136 @@
+/**
+ * Finds the workflow step or replay that kills its process, without failing the other steps of the
+ * node or running them one by one.
+ *
+ * Each step or replay that was running when its process died is a suspect. After one death, steps
+ * run again together and at once, since a crash is rarely their fault. After another death, the
+ * suspects run in three rounds: the two halves of those with the most deaths, and then the rest. A
+ * guilty step is thus in a smaller group each time, until it dies alone.
+ *
+ * @module
+ */
+
+import { outsideCalls } from "../../../actors/actor/current_call.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { Clock, Timer } from "../../../base/platform/clock.ts";
+import { inMicrotask } from "../../../base/platform/microtask.ts";
+
+/** The longest time for which a running suspect delays later rounds. */
+const WATCH_MS = 30_000;
+/**
+ * Rounds are planned when no new suspect has arrived for this long. Suspects arrive at different
+ * times, because each run wakes when its lease ends.
+ */
+const GATHER_MS = 2_000;
+
+/** A step or a replay that has died with its process. */
+export interface Suspect {
+  readonly deaths: number;
+  /**
+   * How many suspects may run together in this suspect's group, including itself. The number halves
+   * after each crash: it is half the size of the group in which the suspect last died. With 1, the
+   * suspect runs alone.
+   */
+  readonly limit: number;
+  /**
+   * Runs the suspect. `group` is the size of its group, or `undefined` if others may still join.
+   */
+  begin(group: number | undefined): void;
+  /** Is called if this suspect began alone, and a second suspect now runs beside it. */
+  onJoined?(): void;
+}
+
+/** The suspects of one node, of all its workflows. */
+export class CrashIsolation {
+  readonly #clock: Clock;
+  readonly #gathered = new Set<Suspect>();
+  #gathering: Timer | undefined = undefined;
+  /** The rounds that wait, in their order. */
+  readonly #rounds: Suspect[][] = [];
+  /** The suspects in the waiting rounds that still want to run. */
+  readonly #planned = new Set<Suspect>();
+  readonly #running = new Map<Suspect, Timer>();
+  /**
+   * Whether the running suspects have all died only once, so that further suspects with one death
+   * may join them.
+   */
+  #isRoundOpen = false;
+
+  constructor({ clock }: ServiceHost) {
+    this.#clock = clock;
+  }
+
+  /**
+   * Calls `begin` when it is the turn of a suspect, perhaps at once.
+   *
+   * @returns A function to call when the suspect's end is stored, or the suspect no longer needs to
+   * run.
+   */
+  enter(suspect: Suspect): () => void {
+    if (suspect.limit === 1) this.#plan([suspect]);
+    else if (suspect.deaths === 1 && this.#mayJoin) this.#join(suspect);
+    else this.#gather(suspect);
+    return () => this.#leave(suspect);
+  }
+
+  get #mayJoin(): boolean {
+    if (this.#gathered.size > 0 || this.#planned.size > 0) return false;
+    return this.#running.size === 0 || this.#isRoundOpen;
+  }
+
+  #join(suspect: Suspect): void {
+    const [first] = this.#running.keys();
+    if (this.#running.size === 1) first?.onJoined?.();
+    this.#isRoundOpen = true;
+    this.#begin(suspect, first === undefined ? 1 : undefined);
+  }
+
+  #gather(suspect: Suspect): void {
+    const plan = () => {
+      const gathered = [...this.#gathered];
+      this.#gathered.clear();
+      this.#plan(gathered);
+    };
+    this.#gathered.add(suspect);
+    this.#gathering?.cancel();
+    this.#gathering = outsideCalls(() => this.#clock.setTimer(plan, GATHER_MS));
+  }
+
+  #plan(suspects: readonly Suspect[]): void {
+    for (const suspect of suspects) this.#planned.add(suspect);
+    this.#rounds.push(...roundsOf(suspects));
+    this.#beginRound();
+  }
+
+  #beginRound(): void {
+    while (this.#running.size === 0 && this.#rounds.length > 0) {
+      const round = this.#rounds.shift()?.filter((suspect) => this.#planned.delete(suspect)) ?? [];
+      this.#isRoundOpen = false;
+      // The limit halves at each death, also if long steps keep a round from getting smaller.
+      for (const suspect of round) this.#begin(suspect, Math.min(round.length, suspect.limit));
+    }
+  }
+
+  #begin(suspect: Suspect, group: number | undefined): void {
+    const timer = outsideCalls(() => this.#clock.setTimer(() => this.#leave(suspect), WATCH_MS));
+    this.#running.set(suspect, timer);
+    suspect.begin(group);
+  }
+
+  #leave(suspect: Suspect): void {
+    this.#running.get(suspect)?.cancel();
+    this.#running.delete(suspect);
+    this.#planned.delete(suspect);
+    this.#gathered.delete(suspect);
+    if (this.#gathered.size === 0) this.#gathering?.cancel();
+    inMicrotask(() => this.#beginRound()); // its run may be ending, and the next suspect with it
+  }
+}
+
+/** Makes three rounds, perhaps empty: each half of the suspects with most deaths, then the rest. */
+function roundsOf(suspects: readonly Suspect[]): Suspect[][] {
+  const most = suspects.reduce((deaths, suspect) => Math.max(deaths, suspect.deaths), 2);
+  const last = suspects.filter(({ deaths }) => deaths === most);
+  const half = Math.ceil(last.length / 2);
+  return [last.slice(0, half), last.slice(half), suspects.filter(({ deaths }) => deaths < most)];
+}

@@ -1,0 +1,134 @@
+/**
+ * The bookkeeping of the limiter, the entity that enforces a workflow's `concurrency`. It tracks
+ * which runs have a _slot_ (the permission to work), and picks the queued _tickets_ (requests for a
+ * slot) that are granted next.
+ *
+ * The queue is stored. While it is short, the book also keeps the tickets that it has queued in
+ * memory. It reads no storage for a concurrency key whose tickets are all in memory.
+ *
+ * A ticket's _place_ is its key in the stored queue. `shares` counts the held and queued tickets of
+ * each concurrency key, and picks the key that is served next.
+ *
+ * @module
+ */
+
+import { FairShares } from "./fair_shares.ts";
+import type { PlacedTicket, TicketStore } from "./ticket_store.ts";
+import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts";
+
+/** The most slots that one write hands out. */
+const MAX_GRANTS = 1_024;
+/** The book remembers a new ticket only while fewer runs than this are queued. */
+const MAX_KNOWN = 1_024;
+
+/**
+ * The limiter's slots in memory. The book mirrors its store, so the limiter has to discard the book
+ * when a call fails.
+ */
+export class SlotTable {
+  /** The tickets that have a slot, by name. */
+  readonly held: Map<string, RunTicket>;
+  readonly shares: FairShares;
+  readonly #store: TicketStore;
+  /** The queued tickets that are also in memory, by concurrency key and ticket name. */
+  readonly #known = new Map<string, Map<string, PlacedTicket>>();
+
+  static async load(store: TicketStore, limitOf: (key: string) => number): Promise<SlotTable> {
+    const { shares, held } = await store.load();
+    return new SlotTable(store, new FairShares(limitOf, shares), held);
+  }
+
+  constructor(store: TicketStore, shares: FairShares, held: readonly RunTicket[]) {
+    this.#store = store;
+    this.shares = shares;
+    this.held = new Map(held.map((ticket) => [nameOfTicket(ticket), ticket]));
+  }
+
+  /** Applies the requests and returns of tickets in order. A repeated change has no effect. */
+  async apply(changes: readonly RunTicketChange[]): Promise<void> {
+    const places = await this.#placesOf(changes.map(({ ticket }) => ticket));
+    for (const { kind, ticket } of changes) {
+      const name = nameOfTicket(ticket);
+      const place = places.get(name);
+      this.#release(nameOfTicket({ ...ticket, number: ticket.number - 1 }));
+      if (kind === "return") this.#release(name);
+      if (kind === "request" && place === undefined && !this.held.has(name)) {
+        places.set(name, this.#enqueue(ticket));
+        this.shares.add(ticket.key, { queued: 1 });
+      } else if (kind === "return" && place !== undefined) {
+        places.delete(name);
+        this.#dequeue(ticket, place);
+        this.shares.add(ticket.key, { queued: -1 });
+      }
+    }
+  }
+
+  /**
+   * Hands out the free slots, and stores the counts. Returns the tickets that were granted a slot.
+   */
+  async grant(total: number): Promise<RunTicket[]> {
+    const counts = new Map<string, number>();
+    for (let left = Math.min(MAX_GRANTS, total - this.shares.held); left > 0; left--) {
+      const key = this.shares.grantNext();
+      if (key === undefined) break;
+      counts.set(key, (counts.get(key) ?? 0) + 1);
+    }
+    const reads = Array.from(counts, ([key, count]) => this.#first(key, count));
+    const granted = (await Promise.all(reads)).flat();
+    for (const [place, ticket] of granted) {
+      this.#dequeue(ticket, place);
+      this.#store.markGranted(ticket);
+      this.held.set(nameOfTicket(ticket), ticket);
+    }
+    for (const share of this.shares.takeChanged()) this.#store.setShare(share);
+    return granted.map(([, ticket]) => ticket);
+  }
+
+  #enqueue(ticket: RunTicket): string {
+    const place = this.#store.enqueue(ticket);
+    if (this.shares.queued >= MAX_KNOWN) return place;
+    const known = this.#known.get(ticket.key) ?? new Map<string, PlacedTicket>();
+    known.set(nameOfTicket(ticket), [place, ticket]);
+    this.#known.set(ticket.key, known);
+    return place;
+  }
+
+  #dequeue(ticket: RunTicket, place: string): void {
+    const known = this.#known.get(ticket.key);
+    this.#store.dequeue(ticket, place);
+    known?.delete(nameOfTicket(ticket));
+    if (known?.size === 0) this.#known.delete(ticket.key);
+  }
+
+  /**
+   * Returns the first `count` queued tickets of a key. The caller has already subtracted them from
+   * the key's count in `shares`.
+   */
+  async #first(key: string, count: number): Promise<PlacedTicket[]> {
+    const known = this.#known.get(key);
+    const isComplete = known?.size === this.shares.queuedOf(key) + count;
+    if (!isComplete) return await this.#store.first(key, count);
+    return [...known.values()].sort(([one], [other]) => one < other ? -1 : 1).slice(0, count);
+  }
+
+  async #placeOf(ticket: RunTicket): Promise<string | undefined> {
+    const known = this.#known.get(ticket.key);
+    const isComplete = (known?.size ?? 0) === this.shares.queuedOf(ticket.key);
+    return isComplete ? known?.get(nameOfTicket(ticket))?.[0] : await this.#store.placeOf(ticket);
+  }
+
+  #release(name: string): void {
+    const ticket = this.held.get(name);
+    if (ticket === undefined) return;
+    this.held.delete(name);
+    this.#store.release(ticket);
+    this.shares.add(ticket.key, { held: -1 });
+  }
+
+  async #placesOf(tickets: readonly RunTicket[]): Promise<Map<string, string | undefined>> {
+    const read = async (ticket: RunTicket) =>
+      [nameOfTicket(ticket), await this.#placeOf(ticket)] as const;
+    const unheld = tickets.filter((ticket) => !this.held.has(nameOfTicket(ticket)));
+    return new Map(await Promise.all(unheld.map(read)));
+  }
+}

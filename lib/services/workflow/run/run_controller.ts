@@ -1,0 +1,331 @@
+/**
+ * Answers the calls that change a workflow run: `start`, `send`, `cancel` and `retry`, the stored
+ * timer, and the messages from its parent, its children, its running steps and its limits.
+ *
+ * Each run is an entity. This class only checks a call and passes it on: `RunLoader` holds the run
+ * in memory, and `RunReader` answers the calls for its status and output.
+ *
+ * @module
+ */
+
+import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
+import { currentEnvelope } from "../../../actors/actor/current_call.ts";
+import { NEW_RUN } from "../../entity/key.ts";
+import { attachBackgroundWork, type BackgroundWork } from "../../entity/workflow_support.ts";
+import { checkArgument, list, oneOf } from "../../../base/options.ts";
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { NodeAttempts } from "../attempt/node_attempts.ts";
+import type { AttemptId, Receipt, Report } from "../attempt/reports.ts";
+import type { ChildCommand, ChildEnd, ChildId, CommandAnswer } from "../children/child_commands.ts";
+import { cancelled, deleted, ended, wrongState } from "../errors.ts";
+import type { RunTicket } from "../limits/tickets.ts";
+import type { CallAnswer, StepCall } from "../rates/rate_messages.ts";
+import { takeCall } from "../rates/step_throttle.ts";
+import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
+import type { WorkflowDefinition } from "../workflow_types.ts";
+import { replicaLease, type StoredLease } from "./lease.ts";
+import type { LoadReason } from "./load_permits.ts";
+import type { LoadedRun } from "./loaded_run.ts";
+import { obeyParent } from "./parent_commands.ts";
+import {
+  acceptSlot,
+  addEvent,
+  type Change,
+  type ForceMode,
+  RESUME,
+  UNCHANGED,
+} from "./run_changes.ts";
+import { type ConditionalChange, meetsCondition } from "./run_condition.ts";
+import { firstIndexOf, hasEnded, isOpen, pauseOf, type RunFields, TIMER } from "./run_fields.ts";
+import {
+  createRun,
+  endBeforeDelete,
+  firstSlot,
+  reopen,
+  requestCancel,
+  type Start,
+} from "./run_lifecycle.ts";
+import { RunLoader } from "./run_loader.ts";
+import type { RunReader } from "./run_reader.ts";
+import { obstacleToRetryFrom, retryRunFrom } from "./run_retries.ts";
+
+/** Identifies a call of `start` in all its tries. */
+export interface StartCall {
+  readonly id: string;
+  /** The time of the first try, in milliseconds since 1970. */
+  readonly at: number;
+}
+
+/** Serves one run in one instance of its entity, from `onStart` until `onStop`. */
+export class RunController implements BackgroundWork {
+  readonly reader: RunReader;
+  readonly env: RunEnvironment;
+  readonly fields: RunFields;
+  /**
+   * The stored lease at the time when the entity woke. The key slot reads `isLeasedByReplica` during calls,
+   * and a read of the state there would count as a late change.
+   */
+  readonly #leaseAtWake: StoredLease | undefined;
+  readonly #loader: RunLoader;
+
+  constructor(fields: RunFields, definition: WorkflowDefinition) {
+    const entity = attachBackgroundWork(this);
+    this.env = runEnvironment(entity, definition);
+    this.fields = fields;
+    this.#leaseAtWake = fields.state.lease;
+    this.#loader = new RunLoader(this.env, fields);
+    this.reader = this.#loader.reader;
+    entity.beforeHostEnds(finisherOf(entity.services, definition.name));
+  }
+
+  get isBusy(): boolean {
+    return this.#loader.current?.isBusy === true || this.#isLastHostWithAttempts;
+  }
+
+  get idleFactor(): number {
+    return this.#loader.current?.relations?.children.idleFactor ?? 1;
+  }
+
+  get isLeasedByReplica(): boolean {
+    return replicaLease(this.env.services, this.#leaseAtWake) !== "none";
+  }
+
+  get mayFence(): boolean {
+    return this.#replicaLease === "fresh";
+  }
+
+  /**
+   * Starts the run. Returns `false` if it has been started before.
+   *
+   * @param mark `NEW_RUN` if the call comes from `startNew`, whose caller has just made up the id.
+   */
+  start(args: unknown[], mark: unknown, origin: Pick<Start, "plannedAt" | "callId">): boolean {
+    if (this.fields.state.state !== "not-started") return false;
+    const { services, values, label } = this.env;
+    const start = {
+      args: values.encode(checkArgument("args", args, list), `the arguments of ${label}`),
+      user: currentEnvelope()?.userJson,
+      traceparent: services.observer()?.traceparent,
+      ...origin,
+    };
+    const run = createRun(this.#loader, start, firstSlot(this.#loader, () => args));
+    if (mark === NEW_RUN) run.beginWithAttempts();
+    else run.begin();
+    return true;
+  }
+
+  /**
+   * Repeats a `start` whose answer was lost. Returns whether that call has started the run, now or
+   * in an earlier try.
+   *
+   * Returns `undefined` if nobody can tell: the run may have ended and expired since the first try,
+   * or its start has no call id, as when a host of 0.5.0 has stored it.
+   */
+  async startAgain(args: unknown[], { id, at }: StartCall): Promise<boolean | undefined> {
+    const { state, journal } = this.fields;
+    if (state.state === "not-started") {
+      const mayHaveExpired = at + this.env.definition.keepMs <= this.env.services.clock.wallTime();
+      return mayHaveExpired ? undefined : this.start(args, undefined, { callId: id });
+    }
+    const first = await journal.at(firstIndexOf(state));
+    return first?.kind === "start" && first.callId !== undefined ? first.callId === id : undefined;
+  }
+
+  /** Carries out the command of a parent. */
+  obey(command: ChildCommand): Promise<CommandAnswer> {
+    return obeyParent(this.#loader, command);
+  }
+
+  /**
+   * Answers, for each command that a child has received from this run, whether it is still valid.
+   */
+  async confirmOrders(
+    commands: readonly (ChildId & Pick<ChildCommand, "wish">)[],
+  ): Promise<boolean[]> {
+    const isStarted = this.fields.state.state !== "not-started";
+    const children = isStarted ? (await this.#loader.load("ask")).relations?.children : undefined;
+    return commands.map((command) => children?.confirms(command) === true);
+  }
+
+  /**
+   * Records the ends of children. A run that has ended ignores them, and asks again after a retry.
+   */
+  takeChildEnds(ends: readonly ChildEnd[]): Promise<void> {
+    if (!isOpen(this.fields.state)) return Promise.resolve();
+    return this.#changeAfterRenewal("report to", (run) => {
+      for (const end of ends) run.relations?.children.takeEnd(end);
+      return RESUME;
+    }, "child-end");
+  }
+
+  /**
+   * Accepts the limiter's grant of a slot, and returns whether the ticket is the run's current
+   * ticket. If it is not, the limiter frees the slot.
+   *
+   * This call skips the entity's usual check that its state is current. Returning a refusal as a
+   * promise makes the entity check that afterwards.
+   */
+  grant(ticket: RunTicket): boolean | Promise<boolean> {
+    const { slot } = this.fields.state;
+    if (slot?.number !== ticket.number || slot.phase === "free") return Promise.resolve(false);
+    // A repeated grant must not interrupt another cluster. A later audit compares the `uid`.
+    if (slot.phase === "held" && this.#replicaLease !== "none") return true;
+    return this.#loader.changeNow("continue", (run) => {
+      const hasTicket = run.journal.history.start?.uid === ticket.uid;
+      if (!hasTicket || slot.phase === "held") return { ...UNCHANGED, answer: hasTicket };
+      return acceptSlot(run, ticket);
+    });
+  }
+
+  /** Wakes the steps that are queued at a rate limit, because their turn has come. */
+  callSteps(calls: readonly StepCall[]): Promise<CallAnswer[]> {
+    if (!isOpen(this.fields.state)) return Promise.resolve(calls.map(() => "gone"));
+    return this.#loader.change("continue", (run) => {
+      const answer = calls.map((call) => takeCall(run, call, this.#replicaLease !== "none"));
+      const next = answer.includes("coming") ? "resume" : undefined;
+      if (!this.env.entity.isHeld) return { next, answer };
+      // During a hold, a step gives up its turn so that other workflows can use the rate limit. It
+      // asks again as soon as the hold is lifted.
+      return { next, answer: answer.map((one) => one === "coming" ? "gone" : one) };
+    });
+  }
+
+  send(name: string, value: unknown, id: string | undefined): Promise<void> {
+    return this.#changeAfterRenewal("send to", (run) => addEvent(run, { name, value, id }));
+  }
+
+  cancel(mode: ForceMode): Promise<void> {
+    return requestCancel(this.#loader, mode);
+  }
+
+  /** Reopens a failed run, or tries a paused one again. */
+  retry(mode: ForceMode): Promise<void> {
+    const { state, hasContinued } = this.fields.state;
+    if (state === "failed") return reopen(this.#loader, mode, undefined);
+    if (pauseOf(this.fields.state) !== undefined) {
+      const next = mode === "forced" ? "tryByForce" : "tryAgain";
+      return this.#loader.change("retry", () => ({ next, answer: undefined }));
+    }
+    if (hasContinued) return Promise.resolve(); // the run's own timer has beaten the caller
+    return Promise.reject(wrongState("retry", this.env.label, `it is "${state}", not "failed"`));
+  }
+
+  /** Reopens a failed or done run at one of its steps, for `retry({ from })`. */
+  retryFrom(step: string, mode: ForceMode): Promise<void> {
+    const obstacle = obstacleToRetryFrom(this.env, this.fields.state);
+    if (obstacle) return Promise.reject(wrongState("retry", this.env.label, obstacle));
+    this.#loader.current?.unload(); // reload the results of steps, which were dropped from memory
+    return this.#loader.change("retry", (run) => retryRunFrom(run, step, mode));
+  }
+
+  /** Checks a condition and changes the run in one turn. Returns whether the condition was met. */
+  async changeIf({ verb, force, condition }: ConditionalChange): Promise<boolean> {
+    checkArgument("verb", verb, oneOf("retry", "cancel", "delete"));
+    if (!meetsCondition(this.fields.state, condition)) return false;
+    if (verb === "delete") {
+      await this.beforeDelete();
+      this.env.entity.delete();
+    } else await this[verb](force ? "forced" : "usual");
+    return true;
+  }
+
+  /**
+   * Handles the stored timer: resumes a run that is open or has messages, or deletes it after
+   * `keepMs`.
+   */
+  wake(): Promise<void> {
+    const { state } = this.fields;
+    const { definition, services, entity } = this.env;
+    const hasWork = !hasEnded(state) || state.hasUnsent;
+    if (hasWork) return this.#loader.change("wake", () => ({ next: "onTimer", answer: undefined }));
+    const expiresAt = (state.endedAt ?? 0) + definition.keepMs; // the option may have changed
+    if (expiresAt <= services.clock.wallTime()) entity.delete();
+    else entity.setTimer(TIMER, expiresAt);
+    return Promise.resolve();
+  }
+
+  /** Clears the crashes in the lease of a node that is alive; see `interrupted_replay.ts`. */
+  clearReplays(nodeId: string): void {
+    const { state } = this.fields;
+    if (this.#loader.current !== undefined) return; // a loaded run stores its own lease
+    if (state.lease?.nodeId === nodeId) state.lease = { ...state.lease, replays: 0 };
+  }
+
+  /**
+   * Records the output and the outcome of a step's attempt that an earlier instance of the entity
+   * began, as before the run moved.
+   */
+  report(report: Report): Promise<Receipt> {
+    const { state } = this.fields;
+    const take = (run: LoadedRun) => ({ ...RESUME, answer: run.attempts.take(report) });
+    if (isOpen(state)) return this.#loader.changeNow("report to", take);
+    const endedAs = state.state === "cancelled" ? cancelled : ended;
+    const reasonFor = hasEnded(state) ? endedAs : deleted;
+    return Promise.resolve({ kind: "over", reason: reasonFor(this.env.label) });
+  }
+
+  async watchAttempt(id: AttemptId): Promise<void> {
+    const { signal } = currentEnvelope() as Envelope; // a stream of the entity runs
+    await this.#loader.current?.attempts.watch(id, signal);
+  }
+
+  onHoldLifted(): void {
+    this.#loader.current?.onHoldLifted();
+  }
+
+  finish(): Promise<void> | undefined {
+    this.#loader.beginMove();
+    if (!this.#isLastHostWithAttempts) return this.#loader.current?.finish();
+    const { services, label } = this.env;
+    return services.service(NodeAttempts).whenRunClosed(label).then(() => this.finish());
+  }
+
+  /**
+   * Ends a run that has a parent, children or a slot, and refuses the delete until the run's
+   * messages to them are delivered.
+   */
+  beforeDelete(): Promise<void> | undefined {
+    return this.env.entity.hasRaisedVersion ? endBeforeDelete(this.#loader) : undefined;
+  }
+
+  stop(): void {
+    if (this.env.entity.isDeleted) {
+      this.#loader.current?.attempts.abortAll(() => deleted(this.env.label));
+    }
+    this.#loader.stop();
+  }
+
+  get #replicaLease() {
+    return replicaLease(this.env.services, this.fields.state.lease);
+  }
+
+  /**
+   * Whether this node is leaving, but keeps the run because no other host can take it and its steps
+   * are still running here.
+   */
+  get #isLastHostWithAttempts(): boolean {
+    const { entity, services, label } = this.env;
+    return entity.isLastHost && services.service(NodeAttempts).hasRun(label);
+  }
+
+  /**
+   * Like `RunLoader.change`, but postpones the call while another replica's lease is about to end,
+   * so that many calls cannot keep that replica from renewing it.
+   */
+  #changeAfterRenewal(
+    verb: string,
+    change: (run: LoadedRun) => Change,
+    reason?: LoadReason,
+  ): Promise<void> {
+    if (this.#replicaLease === "late") return this.env.entity.postponeCall();
+    return this.#loader.change(verb, change, reason);
+  }
+}
+
+/**
+ * Makes the function that a leaving host awaits. The function is made outside of the class, so that
+ * it holds no reference to a `RunController`.
+ */
+function finisherOf(services: ServiceHost, workflow: string): () => Promise<void> {
+  return () => services.service(NodeAttempts).finish(workflow);
+}
