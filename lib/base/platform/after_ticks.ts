@@ -2,7 +2,7 @@
  * Waits for the moment at which all code waits for a timer or I/O: no microtask is left, and no
  * tick.
  *
- * A tick is a callback of `process.nextTick`. Streams take turns between ticks and microtasks, some
+ * A tick is a callback of `process.nextTick`. Streams alternate between ticks and microtasks, some
  * once for each chunk, so no fixed number of ticks outlasts them. An immediate would, but it waits
  * for all other work of the event loop. So an async hook reports new ticks, for as long as a caller
  * waits here.
@@ -10,10 +10,10 @@
  * @module
  */
 
-import { createHook } from "node:async_hooks";
 import { nextTick } from "node:process";
 import { inMicrotask } from "./microtask.ts";
 import { sharedByCopies } from "./package_copies.ts";
+import { tickHook } from "./tick_hook.ts";
 
 let watch: TickWatch | undefined;
 
@@ -60,14 +60,4 @@ export function afterTicks(callback: () => void): void {
   // Two watches would wait for each other's ticks forever.
   watch ??= sharedByCopies("tick-watch", () => new TickWatch());
   void watch.rest().then(() => nextTick(callback));
-}
-
-function tickHook(onTick: () => void): ReturnType<typeof createHook> {
-  const options = {
-    init(_id: number, type: string): void {
-      if (type === "TickObject") onTick();
-    },
-    trackPromises: false, // otherwise Node calls `init` for each promise too
-  };
-  return createHook(options);
 }

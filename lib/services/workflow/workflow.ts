@@ -32,7 +32,9 @@ import {
   readOptionBag,
   withDefault,
 } from "../../base/options.ts";
+import { reportsTicks } from "../../base/platform/tick_hook.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { onEachNode } from "../../actors/system/services/service_host.ts";
 import type { RunProxy } from "./handle_calls.ts";
 import { runClass, workflowCode } from "./run_class.ts";
 import { handleOf } from "./run_handle.ts";
@@ -115,6 +117,7 @@ const CONCURRENCY = {
   total: check("an integer from 1 on", isLimit),
 } satisfies OptionTable<ConcurrencyOptions>;
 
+let hasCheckedTicks = false;
 const definitions = new WeakMap<object, WorkflowDefinition>();
 
 /**
@@ -181,6 +184,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
     concurrency: limits && readOptionBag(`the concurrency of ${what}`, limits, CONCURRENCY),
     schedule: schedule && readSchedule(what, schedule),
   };
+  checkTicksOnce();
   const cls = runClass(definition, (id, system) => workflow(name).at(id, { system }));
   const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });
   const declared = {
@@ -197,6 +201,24 @@ export function definitionOf(declared: object): WorkflowDefinition {
   if (definition !== undefined) return definition;
   throw new TypeError(
     'Cannot replay the workflow: expected the result of workflow(name, body), or the "workflow" of a chat',
+  );
+}
+
+/**
+ * Lets each node log an error if `afterTicks` cannot work here. A workflow would then get its next
+ * result before its code has come to rest, and two branches could swap their results in a replay.
+ */
+function checkTicksOnce(): void {
+  if (hasCheckedTicks) return;
+  hasCheckedTicks = true;
+  if (reportsTicks()) return;
+  onEachNode((node) =>
+    node.inRoom("entity").logger.error(
+      "a replay can give a workflow's concurrent steps each other's results, because " +
+        "process.nextTick is not reported to async hooks: do not replace it, and use a runtime " +
+        "from docs/reference/runtimes.md",
+      { runtime: navigator.userAgent },
+    )
   );
 }
 
