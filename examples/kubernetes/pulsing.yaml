@@ -27,8 +27,8 @@ metadata:
   labels: { app: pulsing }
 data:
   main.ts: |
-    import * as pul from "jsr:@pulsing/core@0.6";
-    import { gateway } from "jsr:@pulsing/core@0.6/gateway";
+    import * as pul from "jsr:@pulsing/core@0.7";
+    import { gateway } from "jsr:@pulsing/core@0.7/gateway";
 
     const Greeter = pul.remote(
       class Greeter {

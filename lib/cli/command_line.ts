@@ -5,6 +5,7 @@
  * @module
  */
 
+import { VERSION } from "../base/version.ts";
 import "../../mod.ts"; // installs the transports, queues and topics
 import { isPulsingError } from "../base/errors.ts";
 import { loadOutsideCalls } from "../base/platform/async_scope.ts";
@@ -34,7 +35,6 @@ import { helpOf, overview } from "./help.ts";
 import { Output } from "./output.ts";
 import { schemaNote, STORAGE_FLAG } from "./storage_flag.ts";
 import type { Terminal } from "./terminal.ts";
-import { VERSION } from "./version.ts";
 import { visit } from "../actors/system/visitor.ts";
 
 const MAX_HELP_WIDTH = 100;

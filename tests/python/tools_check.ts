@@ -15,7 +15,7 @@ import { homedir } from "node:os";
 import { delimiter, join } from "node:path";
 import process from "node:process";
 import config from "../../deno.json" with { type: "json" };
-import { isBefore } from "../../lib/base/platform/runtime.ts";
+import { isBefore } from "../../lib/base/version.ts";
 import { canImport, PYTHON, type PythonPackage } from "../bootstrap/python.ts";
 import { type Command, Project } from "../e2e/install/project.ts";
 import { BUN, DENO, NODE, Sources } from "../e2e/install/sources.ts";

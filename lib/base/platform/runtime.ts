@@ -8,6 +8,7 @@
 
 import { PulsingRuntimeError } from "../errors.ts";
 import { propertiesOf } from "../properties.ts";
+import { isBefore } from "../version.ts";
 
 /** The first versions on which every part works, by the name in `navigator.userAgent`. */
 const OLDEST: Readonly<Record<string, string>> = { "Deno": "2.9", "Bun": "1.4", "Node.js": "24" };
@@ -107,12 +108,6 @@ export function isTestedRuntime(userAgent: string = ownUserAgent()): boolean {
 /** Node 20 has no `navigator`. */
 function ownUserAgent(): string {
   return globalThis.navigator?.userAgent ?? `Node.js/${globalThis.process.versions.node}`;
-}
-
-/** Compares two versions such as "3.51.3". */
-export function isBefore(version: string, other: string): boolean {
-  const sortable = (text: string) => text.replace(/\d+/g, (digits) => digits.padStart(6, "0"));
-  return sortable(version) < sortable(other);
 }
 
 /**

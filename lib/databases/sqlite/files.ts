@@ -8,7 +8,8 @@ import { pathToFileURL } from "node:url";
 import { asError } from "../../base/errors.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { Logger } from "../../base/platform/logger.ts";
-import { checkPermission, isBefore } from "../../base/platform/runtime.ts";
+import { checkPermission } from "../../base/platform/runtime.ts";
+import { isBefore } from "../../base/version.ts";
 
 /** Windows takes these names for devices, in any folder and with any extension. */
 const DEVICE = /^(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$)/i;
