@@ -1,10 +1,10 @@
 /**
  * Which release of this package another node runs, and the error for a feature that it lacks.
  *
- * Released nodes announce no release, so {@link SIGNS} infers it from what they do announce. Add no
- * further sign: if a feature needs one, add an optional `release` to `NodeRecord`.
+ * Since 0.7.0, each member announces its version as `release` in its `NodeRecord`. For earlier
+ * nodes, {@link SIGNS} infers the release from what else they announce. That table is closed.
  *
- * Two cases need no sign. A node that lacks a method answers `"method-not-found"`, and the owner of
+ * Two cases need neither. A node that lacks a method answers `"method-not-found"`, and the owner of
  * a queue's bucket names its features; see `FEATURE_FIELDS` in `bucket_client.ts`.
  *
  * @module
@@ -12,14 +12,20 @@
 
 import type { NodeId } from "./address.ts";
 import { type PulsingErrorOptions, PulsingRuntimeError } from "./errors.ts";
+import { isBefore } from "./version.ts";
 
-/** A release that has added a feature which all nodes must know. */
+/** A release that can be told only by its {@link SIGNS}. */
 export type Release = "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0" | "0.6.0";
+
+/** A release that can be told from the record of a member. Add each new release here. */
+export type MemberRelease = "0.5.0" | "0.7.0";
 
 /** What a member of the cluster announces in its record. */
 export interface MemberSigns {
   /** How many worker threads it may have. */
   readonly cores?: number | undefined;
+  /** Its version of this package. */
+  readonly release?: string | undefined;
 }
 
 /** What the host of an entity class announces in its metadata. */
@@ -49,13 +55,25 @@ const SIGNS: Readonly<Record<Release, (signs: Partial<MemberSigns & HostSigns>) 
 };
 
 /**
- * Whether a node runs this release or a later one. Ask only a peer that {@link SIGNS} names for the
- * release: the host of a plain entity class, for example, has no sign after 0.2.0.
+ * Whether a member runs this release or a later one. An older node drops `release` from the records
+ * that it passes on, so a new member can count as old until a newer node has told of it.
  */
-export function hasRelease(member: MemberSigns, release: "0.5.0"): boolean;
+export function hasRelease(member: MemberSigns, release: MemberRelease): boolean;
+/**
+ * Whether a host runs this release or a later one. Ask only a host that {@link SIGNS} names for the
+ * release: that of a plain entity class, for example, has no sign after 0.2.0.
+ */
 export function hasRelease(host: HostSigns, release: Release): boolean;
-export function hasRelease(signs: MemberSigns | HostSigns, release: Release): boolean {
-  return SIGNS[release](signs);
+export function hasRelease(
+  signs: Partial<MemberSigns & HostSigns>,
+  release: Release | MemberRelease,
+): boolean {
+  if (signs.release !== undefined) return !isBefore(signs.release, release);
+  return hasSigns(release) && SIGNS[release](signs);
+}
+
+function hasSigns(release: string): release is Release {
+  return release in SIGNS;
 }
 
 /** What is known of a refusal, besides its release. */
@@ -72,7 +90,7 @@ export interface ReleaseFacts extends Pick<PulsingErrorOptions, "actor" | "cause
  * @param action Completes "Cannot …".
  */
 export function needsRelease(
-  release: Release,
+  release: Release | MemberRelease,
   action: string,
   { nodeIds = [], alternative, ...options }: ReleaseFacts = {},
 ): PulsingRuntimeError {

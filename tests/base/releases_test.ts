@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { hasRelease, needsRelease } from "../../lib/base/releases.ts";
+import { hasRelease, type MemberSigns, needsRelease } from "../../lib/base/releases.ts";
 import { test } from "../harness.ts";
 
 const RELEASES = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"] as const;
@@ -27,6 +27,15 @@ test("hasRelease: 0.5.0 shows in a member's threads, and in a chat's read-only m
   const chat = { ...FIRST, format: 2 };
   assert.equal(hasRelease(chat, "0.5.0"), false);
   assert.equal(hasRelease({ ...chat, readOnly: ["page", "fileUrls"] }, "0.5.0"), true);
+});
+
+test("hasRelease: a member that announces its release has that one and all earlier ones", () => {
+  const releasesOf = (member: MemberSigns) =>
+    (["0.5.0", "0.7.0"] as const).filter((release) => hasRelease(member, release));
+  assert.deepEqual(releasesOf({ cores: 1 }), ["0.5.0"]);
+  for (const release of ["0.7.0", "0.7.1", "0.10.0", "1.0.0-rc.1"]) {
+    assert.deepEqual(releasesOf({ release }), ["0.5.0", "0.7.0"], release);
+  }
 });
 
 test("needsRelease names the release, the nodes to upgrade, and what else helps", () => {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { labelsIn, labelsText } from "../../lib/actors/link/handshake/labels.ts";
 import type { MemberRecord } from "../../lib/actors/cluster/membership/member.ts";
+import { VERSION } from "../../lib/base/version.ts";
 import { eventually, test } from "../harness.ts";
 import { Onlooker } from "./labelled_actors.ts";
 
@@ -14,7 +15,7 @@ function recordOf(system: pul.ActorSystem, { nodeId }: pul.ActorSystem): MemberR
   return system.members().find((member) => member.nodeId === nodeId);
 }
 
-test("a node that joins knows the labels and threads of all members", async () => {
+test("a node that joins knows the labels, threads and release of all members", async () => {
   await using first = await pul.actorSystem({ addr });
   await using second = await pul.actorSystem({ addr, seeds: [first.addr!], labels, workers: 5 });
   await using third = await pul.actorSystem({ addr, seeds: [first.addr!], labels: {} });
@@ -22,6 +23,7 @@ test("a node that joins knows the labels and threads of all members", async () =
     assert.deepEqual(recordOf(system, second)?.labels, labels);
     assert.equal(recordOf(system, second)?.cores, 5);
     assert.equal(recordOf(system, first)?.cores, navigator.hardwareConcurrency);
+    assert.equal(recordOf(system, second)?.release, VERSION);
   }
   assert.equal(recordOf(first, third)?.labels, undefined);
 });

@@ -14,8 +14,9 @@
  * 2. Add its check to {@link OPTIONAL_FIELDS}; without a check this file does not compile. The
  *    check must also limit the size of the value: the record is sent with every update about
  *    the node.
- * 3. A value that never changes belongs to {@link NodeTraits}. A value that changes later
- *    is set with `Cluster.updateRecord({ field: value })`, which tells all members.
+ * 3. A value that never changes belongs to {@link NodeTraits}, and into {@link completeRecord}. A
+ *    value that changes later is set with `Cluster.updateRecord({ field: value })`, which tells all
+ *    members.
  *
  * Other nodes then find the field in `link.peer` and in the members of their `ClusterView`. Nodes
  * that do not know the field skip it.
@@ -34,6 +35,8 @@ export interface NodeTraits {
   readonly labels?: Labels;
   /** How many worker threads the node may have. Absent before 0.5.0; see `base/releases.ts`. */
   readonly cores?: number;
+  /** The version of this package that the node runs, such as `"0.7.0"`. Absent before that one. */
+  readonly release?: string;
 }
 
 /** What a node tells the others about itself. */
@@ -70,12 +73,16 @@ export const OPTIONAL_FIELDS: {
   isDraining: (value) => value === true,
   labels: isLabels,
   cores: (value): value is number => isCount(value) && value >= 1 && value <= MAX_CORES,
+  release: (value): value is string => typeof value === "string" && RELEASE.test(value),
 };
 
 /** The highest value of `cores` that a record may have. */
 export const MAX_CORES = 4_096;
 
 const MAX_ADDRESS = 256;
+
+/** Three numbers, and optionally a suffix such as "-rc.1". */
+const RELEASE = /^\d{1,6}\.\d{1,6}\.\d{1,6}(?:[-+][\w.+-]{1,32})?$/;
 
 /** The record of a node that has just started. */
 export function firstRecord(
@@ -113,9 +120,9 @@ export function completeRecord<Carrier extends NodeRecord>(
   record: Carrier,
   other: NodeRecord,
 ): Carrier {
-  const { labels, cores } = other;
+  const { labels, cores, release } = other;
   const isSame = record.incarnation === other.incarnation;
-  const known = optionalFieldsIn(isSame ? other : { labels, cores });
+  const known = optionalFieldsIn(isSame ? other : { labels, cores, release });
   const isComplete = Object.keys(known ?? {}).every((name) => name in record);
   return isComplete ? record : { ...known, ...record };
 }

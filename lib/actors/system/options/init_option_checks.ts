@@ -34,6 +34,7 @@ import { systemRandom } from "../../../base/platform/random.ts";
 import { checkRuntime } from "../../../base/platform/runtime.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
 import { LABELS, type Labels, miswrittenLabels } from "../../link/handshake/labels.ts";
+import { VERSION } from "../../../base/version.ts";
 import { MAX_CORES, type NodeTraits } from "../../link/handshake/node_record.ts";
 import {
   checkAddresses,
@@ -215,9 +216,9 @@ function defaultWorkers(clock: Clock): number {
 }
 
 function traitsOf(labels: Labels | undefined, workers: number): NodeTraits {
-  const cores = Math.min(workers, MAX_CORES);
-  if (labels === undefined || Object.keys(labels).length === 0) return { cores };
-  return { labels: Object.freeze({ ...labels }), cores };
+  const traits = { cores: Math.min(workers, MAX_CORES), release: VERSION };
+  if (labels === undefined || Object.keys(labels).length === 0) return traits;
+  return { labels: Object.freeze({ ...labels }), ...traits };
 }
 
 function checkToken(token: unknown): string | undefined {

@@ -6,9 +6,6 @@
  * A service gets the host in its constructor. Only public entry points, which are given a system,
  * look it up with {@link hostOf}.
  *
- * _Figures_ are the numbers that a service adds to reports and metrics. A _view_ of a host differs
- * only in its logger, which marks entries with a _room_: a part of the runtime, such as `queue`.
- *
  * @module
  */
 
@@ -26,7 +23,7 @@ import type { Limits } from "../../../base/limits.ts";
 import { type Clock, machineOf } from "../../../base/platform/clock.ts";
 import { inRoom, type Logger, type LogRoom } from "../../../base/platform/logger.ts";
 import type { Random } from "../../../base/platform/random.ts";
-import { hasRelease } from "../../../base/releases.ts";
+import { hasRelease, type MemberRelease } from "../../../base/releases.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { RefTable } from "../node/ref_table.ts";
 import type { NodeReport, ServiceFigures } from "../node_report.ts";
@@ -70,7 +67,10 @@ export type ShutdownPhase =
  */
 export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
 
-/** Reads figures from memory, for each report and each scrape. */
+/**
+ * Reads a service's figures, the numbers that it adds to the node's reports and metrics. It is
+ * called for each report and each scrape, and reads only memory.
+ */
 export type ReadFigures = () =>
   & Partial<ServiceFigures>
   & Pick<NodeReport, "models" | "downServers" | "pausedRuns" | "failedRuns" | "rateLimits">
@@ -124,7 +124,7 @@ type HostParts = Pick<
   | "nodeEvents"
 >;
 
-/** What the views of one host share. */
+/** What a host shares with its views, the copies that `inRoom` makes for other loggers. */
 class Registry {
   readonly draining = new AbortController();
   readonly ended = new AbortController();
@@ -229,7 +229,7 @@ export class ServiceHost {
   }
 
   /** The reachable members that run a release before the given one. This node never does. */
-  membersBefore(release: "0.5.0"): NodeId[] {
+  membersBefore(release: MemberRelease): NodeId[] {
     return this.cluster.reachable()
       .filter((member) => member.nodeId !== this.nodeId && !hasRelease(member, release))
       .map(({ nodeId }) => nodeId);
@@ -240,7 +240,10 @@ export class ServiceHost {
     return this.node.observer;
   }
 
-  /** Returns a view of this host, with a logger whose entries belong to a room. */
+  /**
+   * Returns a view of this host that differs only in its logger, which marks its entries with a
+   * room: a part of the runtime, such as `queue`.
+   */
   inRoom(room: LogRoom): ServiceHost {
     const { views } = this.#registry;
     const view = views.get(room) ??

@@ -31,8 +31,8 @@ test("an optional field is read where it is valid, and skipped where it is not",
   assert.deepEqual(nodeRecordIn(carrier), { ...RECORD, zone: "a" });
 });
 
-test("completeRecord keeps labels and cores through every incarnation", () => {
-  const traits = { labels: { gpu: "a100" }, cores: 8 };
+test("completeRecord keeps labels, cores and the release through every incarnation", () => {
+  const traits = { labels: { gpu: "a100" }, cores: 8, release: "0.7.0" };
   const later = { ...RECORD, incarnation: 4 };
   const known: NodeRecord = { ...RECORD, ...traits, isDraining: true };
   assert.deepEqual(completeRecord(later, known), { ...later, ...traits });
@@ -45,6 +45,15 @@ test("labels and cores beyond their bounds are skipped", () => {
   }
   for (const cores of [0, 1.5, "8", 1e9]) {
     assert.deepEqual(readNodeRecord({ ...RECORD, cores }), RECORD);
+  }
+});
+
+test("a release is read if it is a version of a bounded length", () => {
+  for (const release of ["0.7.0", "12.0.345", "1.0.0-rc.1+build"]) {
+    assert.deepEqual(readNodeRecord({ ...RECORD, release }), { ...RECORD, release });
+  }
+  for (const release of ["", "0.7", "v0.7.0", "0.7.0\n", `0.7.0-${"x".repeat(33)}`, 7, ["0.7.0"]]) {
+    assert.deepEqual(readNodeRecord({ ...RECORD, release }), RECORD);
   }
 });
 
