@@ -1,12 +1,15 @@
 /**
- * How a call to an entity names the entity's key on the wire. No other file knows this form.
+ * Encodes which entity a call is for, in the message that carries the call. No other file knows
+ * this form.
  *
- * The call travels as an ask to the _host_, the actor that runs the entities of the class on a
- * node. Its address is `<lane token> <key>`, where the lane token is a random token of the sender. The
- * address is the header `:key`, or the last argument of a method whose name begins with `@`.
+ * A call to an entity travels as an ask to the host actor, which runs the entities of the class on
+ * one node. The _address_ of the call is `<lane token> <key>`. It is sent as the header `:key`, or
+ * as the last argument of a method whose name begins with `@`.
  *
- * Once a host has refused a call, it refuses all later calls with the same address, so that none
- * overtakes the refused one. The sender resends them in order, with a new lane token.
+ * The lane token is a random text that the sender chooses, and it keeps calls in order while a key
+ * moves. Once a host has refused a call, it refuses all later calls with the same address. For
+ * example, if call 1 arrives just before the host gets the key and call 2 just after, both are
+ * refused, so 2 cannot overtake 1. The sender resends them in order, with a new token.
  *
  * @module
  */
@@ -30,12 +33,12 @@ const MAX_REMEMBERED = 256;
 
 /** The address of a call that has arrived. */
 export interface CallAddress {
-  /** Not checked yet: it may come from another node. */
+  /** The key as JSON. It is not validated yet, and may come from another node. */
   readonly key: string;
   readonly headers: CallHeaders & { readonly [HEADER]: string };
 }
 
-/** The address that a sender gives its calls to a key, until one of them is refused. */
+/** Builds the address that a sender gives its calls to a key, until one of them is refused. */
 export function addressOf(laneToken: string, key: string): string {
   return `${laneToken} ${key}`;
 }

@@ -1,8 +1,9 @@
 /**
  * `entity`, which declares a class with one actor per key.
  *
- * Every program loads this file. It has what must work synchronously: the checks of options and
- * keys, and the proxies. The rest of the folder is loaded on demand, through `node_entities.ts`.
+ * Every program loads this file. It has only what must work synchronously: the checks of options
+ * and keys, and the proxies. The rest of the folder is loaded on demand, through
+ * `node_entities.ts`.
  *
  * @module
  */
@@ -212,7 +213,7 @@ export async function hostsBefore(
 }
 
 /**
- * Whether a class has known _replicas_: nodes outside of this cluster that use the same storage.
+ * Whether a class is known to have replicas: nodes outside of this cluster that use its storage.
  */
 export async function hasReplicas(services: ServiceHost, className: string): Promise<boolean> {
   const { owners } = (code.loaded ?? await code.load()).routerOf(services, className);
@@ -220,8 +221,9 @@ export async function hasReplicas(services: ServiceHost, className: string): Pro
 }
 
 /**
- * Like `$changes`, but the owner of the key polls its storage only beside known replicas. So a write
- * of an unknown replica is seen only when the owner loads or writes, or the hosts change.
+ * Like `$changes`, but the owner of the key polls its storage only while the class is known to have
+ * replicas. So a write of an unknown replica is seen only when the owner loads or writes, or the
+ * hosts change.
  */
 export async function quietChanges<State>(
   services: ServiceHost,

@@ -232,11 +232,15 @@ export interface EntityDefinition
   readonly cls: EntityClass;
   /** Whether the name comes from the option `name`, and not from the class. */
   readonly isNamed: boolean;
-  /** Whether the options name a storage. If not, each system hosts a copy with its own `storage`. */
+  /**
+   * Whether the options name a storage. If not, each system hosts a copy with its own `storage`.
+   */
   readonly hasOwnStorage: boolean;
   /** Identifies the call of `entity`, also in those copies. */
   readonly declaration: symbol;
-  /** The highest version of a record that it reads as it is. Only for runs is that above `version`. */
+  /**
+   * The highest version of a record that it reads as it is. Only for runs is that above `version`.
+   */
   readonly latestVersion: number;
   /**
    * Whether the class stores a workflow. Its calls then have no effect before they are stored, and
@@ -249,7 +253,9 @@ export interface EntityDefinition
    * write or a check, and is repeated after a conflict.
    */
   readonly selfChecking?: ReadonlySet<string | undefined> | undefined;
-  /** For the class of a workflow: the `RequestHandler` of what other programs leave in its storage. */
+  /**
+   * For the class of a workflow: the `RequestHandler` of what other programs leave in its storage.
+   */
   readonly onRequest?:
     | ((request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>)
     | undefined;

@@ -11,7 +11,10 @@ export const HOST_PREFIX = "system/entities/";
 /** This prefix and the name of a workflow form the name of the entity class of its runs. */
 export const WORKFLOW_PREFIX = "workflow-";
 
-/** The key of the record in that class which has the slots and the queue of `concurrency`. */
+/**
+ * The reserved key, in a workflow's entity class, of the concurrency limiter. Its record has the
+ * slots and the queue of the option `concurrency`.
+ */
 export const SLOTS_KEY = "$pulsing:slots";
 
 /** The reserved key, in a workflow's entity class, that stores the next time of `schedule`. */

@@ -1,19 +1,22 @@
 /**
- * Keeps the entity classes of each actor system: a _router_, which sends calls, for every class
- * that the system calls, and a _host_, which runs the entities, for every class that it has
- * declared.
+ * Keeps track of the entity classes of each actor system. The system has a `Router`, which sends
+ * calls, for every class that it calls. It has an `EntityHost`, which runs the entities, for every
+ * class that it has declared. A call takes this path:
  *
  * ```text
- * EntityTarget ─► Router ─► Lane ═ call_address ═► EntityHost ─► KeyActivator ─► EntityCell ─► method
- *                   │                                │   │                      │
- *                   └────────── KnownHosts ──────────┘   Handover, Alarms  RecordWriter ─► storage
+ * EntityTarget ─► Router ─► Lane ═ call_address ═► EntityHost ─► KeyActivator ─► EntityCell
+ *                   │                                │   │                         │
+ *                   └────────── KnownHosts ──────────┘   Handover, Alarms     RecordWriter
+ *                                                                                  │
+ *                                                                               storage
  * ```
  *
- * A call can wait in three places. In the _lane_, the sender's queue for one key, it waits for the
- * key to have an owner. In the _slot_, the owner's queue for that key, it waits for an instance
- * with the stored state. In the mailbox of the _cell_, the actor around that instance, it waits for
- * earlier calls. When a cell ends, the calls in its mailbox return to the slot. When a key moves,
- * the calls in its slot return to the lanes of their senders.
+ * A call can wait in three places. In the `Lane`, the sender's queue for one key, it waits for the
+ * key to have an owner. In the `KeyActivator`, the owner's queue for that key, it waits for an
+ * instance with the stored state. In the mailbox of the `EntityCell`, the actor that runs the
+ * methods of that instance, it waits for earlier calls. When a cell ends, the calls in its mailbox
+ * return to the activator. When a key moves, the calls in its activator return to the lanes of
+ * their senders.
  *
  * @module
  */

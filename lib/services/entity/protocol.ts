@@ -1,6 +1,6 @@
 /**
- * The messages that nodes exchange with a _host_, the actor that runs the entities of one class on
- * a node. All of them are ordinary calls.
+ * The messages that nodes exchange with a host actor, which runs the entities of one class on a
+ * node. All of them are ordinary calls.
  *
  * `call_address.ts` has the form of a call that is for an entity.
  *

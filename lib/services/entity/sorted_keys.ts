@@ -15,7 +15,9 @@ export function compareUtf8(one: string, other: string): number {
   return (one.codePointAt(at) ?? -1) - (other.codePointAt(at) ?? -1);
 }
 
-/** Yields the keys that begin with `prefix` and come after `after`. The set may change meanwhile. */
+/**
+ * Yields the keys that begin with `prefix` and come after `after`. The set may change meanwhile.
+ */
 export function* keysWithin(
   keys: SortedSet<string>,
   prefix: string,

@@ -70,7 +70,8 @@ export interface StoredMapRange {
 /**
  * A map that is stored entry by entry. Make it with {@link storedMap}.
  *
- * A key is a string of at most 1 024 bytes in UTF-8. Reads work as those of a {@link StoredList} do.
+ * A key is a string of at most 1 024 bytes in UTF-8. Reads work as those of a {@link StoredList}
+ * do.
  *
  * @category Entities
  */
@@ -96,8 +97,8 @@ export interface StoredMap<V> {
 /**
  * Makes a list of any length, for a public field of an entity. It is stored under the field's name.
  *
- * Its changes belong to the call, exactly like those of `state`. Its items are read on demand, so its
- * length does not matter for the cost of a call or a wake.
+ * Its changes belong to the call, exactly like those of `state`. Its items are read on demand, so
+ * its length does not matter for the cost of a call or a wake.
  *
  * @throws {TypeError} It is not called in a field or the constructor of an entity.
  * @category Entities
@@ -127,7 +128,8 @@ export function storedList<T>(): StoredList<T> {
 }
 
 /**
- * Makes a map of any size, for a public field of an entity. It is stored as a {@link storedList} is.
+ * Makes a map of any size, for a public field of an entity. It is stored as a {@link storedList}
+ * is.
  *
  * @throws {TypeError} It is not called in a field or the constructor of an entity.
  * @category Entities

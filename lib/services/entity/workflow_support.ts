@@ -2,9 +2,9 @@
  * The internal API of entities on which workflows are built. Each workflow run is an entity, but
  * needs more than the public API offers.
  *
- * A run works between its calls, which is its _background work_. It takes _turns_ of its own, in which it
- * may change the stored state as a call does. It also streams a stored list until the run has
- * ended, and begins steps that outlive the entity's instance.
+ * An ordinary entity works only during its calls. A run also works in the background between them,
+ * and changes its stored state in transactions of its own. It streams a stored list until the run
+ * has ended, and begins steps that outlive the entity's instance.
  *
  * @module
  */
@@ -44,7 +44,10 @@ const LAST_DATE = 8.64e15;
 /** Encodes values as the storage of a class does. */
 export type ValueCodec = Pick<RecordCodec, "encode" | "encodeItem" | "decode">;
 
-/** One instance of an entity, for code that works beside its calls. A `user` is JSON. */
+/**
+ * One instance of an entity, as its background work sees it. Each parameter `user` is the user for
+ * whom the work is done, as JSON.
+ */
 export interface EntityInstance {
   readonly services: ServiceHost;
   readonly key: EntityKey;
@@ -53,7 +56,7 @@ export interface EntityInstance {
   readonly maxItemBytes: number | undefined;
   /** Whether its key has left this node, or is about to. */
   readonly hasMoved: boolean;
-  /** False once it cannot store any more. The entity has then logged why. */
+  /** False once the instance cannot store any more. The entity has then logged why. */
   readonly canStore: boolean;
   /** In `onStop`: whether the entity is being deleted. */
   readonly isDeleted: boolean;
@@ -80,7 +83,7 @@ export interface EntityInstance {
   /** A proxy of the entity, which reaches whichever instance has the key. */
   proxy<T>(options: CallOptions): T;
   /**
-   * Runs synchronous code as a turn of this instance, as soon as no call is running.
+   * Runs synchronous code as a transaction of this instance, as soon as no call is running.
    *
    * @returns Resolves when its changes and all earlier ones are stored.
    */
@@ -88,13 +91,15 @@ export interface EntityInstance {
   /** In a transaction: sets the stored timer that calls a method. `Infinity` removes it. */
   setTimer(method: string, at: number): void;
   /**
-   * In a transaction: raises the version of the record to at least this one, for good. Hosts that cannot
-   * read that version then refuse to load the record.
+   * In a transaction: raises the version of the record to at least this one, for good. Hosts that
+   * cannot read that version then refuse to load the record.
    */
   raiseVersion(version: number): void;
-  /** In a transaction: stores the changes so far, which then stay if the turn fails. */
+  /** In a transaction: stores the changes so far, which then stay if the transaction fails. */
   save(): Promise<void>;
-  /** Delays the next write until a promise resolves. The turns until then share that write. */
+  /**
+   * Delays the next write until a promise resolves. The transactions until then share that write.
+   */
   delayWrite(until: Promise<void>): void;
   /** Rejects so that the running call is sent again after a pause. It must have changed nothing. */
   postponeCall(): Promise<never>;
@@ -108,11 +113,17 @@ export interface EntityInstance {
     from: number,
     isComplete: () => boolean,
   ): AsyncIterableIterator<T>;
-  /** Fails the streams of those entities with `"call-cycle"` that some background work is waiting for. */
+  /**
+   * Breaks deadlocks: fails a stream with `"call-cycle"` if its reader is an entity that `work` is
+   * waiting for.
+   */
   breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<BackgroundEnvelope>): void;
   /** Sets what the host of the class waits for when it leaves. It serves its keys until then. */
   beforeHostEnds(finish: () => Promise<void>): void;
-  /** Sets who hears of each key, as JSON, that the host deletes or imports. Neither needs an instance. */
+  /**
+   * Sets the listener that gets each key, as JSON, that the host deletes or imports. Both can
+   * happen while the key has no instance.
+   */
   onRecordGone(listener: (key: string) => void): void;
   /** Lets the entity sleep now, unless it has something to do. */
   sleepIfIdle(): void;
@@ -244,7 +255,8 @@ class CellInstance implements EntityInstance {
   }
 
   delayWrite(until: Promise<void>): void {
-    this.#cell.writer.after(() => until).catch(() => {}); // the next turn gets the writer's failure
+    // If the writer fails, the next transaction gets the error.
+    this.#cell.writer.after(() => until).catch(() => {});
   }
 
   postponeCall(): Promise<never> {

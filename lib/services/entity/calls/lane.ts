@@ -1,13 +1,15 @@
 /**
- * A _lane_ sends the calls of one node to one entity, and keeps them in order while the entity's
- * key moves to another node.
+ * Sends the calls of one node to one entity, and keeps them in order while the entity's key moves
+ * to another node. This queue for one key is called a _lane_.
  *
  * Calls go straight to the key's owner without waiting for each other. When one is refused, or the
  * owner changes, later calls wait until all calls in flight have returned. Only a refused call is
  * sent again, so none runs twice.
  *
- * Each call carries a _ticket_, a random token. A node that has refused a call refuses all later
- * ones with the same lane token, so none overtakes it. The lane resends them with a new lane token.
+ * Each call carries a random token. A node that has refused a call refuses all later calls to that
+ * key with the same token, so none overtakes the refused one. For example, if a node refuses call 1
+ * and gets the key a moment later, it still refuses call 2. The lane then resends 1 and 2 with a
+ * new token.
  *
  * @module
  */
@@ -28,12 +30,16 @@ import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
 export interface LaneRouter {
   readonly services: ServiceHost;
   readonly owners: KnownHosts;
-  /** A lane token that no host has refused yet; see `call_address.ts`. */
+  /**
+   * The random token that new lanes put on their calls. No host has refused it yet; see
+   * `call_address.ts`.
+   */
   readonly laneToken: string;
   /** How many calls all lanes hold together. */
   heldCalls: number;
   /** Counts the calls that a shutdown waits for. */
   countOpen(change: 1 | -1): void;
+  /** Replaces `laneToken`, after a host has refused a call. */
   renewLaneToken(): void;
   onIdle(lane: Lane): void;
 }
@@ -43,7 +49,7 @@ interface OpenCall {
   readonly call: EntityCall;
   readonly serial: number;
   readonly sender: Sender;
-  /** Whether a shutdown waits for it. */
+  /** Whether a shutdown waits for this call. */
   isCounted: boolean;
   /** The time of its first retry. */
   retriedAt: number | undefined;

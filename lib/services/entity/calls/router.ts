@@ -1,7 +1,7 @@
 /**
- * The caller's side of an entity class (durable actors, one for each key) on one node. It passes
- * each call to the _lane_ of its key, which sends the calls to the key's owner and keeps them in
- * order.
+ * Routes the calls that one node makes to the entities of one class (durable actors, one for each
+ * key). It passes each call to the `Lane` of its key: a queue that sends the calls to the node that
+ * owns the key, and keeps them in order while the key moves.
  *
  * @module
  */

@@ -14,7 +14,9 @@ import type { ActorSystem } from "../../../actors/system/actor_system.ts";
  * @category Entities
  */
 export interface KeysOptions {
-  /** Only the string keys that begin with this text, or the array keys that begin with these parts. */
+  /**
+   * Only the string keys that begin with this text, or the array keys that begin with these parts.
+   */
   readonly prefix?: string | readonly string[];
   /** Aborts the operation, which then fails with the signal's reason. */
   readonly signal?: AbortSignal;

@@ -26,7 +26,9 @@ export class ExportWriter extends FrameWriter<Part> {
   }
 }
 
-/** Reads one export. It throws kind `"storage-corrupt"`, or `"not-decodable"` for another format. */
+/**
+ * Reads one export. It throws kind `"storage-corrupt"`, or `"not-decodable"` for another format.
+ */
 export class ExportReader extends FrameReader<Part> {
   /** @param more Returns the next bytes, or `undefined` at their end. */
   constructor(

@@ -1,6 +1,6 @@
 /**
- * The interface through which `export_work.ts` lists, exports and imports entities on their _host_,
- * the part of a node that runs the entities of one class.
+ * The interface through which `export_work.ts` lists, exports and imports stored entities.
+ * `EntityHost`, which runs the entities of one class on a node, implements it.
  *
  * @module
  */
@@ -23,8 +23,8 @@ export interface ExportHost {
   readonly closed: AbortSignal;
   /** Set for the backend `"memory"`, where each host has only the records of its own keys. */
   readonly mover: object | undefined;
-  /** The keys that have calls or an instance. */
-  readonly slots: { has(key: string): boolean };
+  /** Has an entry for each key that is in use, with waiting calls or an instance in memory. */
+  readonly activators: { has(key: string): boolean };
   readonly handover: {
     /** Whether all other hosts have released the keys that belong to this one. */
     readonly isSettled: boolean;

@@ -1,13 +1,12 @@
 /**
  * Carries out `keys`, `export` and `import` of an entity class on a node that hosts the class. They
- * work directly on the stored records and their collections, and wake no entity.
+ * work directly on the storage, and wake no entity.
  *
- * An entity is stored as one _record_, and the _items_ of its lists and maps beside it. The record
- * has a _head_ for each of these collections, with the id under which its items are stored. An
- * import _stages_ large collections: it writes their items before the record that refers to them.
- *
- * In the host, `slots` has the keys that are in use, and `handover` knows whether their former
- * owners have released this node's keys. `mover` is set only for the backend `"memory"`.
+ * An entity is stored as one record, with the items of its lists and maps beside it. The record
+ * names the id under which the items of each collection are stored. An import _stages_ large
+ * collections: it writes their items under new ids first, and the record last. So nobody sees a
+ * half-imported entity, and a crash leaves only items that no record refers to, which `sweepStaged`
+ * removes.
  *
  * @module
  */
@@ -71,7 +70,10 @@ export async function* listKeys(
   return page;
 }
 
-/** Copies entities in batches. Writes wait for the caller only if their entity exceeds a batch. */
+/**
+ * Copies entities in batches. An entity cannot be written while it is copied, so its writes wait
+ * for a slow caller only if the entity is larger than one batch.
+ */
 export async function* exportEntities(
   host: ExportHost,
   keys: readonly string[],
@@ -273,7 +275,7 @@ async function dropUnnamed(host: ExportHost, key: string, ids: Set<string>): Pro
       const { collections = [], timers } = codec.fromRecord(stored.bytes, labelOf(name, key));
       const changes = dropsOf(ids.difference(new Set(collections.map(({ id }) => id))));
       if (changes.length > 0) {
-        if (host.slots.has(key)) return; // a new revision would fail its running call
+        if (host.activators.has(key)) return; // a new revision would fail its running call
         const record = { bytes: stored.bytes, dueAt: earliest(timers)?.dueAt, changes };
         if (await storage.commit?.(key, record, stored.revision) === undefined) return;
       }

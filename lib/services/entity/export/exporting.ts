@@ -2,7 +2,8 @@
  * The caller's side of an entity class's `export`. It fetches the stored entities from the nodes
  * that host them, and turns them into a stream of bytes. Backups read entities through it too.
  *
- * An entity arrives in _parts_: its record, batches of the items of its lists and maps, and `done`.
+ * A host sends each entity in several parts, so that it may be larger than a message: first its
+ * record, then batches of the items of its lists and maps, and last the part `done`.
  *
  * @module
  */

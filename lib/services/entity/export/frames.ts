@@ -1,6 +1,7 @@
 /**
- * The framing that exports of entities and backups share. A file is a line that names the format
- * and its version, and then frames, each with one encoded _part_ of the content:
+ * Writes and reads the checksummed file format that backups and exports of entities share. A file
+ * is a line that names the format and its version, and then frames, each with one encoded part of
+ * the content:
  *
  * ```text
  * 4 bytes   the length of the part, big-endian like all numbers here

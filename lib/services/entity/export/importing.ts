@@ -4,8 +4,9 @@
  *
  * Small entities travel whole, many in one call. A large one goes to its owner piece by piece.
  *
- * An export is a sequence of _parts_: `head`, then `entity`, any `items` and `done` for each
- * entity, and `end`. An entity without `done` is ignored, since the export has it again later.
+ * An export begins with the part `head` and closes with `end`. Between them, each entity has one
+ * `entity` part, any number of `items` parts, and `done`. An entity without `done` is ignored: its
+ * copy was interrupted, and the export has it again later.
  *
  * @module
  */

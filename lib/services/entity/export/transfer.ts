@@ -2,8 +2,8 @@
  * The messages for `keys`, `export` and `import` of an entity class, between the caller and the
  * nodes that host the class.
  *
- * An entity travels in _parts_: its record, and batches of its items. An export stores the same
- * parts, so their form must stay.
+ * An entity travels in several parts: its record, and batches of the items of its lists and maps.
+ * The file of an export contains the same parts, so their form must not change.
  *
  * @module
  */

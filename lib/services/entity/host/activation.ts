@@ -108,32 +108,32 @@ export async function wakesToDelete(host: InstanceHost, key: string): Promise<bo
 /**
  * Starts an instance: runs the constructor, `migrate` and `onStart`.
  *
- * `slot.cell` is set before any of them runs.
+ * `activator.cell` is set before any of them runs.
  *
  * @param mode `"bare"` runs only the constructor.
  * @throws Whatever they throw. Kind `"not-decodable"`: the class cannot use the stored version.
  */
 export async function start(
-  slot: CellActivator & { cell: EntityCell | undefined },
+  activator: CellActivator & { cell: EntityCell | undefined },
   { revision, content }: Loaded,
   mode: "full" | "bare" = "full",
 ): Promise<EntityCell> {
-  const { definition, services: { node } } = slot.host;
-  if (content !== undefined) checkVersion(slot, content.version);
+  const { definition, services: { node } } = activator.host;
+  if (content !== undefined) checkVersion(activator, content.version);
   let cell: EntityCell;
   const isBare = mode === "bare";
   const makeBody = () => cell.construct(content);
   const options: SpawnCellOptions = {
     path: undefined,
     className: definition.name,
-    mailboxCapacity: Infinity, // the slot enforces the limit
+    mailboxCapacity: Infinity, // the activator enforces the limit
     mailboxOverflow: "wait",
     supervision: undefined,
     isPublic: false,
     isNeededToStop: true, // the `onStop` of another actor may call it
     makeCell: (actorId) => {
-      cell = new EntityCell(slot, { actorId, makeBody, options, revision, isBare });
-      slot.cell = cell;
+      cell = new EntityCell(activator, { actorId, makeBody, options, revision, isBare });
+      activator.cell = cell;
       return cell;
     },
   };

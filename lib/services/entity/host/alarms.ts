@@ -1,17 +1,18 @@
 /**
  * Wakes entities when their stored timers are due. An _alarm_ is the in-memory timer that does this
- * for one key, and it _rings_ while that entity wakes and runs its timer.
+ * for one key.
  *
  * The storage is the only list of timers. Each node that hosts the class scans it for timers that
  * are due soon, and sets an alarm for those of its own keys. So timers need no handover, and
  * distant ones take no memory.
  *
- * Due timers also wait in the storage while `MAX_ALARMS` are ringing. A timer stops counting toward
- * that limit early only if the code of its class is slow. If the storage or the node is slow, more
- * wakes would only take memory.
+ * At most `MAX_ALARMS` alarms are set or running, and further due timers wait in the storage. A
+ * timer whose method is slow stops counting toward that limit, so that it does not delay the
+ * others. One that waits for the storage keeps counting: if the storage or the node is slow, waking
+ * more entities would only take memory.
  *
- * While an operator's hold covers the class, no alarm is set and none rings, so the timers wait in
- * the storage.
+ * While an operator has put the class on hold, no alarm is set and none fires, so the timers wait
+ * in the storage.
  *
  * @module
  */
@@ -37,7 +38,11 @@ export class Alarms {
   /** How many scans were called for since the storage last answered one. */
   unansweredScans = 0;
   readonly #host: EntityHost;
+  /** The alarms that have not fired yet, by key. */
   readonly #set = new Map<string, Timer>();
+  /**
+   * The keys whose alarm is ringing: it has fired, and the entity is waking or running its timer.
+   */
   readonly #ringing = new Set<string>();
   /** How many of the ringing alarms are slow, and the encoded size of their states. */
   #slow = 0;
@@ -136,15 +141,15 @@ export class Alarms {
   async #ring(key: string): Promise<void> {
     this.#set.delete(key);
     if (!this.#host.owners.isOwn(key) || this.#host.isHeld) return;
-    const slot = this.#host.slotOf(key);
+    const activator = this.#host.activatorOf(key);
     const call = new TimerCall(this.#ownedSince);
     this.#ringing.add(key);
     const { observer } = this.#host.services.node;
-    if (observer === undefined) slot.post(call);
-    else observer.apart(() => slot.post(call)); // else a periodic timer is one endless trace
-    await this.#untilEnded(slot, call);
+    if (observer === undefined) activator.post(call);
+    else observer.apart(() => activator.post(call)); // else a periodic timer is one endless trace
+    await this.#untilEnded(activator, call);
     this.#ringing.delete(key);
-    const next = earliest(slot.cell?.body?.state.stored.timers ?? []);
+    const next = earliest(activator.cell?.body?.state.stored.timers ?? []);
     // If the entity has stored the failure, the stored backoff applies. It delays only the timer
     // that failed, whereas the one here would delay all timers of the key.
     if (call.timer && next && next !== call.timer) this.#backoffs.delete(key);
@@ -152,21 +157,22 @@ export class Alarms {
     this.#catchUp();
   }
 
-  async #untilEnded(slot: KeyActivator, call: TimerCall): Promise<void> {
-    const { key } = slot;
+  async #untilEnded(activator: KeyActivator, call: TimerCall): Promise<void> {
+    const { key } = activator;
     const { definition, services: { clock } } = this.#host;
     let slowBytes: number | undefined;
     const check = () => {
-      if (awaitsStorage(slot) || this.#slowBytes > definition.maxAwakeBytes) {
+      if (awaitsStorage(activator) || this.#slowBytes > definition.maxAwakeBytes) {
         timer = clock.setTimer(check, SLOW_MS);
         return;
       }
-      slowBytes = slot.cell?.body?.state.stored.state.length ?? 0;
+      slowBytes = activator.cell?.body?.state.stored.state.length ?? 0;
       this.#slow++;
       this.#slowBytes += slowBytes;
       this.#catchUp();
     };
-    // The timer of a workflow's run awaits no code of the user, only the storage and its turn to load.
+    // A workflow run's timer never counts as slow. It awaits no code of the user, only the storage
+    // and a permit to load the run.
     let timer = definition.isWorkflow ? undefined : clock.setTimer(check, SLOW_MS);
     await call.reply.then(() => this.#backoffs.delete(key), () => this.#backOff(key));
     timer?.cancel();

@@ -2,8 +2,9 @@
  * The owner's side of an entity's `$changes` stream. Readers long-poll the node that owns the key,
  * which answers when the stored state has a new revision. They do not keep the entity awake.
  *
- * The node also polls the storage for them, to see the writes of other nodes. It skips that for
- * _quiet_ readers, as long as it takes itself to be the only writer.
+ * The node also polls the storage for these readers, to see the writes of other nodes. A _quiet_
+ * reader has asked to do without that polling, and the node skips it as long as it knows of no
+ * other writer.
  *
  * @module
  */
@@ -224,8 +225,8 @@ export class ChangeWatchers {
     const isCurrent = content?.version === version && !mayLackFields(cls, content);
     if (isCurrent) return { revision, state: content.state };
     if (revision === entry?.latest?.revision) return entry.latest;
-    const slot = host.slotOf(key);
-    const { state, isBare, writer, body } = slot.cell ?? {};
+    const activator = host.activatorOf(key);
+    const { state, isBare, writer, body } = activator.cell ?? {};
     if (state === "running" && !isBare && writer?.revision === revision && body !== undefined) {
       return { revision, state: body.state.stored.state };
     }
@@ -233,7 +234,7 @@ export class ChangeWatchers {
     const call = entry !== undefined && revision === 0
       ? new InitialStateCall()
       : new LocalAsk(READ_ATTRIBUTE, ["state"]);
-    slot.post(call);
+    activator.post(call);
     return { revision, state: host.codec.encode(await call.reply) };
   }
 }

@@ -1,11 +1,10 @@
 /**
- * The _host_ of an entity class: it runs the entities (durable actors, one for each key) whose keys
- * this node owns. It routes each call to the `KeyActivator` of its key, fires stored timers, and gives
- * up keys when nodes join or leave.
+ * Runs the entities of one class (durable actors, one for each key) whose keys this node owns. Each
+ * node that has declared the class has one such _host_.
  *
- * A _slot_ queues the calls for one key, and keeps its instance while the entity is _awake_, that
- * is, in memory. The _owners_ are the hosts that get keys. An operator's _hold_ keeps timers and
- * workflow steps from starting.
+ * The host passes each call to the `KeyActivator` of its key, which queues the call and loads the
+ * entity into memory if it is not there. The host also fires stored timers, and gives up keys when
+ * nodes join or leave.
  *
  * @module
  */
@@ -64,18 +63,21 @@ const LARGE_STATE_BYTES = 262_144;
 /** The router of the same class on the same node. */
 export type HostRouter = CallRouter & { readonly owners: KnownHosts };
 
-/** Assembles the parts of a host, and routes each call to the slot of its key. */
+/** Assembles the parts of a host, and routes each call to the activator of its key. */
 export class EntityHost implements InstanceHost, ExportHost {
   readonly services: ServiceHost;
   definition: EntityDefinition;
   readonly storage: EntityStorage;
   readonly codec: RecordCodec;
   readonly router: CallRouter;
+  /** The hosts of this class in the cluster, and which of them owns each key. */
   readonly owners: KnownHosts;
-  readonly slots: Map<string, KeyActivator> = new Map();
+  /** One activator for each key that has waiting calls or an instance in memory. */
+  readonly activators: Map<string, KeyActivator> = new Map();
   readonly locks: WriteLocks = new WriteLocks();
   /** For each key, the method whose next call interrupts a writer in another cluster. */
   readonly keysToFence: Map<string, string | undefined> = new Map();
+  /** The entities that are in memory. It decides when they leave memory. */
   readonly awake: AwakeEntities;
   /** Keeps a key from waking here while its former owner still works on it. */
   readonly handover: Handover;
@@ -140,7 +142,10 @@ export class EntityHost implements InstanceHost, ExportHost {
     this.#work = isWorkflow ? { workflow: name.slice(WORKFLOW_PREFIX.length) } : {};
   }
 
-  /** Whether a hold keeps the timers of this class, and the steps of its runs, from starting. */
+  /**
+   * Whether an operator has put this class on hold, which keeps its timers and the steps of its
+   * workflow runs from starting.
+   */
   get isHeld(): boolean {
     return this.#nodeHolds.holds(this.#work);
   }
@@ -167,36 +172,39 @@ export class EntityHost implements InstanceHost, ExportHost {
     this.definition = definition;
     this.awake.bounds = definition;
     this.#warnedOnce.clear();
-    for (const slot of this.slots.values()) slot.renew();
+    for (const activator of this.activators.values()) activator.renew();
   }
 
-  /** Passes a call to the slot of its key, or refuses it if this node does not own the key. */
+  /** Passes a call to the activator of its key, or refuses it if this node does not own the key. */
   route(envelope: Envelope, address: CallAddress): void {
     const { key } = address;
     if (takeProbe(this, key, envelope)) return;
-    const known = this.slots.get(key);
+    const known = this.activators.get(key);
     const isAccepted = !this.#refused.has(address) && this.owners.isOwn(key);
     if (!isAccepted && !known?.canPass(envelope)) return this.turnAway([envelope]);
     if (known?.cell === undefined && this.sendBack(key, envelope)) return;
-    const slot = known ?? (isKeyText(key) ? this.slotOf(key) : undefined);
-    if (slot === undefined) this.refuse(envelope, malformedKey());
-    else slot.post(envelope);
+    const activator = known ?? (isKeyText(key) ? this.activatorOf(key) : undefined);
+    if (activator === undefined) this.refuse(envelope, malformedKey());
+    else activator.post(envelope);
   }
 
-  /** Returns the slot of a key. Post a message to a new slot, or it is never removed. */
-  slotOf(key: string): KeyActivator {
-    let slot = this.slots.get(key);
-    if (slot === undefined) {
-      slot = new KeyActivator(this, key);
-      this.slots.set(key, slot);
+  /**
+   * Returns the activator of a key. The caller must post a message to it, since a new activator
+   * that gets none is never removed.
+   */
+  activatorOf(key: string): KeyActivator {
+    let activator = this.activators.get(key);
+    if (activator === undefined) {
+      activator = new KeyActivator(this, key);
+      this.activators.set(key, activator);
     }
-    return slot;
+    return activator;
   }
 
-  remove(slot: KeyActivator): void {
-    if (this.slots.get(slot.key) !== slot) return;
-    this.slots.delete(slot.key);
-    this.mover?.move([slot.key]);
+  remove(activator: KeyActivator): void {
+    if (this.activators.get(activator.key) !== activator) return;
+    this.activators.delete(activator.key);
+    this.mover?.move([activator.key]);
   }
 
   /** Refuses calls so that their senders look for the owner again. */
@@ -245,29 +253,29 @@ export class EntityHost implements InstanceHost, ExportHost {
     envelope.done();
   }
 
-  onAwake(slot: KeyActivator): void {
-    if (this.isLeaving) slot.cell?.onMoved();
-    this.watchers.onLoaded(slot.key, slot.cell?.writer.revision);
+  onAwake(activator: KeyActivator): void {
+    if (this.isLeaving) activator.cell?.onMoved();
+    this.watchers.onLoaded(activator.key, activator.cell?.writer.revision);
     this.counts.wakes++;
-    if (this.counts.wakes === 1) this.#checkFields(slot.cell?.body?.shown ?? {});
-    this.awake.add(slot, slot.cell?.body?.state.stored.state.length ?? 0);
+    if (this.counts.wakes === 1) this.#checkFields(activator.cell?.body?.shown ?? {});
+    this.awake.add(activator, activator.cell?.body?.state.stored.state.length ?? 0);
   }
 
-  onStored(slot: KeyActivator, { state, timers }: RecordContent, revision: number): void {
+  onStored(activator: KeyActivator, { state, timers }: RecordContent, revision: number): void {
     this.counts.writes++;
     this.#failures.end(this.#subject);
-    this.awake.resize(slot, state.length);
-    this.#alarms.update(slot.key, earliest(timers)?.dueAt);
-    this.watchers.onStored(slot.key, { revision, state });
-    const subclass = slot.cell?.body?.state.snapshot.subclass;
+    this.awake.resize(activator, state.length);
+    this.#alarms.update(activator.key, earliest(timers)?.dueAt);
+    this.watchers.onStored(activator.key, { revision, state });
+    const subclass = activator.cell?.body?.state.snapshot.subclass;
     if (subclass !== undefined) {
       this.warnOnce(
         "a subclass of Array, Map or Set in the state comes back as its base class: use that",
-        { actor: slot.cell?.label, subclass },
+        { actor: activator.cell?.label, subclass },
       );
     }
     if (state.length <= LARGE_STATE_BYTES) return;
-    const fields = { actor: labelOf(this.definition.name, slot.key), bytes: state.length };
+    const fields = { actor: labelOf(this.definition.name, activator.key), bytes: state.length };
     this.warnOnce(
       "a state has passed 256 KiB, and each change writes all of it: keep what grows in " +
         "storedList() or storedMap()",
@@ -275,11 +283,13 @@ export class EntityHost implements InstanceHost, ExportHost {
     );
   }
 
-  /** Tells the instance and the readers of a key about its import. The next scan finds its timers. */
+  /**
+   * Tells the instance and the readers of a key about its import. The next scan finds its timers.
+   */
   onImported(key: string, { version, state }: RecordContent, revision: number): void {
-    const slot = this.slots.get(key);
-    slot?.cell?.collections.notifyReset();
-    slot?.renew();
+    const activator = this.activators.get(key);
+    activator?.cell?.collections.notifyReset();
+    activator?.renew();
     this.onRecordGone?.(key);
     if (version === this.definition.version) this.watchers.onStored(key, { revision, state });
     else this.watchers.readAgain(key);
@@ -318,7 +328,9 @@ export class EntityHost implements InstanceHost, ExportHost {
     this.#seenOwners = owners.current;
     this.handover.restart();
     this.#alarms.onOwnersChanged();
-    for (const slot of this.slots.values()) if (!owners.isOwn(slot.key)) slot.retire();
+    for (const activator of this.activators.values()) {
+      if (!owners.isOwn(activator.key)) activator.retire();
+    }
     this.watchers.onOwnersChanged();
     this.mover?.move();
   }
@@ -330,12 +342,12 @@ export class EntityHost implements InstanceHost, ExportHost {
     this.#alarms.close();
     this.owners.leave();
     // Also on the last host: a `follow` stream never ends by itself, and would block the shutdown.
-    for (const { cell } of this.slots.values()) cell?.onMoved();
+    for (const { cell } of this.activators.values()) cell?.onMoved();
     this.followOwners();
-    const slots = [...this.slots.values()];
-    const instances = slots.flatMap((
-      slot,
-    ) => [slot.cell?.backgroundWork?.finish(), slot.settled()]);
+    const activators = [...this.activators.values()];
+    const instances = activators.flatMap((
+      activator,
+    ) => [activator.cell?.backgroundWork?.finish(), activator.settled()]);
     await Promise.all([...instances, this.finishBackgroundWork?.()]);
     await this.mover?.moving;
   }
@@ -350,13 +362,13 @@ export class EntityHost implements InstanceHost, ExportHost {
       this.owners.exit();
       this.followOwners();
     }
-    await Promise.all(this.slots.values().map((slot) => slot.settled()));
+    await Promise.all(this.activators.values().map((activator) => activator.settled()));
   }
 
   #onHoldsChanged(): void {
     if (this.isHeld) return;
     void this.#alarms.scan();
-    for (const { cell } of this.slots.values()) cell?.backgroundWork?.onHoldLifted?.();
+    for (const { cell } of this.activators.values()) cell?.backgroundWork?.onHoldLifted?.();
   }
 
   #checkFields(instance: object): void {
@@ -405,7 +417,7 @@ export class EntityHost implements InstanceHost, ExportHost {
     this.mover?.sweep();
     this.keysToFence.clear();
     this.indexer?.onTick(this.counts.writes);
-    for (const slot of this.slots.values()) slot.check();
+    for (const activator of this.activators.values()) activator.check();
     if (clock.now() >= this.#sweepAt) {
       this.#sweepAt = clock.now() + SWEEP_MS;
       void sweepStaged(this);

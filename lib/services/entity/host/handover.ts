@@ -1,11 +1,11 @@
 /**
  * Hands entities over between nodes when the cluster changes. It keeps the new owner of a key from
- * waking the entity while the former owner still works on it. A _host_ is the part of a node that
- * runs the entities of one class.
+ * waking the entity while the former owner still works on it.
  *
- * After each change of the owners, a host polls all other hosts until they see the same owners and
- * have released the keys that are no longer theirs. This only avoids failed calls: it is the
- * storage that guarantees a single writer. So a host that does not answer is skipped.
+ * After each change of the owners, each node that hosts the class polls all other hosts until they
+ * see the same owners and have released the keys that are no longer theirs. This only avoids failed
+ * calls: it is the storage that guarantees a single writer. So a host that does not answer is
+ * skipped.
  *
  * The backend `"memory"` is the exception, because the silent host has the only copy of its
  * records. With that backend a host also sends its node id when it polls. The others then wait for

@@ -133,10 +133,11 @@ class HostActor {
   }
 
   /**
-   * Counts a workflow's runs, without its limiter and its scheduler, which are stored among them.
+   * Counts a workflow's runs, without its concurrency limiter and its scheduler, which are stored
+   * among them.
    */
   async #runNumbers(): Promise<Pick<HostStats, "awake" | "stored" | "nextRunAt">> {
-    const { storage, indexer, slots, awake } = this.#host;
+    const { storage, indexer, activators, awake } = this.#host;
     const reserved = RESERVED_KEYS.map(keyText);
     const countStored = async () => {
       const records = await Promise.all(reserved.map(async (key) => await storage.load(key)));
@@ -146,7 +147,7 @@ class HostActor {
     const nextRunAt = await this.#nextRunAt();
     return {
       stored,
-      awake: awake.size - reserved.filter((key) => slots.get(key)?.cell).length,
+      awake: awake.size - reserved.filter((key) => activators.get(key)?.cell).length,
       ...(nextRunAt !== undefined && { nextRunAt }),
     };
   }
@@ -163,13 +164,13 @@ class HostActor {
   }
 
   awakeKeys(limit = 100): EntityKey[] {
-    const awake = this.#host.slots.values().filter(({ cell }) => cell !== undefined);
+    const awake = this.#host.activators.values().filter(({ cell }) => cell !== undefined);
     return [...awake.take(limit)].map(({ key }) => JSON.parse(key));
   }
 
   /** Returns what is stored for a key, without waking it. Other hosts forward this to the owner. */
   async inspect(key: EntityKey, where?: "here"): Promise<unknown> {
-    const { owners, slots, codec, mover, handover, services: { nodeId } } = this.#host;
+    const { owners, activators, codec, mover, handover, services: { nodeId } } = this.#host;
     const text = keyText(key);
     // A record in memory may still be on its way from the former owner.
     if (mover !== undefined) await handover.untilFree(text);
@@ -180,7 +181,7 @@ class HostActor {
     return content && {
       key,
       nodeId,
-      isAwake: slots.get(text)?.cell !== undefined,
+      isAwake: activators.get(text)?.cell !== undefined,
       version: content.version,
       state: codec.decode(content.state),
       timers: content.timers.map((timer) => {
@@ -250,11 +251,11 @@ class HostActor {
   }
 
   handover(asker?: NodeId): HandoverStatus {
-    const { owners, slots, mover, handover, watchers } = this.#host;
+    const { owners, activators, mover, handover, watchers } = this.#host;
     this.#host.followOwners();
     watchers.onOwnersChanged();
     if (typeof asker === "string") handover.onAsked(asker);
-    const kept = [...slots.keys(), ...mover?.withheld ?? []];
+    const kept = [...activators.keys(), ...mover?.withheld ?? []];
     const busy = kept.filter((key) => !owners.isOwn(key)).slice(0, MAX_BUSY_KEYS);
     const hasMore = busy.length === MAX_BUSY_KEYS || mover?.moving !== undefined;
     return { owners: owners.current.map(({ nodeId }) => nodeId), busy, hasMore };

@@ -1,9 +1,10 @@
 /**
- * Starts and stops a _host_, the part of a node that runs the entities of one class. A host opens
+ * Starts and stops the `EntityHost` that runs the entities of one class on this node. A host opens
  * the storage, takes its share of the keys, hands them over, and closes.
  *
- * A node announces its host only when the storage is open, so a node that cannot reach it gets no keys.
- * A host that alone loses its storage ends, and the node begins again by opening it.
+ * A node announces its host only when the storage is open, so a node that cannot reach it gets no
+ * keys. If a host loses its storage while other hosts still reach it, the host ends so that they
+ * take its keys, and the node tries to open the storage again.
  *
  * @module
  */

@@ -1,16 +1,16 @@
 /**
- * A _slot_ stands for one key of an entity class on the node that owns the key. It queues the calls
- * for that key, wakes the entity from the storage, and keeps its instance while it is awake.
+ * Queues the calls for one entity on the node that owns its key, and loads the entity from the
+ * storage when a call needs it. This _activator_ outlives the entity's instances: when one ends,
+ * the calls that still wait go to the next.
  *
- * Before a call reaches the instance, the slot checks that the storage still has the instance's
- * revision. The check begins after the call has arrived, and one check covers all waiting calls. So
- * an instance that was replaced on another node ends before it runs them, and the calls go to a new
- * instance with the stored state.
+ * Before a call reaches the instance, the activator checks that the storage still has the
+ * instance's revision. The check begins after the call has arrived, and one check covers all
+ * waiting calls. For example, this node freezes with revision 4 in memory, and another node takes
+ * the key and stores revision 5. After the thaw, the check fails and the old instance ends before
+ * it runs a call. The calls go to a new instance with the stored state.
  *
- * The instance is the slot's `cell`. It _retires_ when its key moves or its class is declared
- * again: it finishes its running call, and its streams and read-only calls get a _grace_ period. A
- * _fence_ raises the stored revision, so that the next write of an instance in another cluster
- * fails.
+ * When the key moves or the class is declared again, the instance finishes its running call and
+ * ends. Its streams and read-only calls may go on for a while; see `grace.ts`.
  *
  * @module
  */
@@ -49,19 +49,23 @@ const CONFLICT_REMEDY =
  */
 const DISTRUST_MS = 10_000;
 
-/** A slot exists while its key has calls or an instance. A sleeping entity has none. */
+/**
+ * The activator of one key. It exists while the key has calls or an instance, so an entity that is
+ * only in the storage takes no memory.
+ */
 export class KeyActivator implements CellActivator, Runnable {
   readonly host: EntityHost;
   readonly key: string;
   readonly hasWork = false;
+  /** The current instance of the entity; `undefined` while it is not in memory. */
   cell: EntityCell | undefined = undefined;
   #waiting: Envelope[] = [];
   #isScheduled = false;
-  /** Whether the slot is waiting for the storage or for an instance to start. */
+  /** Whether the activator is waiting for the storage or for an instance to start. */
   #isPending = false;
   /** Whether the instance should end as soon as its running call has ended. */
   #isRetiring = false;
-  /** The instances that have only streams and read-only calls left. */
+  /** Former instances in their grace period, which have only streams and read-only calls left. */
   #graces: Map<EntityCell, Grace> | undefined = undefined;
   #settled: PromiseWithResolvers<void> | undefined = undefined;
 
@@ -114,6 +118,7 @@ export class KeyActivator implements CellActivator, Runnable {
     return cell.reads?.takes(envelope) === true && this.host.skipsMove(this.key, envelope);
   }
 
+  /** Called by the dispatcher. Starts or ends an instance, or delivers the waiting calls. */
   runTurn(): number {
     const { cell, host } = this;
     this.#isScheduled = false;
@@ -270,7 +275,11 @@ export class KeyActivator implements CellActivator, Runnable {
     }
   }
 
-  /** Whether a call that has lost a conflict is back. A fence for a reader would be wasted. */
+  /**
+   * Whether to raise the stored revision before the load, so that the next write of an instance in
+   * another cluster fails. That is done once, when a call that has lost a conflict with that
+   * instance is back. For any other call, such as a reader, it would be wasted.
+   */
   #takeFence(): boolean {
     const { keysToFence } = this.host;
     const lost = keysToFence.get(this.key);
@@ -346,7 +355,8 @@ export class KeyActivator implements CellActivator, Runnable {
   }
 
   /**
-   * Retires the instance once its call has ended. Its readers get a grace period and delay nobody.
+   * Ends a retiring instance once its running call has ended. Its streams and read-only calls get a
+   * grace period, so they do not delay the next instance.
    */
   #endWhenDone(cell: EntityCell): void {
     if (this.#waiting.some((one) => this.canPass(one))) return this.#confirm(cell);
@@ -424,7 +434,8 @@ function isBareCall(envelope: Envelope): boolean {
 /**
  * Whether an instance has running calls while another cluster keeps writing its record.
  *
- * A check would end its reads and delay its write, so calls that overlap would never get an answer.
+ * The check of the revision is then put off. It would end the instance's reads and delay its write,
+ * so calls that overlap would never get an answer.
  */
 function isRacing({ runner, backgroundWork }: EntityCell): boolean {
   return runner.runningCalls > runner.openStreams && backgroundWork?.isLeasedByReplica === true;

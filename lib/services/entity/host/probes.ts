@@ -31,7 +31,7 @@ function cycleAt(
   key: string,
   { probe, where }: { probe: Probe; where: unknown },
 ): Promise<Cycle> | undefined {
-  const cell = host.slots.get(key)?.cell;
+  const cell = host.activators.get(key)?.cell;
   if (cell === undefined) return where === HERE ? undefined : askFormerOwners(host, key, probe);
   // A read-only call does not wait for the running call, but it does wait for a start.
   const passes = host.definition.readOnly.includes(probe.method ?? "") && cell.state === "running";

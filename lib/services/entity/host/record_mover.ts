@@ -235,7 +235,7 @@ export class RecordMover {
   }
 
   #nextOwner(key: string): KnownHost | undefined {
-    const { owners, slots } = this.#host;
-    return owners.isOwn(key) || slots.has(key) ? undefined : owners.of(key);
+    const { owners, activators } = this.#host;
+    return owners.isOwn(key) || activators.has(key) ? undefined : owners.of(key);
   }
 }

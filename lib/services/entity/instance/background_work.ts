@@ -3,7 +3,7 @@
  * with its steps. Such work keeps the entity awake, and can store changes without going through the
  * mailbox.
  *
- * It stores them in a _turn_: a transaction on the entity's state, like the one that each call has.
+ * It stores them in a transaction on the entity's state, like the one that each call runs in.
  *
  * @module
  */
@@ -17,15 +17,17 @@ import { PROBE } from "../protocol.ts";
 import { waitsFor } from "./cyclic_call.ts";
 import type { EntityCell } from "./entity_cell.ts";
 
-/** What the slot of a key needs to know about such work. */
+/** What the runtime needs to know about an entity's background work. */
 export interface BackgroundWork {
   /** While this holds, the entity does not sleep and its key is not handed over. */
   readonly isBusy: boolean;
-  /** How many times `idleMs` the entity stays awake, since waking it would be costly. At least 1. */
+  /**
+   * How many times `idleMs` the entity stays awake, since waking it would be costly. At least 1.
+   */
   readonly idleFactor?: number;
-  /** Whether another cluster does this work now. */
+  /** Whether a replica (a node of another cluster on the same storage) does this work now. */
   readonly isLeasedByReplica?: boolean;
-  /** Whether another cluster does this work now, and can afford to be interrupted. */
+  /** Whether a replica does this work now, and can afford to be interrupted. */
   readonly mayFence?: boolean;
   /**
    * Ends the work for good, because the key moves or the node shuts down. It may be called again.
@@ -36,7 +38,7 @@ export interface BackgroundWork {
   /** Is called when the operator's holds have changed, and none of them covers this class. */
   onHoldLifted?(): void;
   /**
-   * Runs in the turn of `$delete`, and refuses it by throwing.
+   * Runs in the transaction of `$delete`, and refuses it by throwing.
    *
    * A sleeping entity is woken for this only if its record has the latest version of its class.
    */
@@ -62,9 +64,11 @@ export class BackgroundEnvelope extends Envelope {
 }
 
 /**
- * Fails each stream of an instance whose reader is an entity that the background work is waiting for.
+ * Breaks deadlocks between an instance's background work and the entities that read its streams.
+ * For example, an entity awaits a workflow run while a step of that run calls the entity.
  *
- * That entity is asked in the name of the stream, which fails only if it still waits for the stream.
+ * Such an entity gets a probe in the name of the stream. The stream fails only if the probe shows
+ * that the entity still waits for it.
  */
 export function breakCycles(
   cell: EntityCell,
@@ -94,7 +98,8 @@ export function breakCycles(
 }
 
 /**
- * Runs synchronous code as a turn of this very instance, as soon as no code of a call is running.
+ * Runs synchronous code as a transaction of this very instance, as soon as no code of a call is
+ * running.
  *
  * It does not go through the mailbox, so it also works while the key is being given up.
  *

@@ -2,8 +2,8 @@
  * Finds out whether a call has changed the state of an entity, without encoding the state.
  *
  * A snapshot lists every object of the state with its direct contents. The check after each call
- * compares these by identity, so it costs nothing for the length of texts, and allocates nothing for
- * objects and lists. The state stays plain data: there are no proxies in it.
+ * compares these by identity, so it costs nothing for the length of texts, and allocates nothing
+ * for objects and lists. The state stays plain data: there are no proxies in it.
  *
  * @module
  */
@@ -18,7 +18,9 @@ type Fields = Record<string, unknown>;
 
 /** A value of at most this size is compared faster than the clock is read. */
 const SMALL_SIZE = 16;
-/** The pause between optional comparisons, for each value in the state. A value takes about 10 ns. */
+/**
+ * The pause between optional comparisons, for each value in the state. A value takes about 10 ns.
+ */
 const PAUSE_MS = 0.000_5;
 
 /** The contents of a value at one moment. */

@@ -27,7 +27,7 @@ export function waitsFor(target: ActorOperations, message: Envelope): boolean {
   return waitingActors(message).some((actor) => actor.label === label);
 }
 
-/** One such call. */
+/** A call to an entity that may be waiting for the caller. */
 export class CyclicCall {
   readonly #target: ActorOperations;
   readonly #from: Envelope;

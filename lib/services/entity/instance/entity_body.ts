@@ -1,6 +1,7 @@
 /**
  * Connects the actor runtime with the user's object behind an entity. It runs the object's methods,
- * timers and hooks, each as a _turn_: one transaction on the entity's state.
+ * timers and hooks, each as one transaction on the entity's state: its changes are stored if it
+ * returns, and undone if it throws.
  *
  * @module
  */
@@ -30,16 +31,16 @@ import type { EntityCell } from "./entity_cell.ts";
 import { LateChanges } from "./late_changes.ts";
 import { lacking, withFields } from "./new_fields.ts";
 import { TimerCall, TimerRun } from "./timer_run.ts";
-import { Transactions, type TurnEnd } from "./transactions.ts";
+import { type TransactionEnd, Transactions } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 import { PROBE } from "../protocol.ts";
 
 const TIMER: Method = { name: "$timer", body: () => {}, form: "async" };
 const NOTHING: Method = { name: PROBE, body: () => {}, form: "plain" };
-const HOOK_END: TurnEnd = { succeeded: () => {} };
+const HOOK_END: TransactionEnd = { succeeded: () => {} };
 
 /** One instance of the user's class. */
-export class EntityBody implements ActorBody, TurnEnd {
+export class EntityBody implements ActorBody, TransactionEnd {
   readonly hooks: ActorHooks;
   readonly state: WorkingState;
   readonly transactions: Transactions;
@@ -48,7 +49,7 @@ export class EntityBody implements ActorBody, TurnEnd {
   readonly #cell: EntityCell;
   readonly #instance: ActorHooks & { onIdle?(): unknown };
   readonly #methods: ClassBody;
-  /** Stores what callbacks change in the state between two turns. */
+  /** Stores what callbacks change in the state between two transactions. */
   readonly #late: LateChanges;
   /** The message that keeps the next one waiting until it is answered. */
   #exclusive: Envelope | undefined = undefined;
@@ -121,7 +122,7 @@ export class EntityBody implements ActorBody, TurnEnd {
     }
     this.#exclusive = envelope;
     if (envelope instanceof TimerCall) return this.#runTimer(envelope);
-    const result = this.#turn(envelope, () => this.#methods.run(method, envelope), this);
+    const result = this.#transact(envelope, () => this.#methods.run(method, envelope), this);
     if (!(result instanceof Promise)) return this.#opened(result, envelope);
     return result.then((value) => this.#opened(value, envelope), (error) => {
       this.#cell.onCallFailed(envelope, error);
@@ -172,11 +173,11 @@ export class EntityBody implements ActorBody, TurnEnd {
     if (timer === undefined) return undefined;
     const run = new TimerRun(this.#cell, this.state, timer);
     const method = () => this.#methods.run(this.#methods.lookup(call), call);
-    return this.#turn(call, () => run.begin(ownedSince)?.then(method) ?? method(), run);
+    return this.#transact(call, () => run.begin(ownedSince)?.then(method) ?? method(), run);
   }
 
-  #turn(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
-    this.#late.beforeTurn();
+  #transact(envelope: Envelope, body: () => unknown, end: TransactionEnd): unknown {
+    this.#late.beforeTransaction();
     const cell = this.#cell;
     if (cell.host.definition.maxCallMs === Infinity) {
       return this.transactions.run(envelope, body, end);
@@ -212,7 +213,8 @@ export class EntityBody implements ActorBody, TurnEnd {
     const missing = fields === undefined ? undefined : state.missing;
     let { value } = state;
     if (storedVersion < version) {
-      // Not a turn: a message that `migrate` sends must not store the old shape as the new version.
+      // Not a transaction: a message that `migrate` sends must not store the old shape as the new
+      // version.
       value = await this.#migrate(storedVersion);
       if (value === undefined && state.value !== undefined) {
         state.undo();
@@ -264,7 +266,8 @@ export class EntityBody implements ActorBody, TurnEnd {
     } finally {
       await this.#hook(this.#instance.onStop, reason);
       if (this.state.isDeleting) this.state.undo(); // from here on, a change is a late one
-      if (!writer.isSettled) await writer.after(() => {}).catch(() => {}); // the slot logs a failure
+      // The activator logs a failed write.
+      if (!writer.isSettled) await writer.after(() => {}).catch(() => {});
     }
   }
 
@@ -273,6 +276,6 @@ export class EntityBody implements ActorBody, TurnEnd {
     const { writer, runner } = this.#cell;
     const body = () => hook.apply(this.#instance, args);
     if (!writer.isOpen) return body(); // the hook can still release what the instance holds
-    return this.#turn(currentEnvelope() ?? runner.hookEnvelope, body, HOOK_END);
+    return this.#transact(currentEnvelope() ?? runner.hookEnvelope, body, HOOK_END);
   }
 }

@@ -1,10 +1,11 @@
 /**
- * An entity (a durable actor with a key) while it is awake. It is the cell of an anonymous actor,
- * extended with the entity's stored state and the writer of its record. Its messages come through
- * the `KeyActivator` of its key, which outlives it.
+ * One instance of an entity (a durable actor with a key) while it is in memory. It extends
+ * `ActorCell`, which has an actor's id, mailbox and lifecycle, with the entity's stored state and
+ * the writer of its record.
  *
- * A _cell_ is the runtime's side of an actor: its id, mailbox and lifecycle. _Side work_ is what
- * the entity does in the background between its calls, as a workflow run does with its steps.
+ * Messages do not go straight to the mailbox. They come through the `KeyActivator` of the key,
+ * which checks that the instance is still current, and which outlives it. So the calls that an
+ * ending instance has not begun go to the next one.
  *
  * @module
  */
@@ -45,22 +46,30 @@ export interface InstanceHost {
   readonly codec: RecordCodec;
   readonly owners: KnownHosts;
   readonly locks: WriteLocks;
-  /** For each key, the method whose next call interrupts the other writer. Emptied each second. */
+  /**
+   * For each key, the method whose next call interrupts a writer in another cluster. Emptied each
+   * second.
+   */
   readonly keysToFence: Map<string, string | undefined>;
   /** Whether the node shuts down, or has disposed of the class. */
   readonly isLeaving: boolean;
-  /** Whether a hold keeps the timers of the class from running. */
+  /** Whether an operator's hold keeps the timers of the class from running. */
   readonly isHeld: boolean;
   /** Waits for the background work that has outlived its instances, when the host leaves. */
   finishBackgroundWork: (() => Promise<void>) | undefined;
   /** Is told each key whose record is deleted or replaced by an import. */
   onRecordGone: ((key: string) => void) | undefined;
   warn(message: string, fields: LogFields): void;
-  /** For what a correct class may do too. Repeats have the level `debug`, until it is declared again. */
+  /**
+   * Warns of something that a correct class may do too. Repeats of the message have the level
+   * `debug`, until the class is declared again.
+   */
   warnOnce(message: string, fields: LogFields): void;
 }
 
-/** What a cell tells the slot of its key. */
+/**
+ * The `KeyActivator` as a cell sees it: the queue of the key's calls, which starts its instances.
+ */
 export interface CellActivator {
   readonly host: InstanceHost;
   readonly key: string;
@@ -86,10 +95,10 @@ export class EntityCell extends ActorCell {
   readonly key: string;
   readonly writer: RecordWriter;
   readonly collections: InstanceCollections = new InstanceCollections(this);
-  /** Whether it is made for one operation, without the stored state and without hooks. */
+  /** Whether the instance is made for one operation, without the stored state and without hooks. */
   readonly isBare: boolean;
   readonly reads: ReadOnlyCalls | undefined;
-  readonly #slot: CellActivator;
+  readonly #activator: CellActivator;
   #scope: InstanceContext | undefined = undefined;
   #body: EntityBody | undefined = undefined;
   #backgroundWork: BackgroundWork | undefined = undefined;
@@ -98,7 +107,7 @@ export class EntityCell extends ActorCell {
   #hasMoved = false;
 
   constructor(
-    slot: CellActivator,
+    activator: CellActivator,
     { actorId, makeBody, options, revision, isBare }: {
       actorId: ActorId;
       makeBody: () => EntityBody;
@@ -107,11 +116,11 @@ export class EntityCell extends ActorCell {
       isBare: boolean;
     },
   ) {
-    const { host, key } = slot;
+    const { host, key } = activator;
     const { storage, services: { node }, definition: { name, staleReadMs, readOnly } } = host;
     super(node, actorId, makeBody, options);
     enableGates();
-    this.#slot = slot;
+    this.#activator = activator;
     this.host = host;
     this.key = key;
     this.isBare = isBare;
@@ -140,12 +149,12 @@ export class EntityCell extends ActorCell {
       onStored: (content, revision, changes) => {
         if (loaded === undefined) forgetInitialState(this);
         this.collections.remember(changes);
-        this.#slot.onStored(content, revision);
+        this.#activator.onStored(content, revision);
         this.collections.notifyFollowers(changes);
       },
       delete: () => {
         this.collections.notifyReset();
-        this.writer.delete(() => this.#slot.onDeleted());
+        this.writer.delete(() => this.#activator.onDeleted());
         void this.stop("stopped");
       },
     };
@@ -160,7 +169,7 @@ export class EntityCell extends ActorCell {
     return this.#body;
   }
 
-  /** Whether it stops because it was not used. */
+  /** Whether the instance stops because it was not used. */
   get isIdling(): boolean {
     return this.#isIdling;
   }
@@ -170,7 +179,7 @@ export class EntityCell extends ActorCell {
     return this.#hasMoved;
   }
 
-  /** What the instance does beside its calls. */
+  /** What the instance does between its calls, as a workflow run does with its steps. */
   get backgroundWork(): BackgroundWork | undefined {
     return this.#backgroundWork;
   }
@@ -207,13 +216,16 @@ export class EntityCell extends ActorCell {
     return [...this.reads?.queue.drain() ?? [], ...super.takeQueued()];
   }
 
-  /** True only for the running turn, so a stream or a callback can call its entity without a cycle. */
+  /**
+   * True only for the running transaction, so a stream or a callback can call its entity without a
+   * cycle.
+   */
   override isHandling(serial: number): boolean {
     return this.body?.transactions.running?.serial === serial;
   }
 
   override post(envelope: Envelope): PulsingRuntimeError | undefined {
-    return this.writer.isOpen ? this.#slot.post(envelope) : this.#refuse(envelope);
+    return this.writer.isOpen ? this.#activator.post(envelope) : this.#refuse(envelope);
   }
 
   /** Takes a message that arrived before the storage last confirmed this instance. */
@@ -232,7 +244,7 @@ export class EntityCell extends ActorCell {
     if (this.isBare || this.#backgroundWork?.mayFence) {
       this.host.keysToFence.set(this.key, envelope.method);
     }
-    this.#slot.turnAway([envelope, ...this.takeQueued()], error);
+    this.#activator.turnAway([envelope, ...this.takeQueued()], error);
   }
 
   /** Keeps the instance awake, and its key on this node, while some work is busy. */
@@ -248,10 +260,12 @@ export class EntityCell extends ActorCell {
 
   /** Stops the instance now if it is idle, without waiting for `idleMs`. */
   sleepIfIdle(): void {
-    if (this.writer.isOpen && this.#slot.isIdle) this.sleep();
+    if (this.writer.isOpen && this.#activator.isIdle) this.sleep();
   }
 
-  /** Ends each `follow`, so that its reader goes to the next owner. Side work finishes first. */
+  /**
+   * Ends each `follow`, so that its reader goes to the next owner. Background work finishes first.
+   */
   onMoved(): void {
     const finishing = this.#backgroundWork?.finish();
     if (finishing === undefined) {
@@ -281,11 +295,11 @@ export class EntityCell extends ActorCell {
     this.body?.releaseAnswered();
     super.wake();
     this.reads?.wake();
-    this.#slot.onProgress(this);
+    this.#activator.onProgress(this);
   }
 
   override enter(state: "restarting" | "stopping"): void {
-    this.#slot.requeue(this.takeQueued());
+    this.#activator.requeue(this.takeQueued());
     super.enter(state);
     if (!this.writer.isOpen && this.reads?.running) this.reads.failRunning(this.stoppedError());
     this.collections.notifyFollowers();
@@ -298,9 +312,9 @@ export class EntityCell extends ActorCell {
 
   override end(cause?: Error): void {
     this.writer.close();
-    this.#slot.requeue(this.takeQueued());
+    this.#activator.requeue(this.takeQueued());
     super.end(cause);
-    this.#slot.onEnd(this);
+    this.#activator.onEnd(this);
   }
 
   #refuse(envelope: Envelope): PulsingRuntimeError {
@@ -309,15 +323,18 @@ export class EntityCell extends ActorCell {
     return error;
   }
 
-  /** A method of the user is never repeated: it may have had effects before its write was refused. */
+  /**
+   * A method of the user is never repeated: it may have had effects before its write was refused.
+   */
   #isRepeatedAfter(error: unknown): error is PulsingRuntimeError {
     return this.host.definition.isWorkflow && isOwnConflict(error, this.label);
   }
 
   #fail(error: Error): void {
-    this.#slot.onFailure(error);
+    this.#activator.onFailure(error);
     if (this.state !== "running") return; // the hook that waits for the write gets the error
-    // A call that may be repeated ends by itself, since only its turn knows whether it was stored.
+    // A call that may be repeated ends by itself, since only its transaction knows whether it was
+    // stored.
     if (!this.#isRepeatedAfter(error)) this.runner.failCalls(error);
     void this.stop("failed");
   }

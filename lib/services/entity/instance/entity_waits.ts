@@ -1,15 +1,16 @@
 /**
  * Detects deadlocks between entities that wait for each other in calls that began independently.
+ * For example, A handles one client's call and awaits B, while B handles another client's call and
+ * awaits A.
  *
- * No call chain shows such a cycle, so this is edge chasing. An entity that has awaited another one
- * for a while sends a probe after its call. Each receiver passes it on to those that it waits for,
- * without a turn. If it comes back to its origin, that call is cancelled with `"call-cycle"`.
+ * No call chain shows such a cycle, so this uses edge chasing. An entity that has awaited another
+ * one for a while sends a probe after its call. The probe bypasses the mailbox, and each receiver
+ * passes it on to the entities that it waits for. If it comes back to its origin, that call is
+ * cancelled with `"call-cycle"`.
  *
  * Only one call of a cycle fails: among those that have not begun, the one whose sender has the
- * greatest key. So a probe is dropped at a waiting call whose sender has a greater key than its origin.
- *
- * A _turn_ is the call, timer or hook that an entity runs now, and an _ask_ is a call that expects
- * an answer.
+ * greatest key. So a probe is dropped at a waiting call whose sender has a greater key than the
+ * probe's origin. In the example, only B's call fails.
  *
  * @module
  */
@@ -33,16 +34,19 @@ export const PROBE_MS = 5_000;
 /** The argument of {@link PROBE}. */
 export interface Probe {
   readonly id: string;
-  /** The class and key of the entity that began it. */
+  /** The class and key of the entity that sent the probe first. */
   readonly origin: string;
-  /** This and the next fields describe the call that the probe follows, and the turn that made it. */
+  /**
+   * This and the next fields describe the call that the probe follows, and the transaction that
+   * made it.
+   */
   readonly method: string | undefined;
   readonly sender: string;
   readonly actorId: string;
   readonly serial: number;
 }
 
-/** An ask to another entity that has no answer yet. */
+/** A call to another entity that expects an answer, and has none yet. */
 interface OpenAsk {
   readonly target: EntityTarget;
   readonly method: string | undefined;
@@ -69,7 +73,10 @@ export class EntityWaits {
     this.#cell = cell;
   }
 
-  /** Makes an ask of the running turn, and returns the promise for the caller. */
+  /**
+   * Sends and tracks an ask that the running transaction (a call, timer or hook) makes. Returns the
+   * promise for the caller.
+   */
   ask(
     { target, method, from }: Pick<OpenAsk, "target" | "method" | "from">,
     options: Parameters<ActorOperations["ask"]>[2],
@@ -103,10 +110,11 @@ export class EntityWaits {
     }
   }
 
-  /** Passes a probe on to all entities that the running turn waits for. */
+  /** Passes a probe on to all entities that the running transaction waits for. */
   async receive(probe: Probe): Promise<Cycle> {
     const { id, origin, sender, actorId, serial } = probe;
-    // Whether the running turn is the call that the probe follows, or one that this call waits for.
+    // Whether the running transaction is the call that the probe follows, or one that this call
+    // waits for.
     const hasBegun = waitingActors(this.#cell.body?.transactions.running)
       .some((waiting) => waiting.actorId === actorId && waiting.serial === serial);
     if (hasBegun ? sender === origin : sender > origin) return undefined;
@@ -132,13 +140,16 @@ export class EntityWaits {
     ask.cycle.abort(error);
   }
 
-  /** Sends a probe after an ask. A cycle counts only if the ask is still open when the answer comes. */
+  /**
+   * Sends a probe after an ask. A cycle counts only if the ask is still open when the answer comes.
+   */
   async #follow(ask: OpenAsk, head: Pick<Probe, "id" | "origin">): Promise<Cycle> {
     const { target, method, from: { serial } } = ask;
     const { actorId, label, host: { services } } = this.#cell;
     const probe: Probe = { ...head, method, sender: this.#identity, actorId, serial };
     const options = { timeoutMs: PROBE_MS, signal: services.ended };
-    // The sender has the cell, which selects the actor system, but is no call that anyone waits for.
+    // The sender has the cell, which selects the actor system, but is no call that anyone waits
+    // for.
     const sender = new Envelope(undefined, undefined);
     sender.cell = this.#cell;
     const send = () => withoutGate(() => target.ask(PROBE, [probe], options));
@@ -147,8 +158,8 @@ export class EntityWaits {
   }
 
   #isBlocking(ask: OpenAsk): boolean {
-    const isOfTurn = ask.from === this.#cell.body?.transactions.running;
-    return isOfTurn && ask.reply.isAwaited && this.#asks.has(ask);
+    const isOfTransaction = ask.from === this.#cell.body?.transactions.running;
+    return isOfTransaction && ask.reply.isAwaited && this.#asks.has(ask);
   }
 
   get #identity(): string {

@@ -60,10 +60,10 @@ export class Gate implements OutputGate {
     const send = (given: typeof options) =>
       this.pass(payload, (copy) => (back ?? target).ask(method, copy, given, onRefused));
     if (back === undefined) {
-      const isOfTurn = from !== undefined && from === this.#cell.body?.transactions.running;
+      const isOfTransaction = from !== undefined && from === this.#cell.body?.transactions.running;
       if (!(target instanceof EntityTarget)) return send(options);
       if (from instanceof BackgroundEnvelope) return from.track({ target, method }, send(options));
-      if (!isOfTurn) return send(options);
+      if (!isOfTransaction) return send(options);
       return this.#cell.entity.waits.ask({ target, method, from }, options, send);
     }
     const reply = send(options);

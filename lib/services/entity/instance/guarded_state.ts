@@ -46,7 +46,9 @@ export function deepFreeze(value: unknown): unknown {
   return value;
 }
 
-/** @throws {TypeError} Always. It is logged too, since libraries swallow the errors of callbacks. */
+/**
+ * @throws {TypeError} Always. It is logged too, since libraries swallow the errors of callbacks.
+ */
 export function refuseChange(): never {
   throw loggedRefusal(currentEnvelope()?.cell?.entity);
 }

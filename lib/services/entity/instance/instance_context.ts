@@ -2,8 +2,8 @@
  * The part of `context()` that only an entity has: its key, its stored timers, `save` and `delete`.
  * It also has the output gate, which delays the entity's messages until its changes are stored.
  *
- * Timers, `save` and `delete` work only in a _turn_: the call, timer or hook that the entity runs
- * now, whose changes are stored or undone together.
+ * Timers, `save` and `delete` work only in the call, timer or hook that the entity is running. Each
+ * of these is a transaction, whose changes are stored or undone together.
  *
  * @module
  */
@@ -133,7 +133,10 @@ export class InstanceContext implements EntityScope {
     if (timer.cron !== undefined) warnOfAwsCron(timer.cron, this.#cell.host);
   }
 
-  /** Sets a cron timer once its library has loaded. The turn waits for that, even without an await. */
+  /**
+   * Sets a cron timer once its library has loaded. The transaction waits for that, even without an
+   * await.
+   */
   #setAfter(loading: Promise<unknown>, call: TimedCall, schedule: Schedule): Promise<void> {
     this.#loading ??= new Map();
     const waiting = this.#loading;
@@ -166,7 +169,7 @@ export class InstanceContext implements EntityScope {
     return this.#cell.collections.create(kind);
   }
 
-  /** The state, if the running code belongs to the turn that may change it. */
+  /** The state, if the running code belongs to the transaction that may change it. */
   get ownState(): WorkingState | undefined {
     const { body } = this.#cell;
     const running = body?.transactions.running;

@@ -1,12 +1,12 @@
 /**
  * Stores what callbacks change in an entity's state outside of any call, or warns that it cannot.
+ * An example is a `setTimeout` callback that changes `this.state` after its method has returned.
  *
  * Comparing the state costs too much to do it all the time. So it is compared after such code has
  * used `this.state`, and when the instance stops. A callback may also change the state through a
- * reference that it has saved. To store that, the state is compared before each turn too, unless it
- * is large and has just been compared. No warning is logged if such a change is lost.
- *
- * A _turn_ is one call, timer or hook of the entity, whose changes are stored or undone together.
+ * reference that it has saved. To store that, the state is compared before each transaction (a
+ * call, timer or hook) too, unless it is large and has just been compared. No warning is logged if
+ * such a change is lost.
  *
  * @module
  */
@@ -28,10 +28,13 @@ export class LateChanges {
   readonly #cell: EntityCell;
   readonly #state: WorkingState;
   readonly #transactions: Transactions;
-  /** Whether code outside of the running turn has used `this.state` since the last comparison. */
+  /**
+   * Whether code outside of the running transaction has used `this.state` since the last
+   * comparison.
+   */
   #isUsedOutside = false;
-  /** Whether the running turn has used `this.state`. */
-  #isUsedByTurn = false;
+  /** Whether the running transaction has used `this.state`. */
+  #isUsedByTransaction = false;
   #isScheduled = false;
   /** Set by the first change through a saved reference, so that no later comparison is skipped. */
   #alwaysCompares = false;
@@ -44,9 +47,11 @@ export class LateChanges {
     transactions.onUndo = (envelope) => this.#onUndo(envelope);
   }
 
-  /** Stores the late changes before a turn begins, so that its failure does not undo them. */
-  beforeTurn(): void {
-    this.#isUsedByTurn = false;
+  /**
+   * Stores the late changes before a transaction begins, so that its failure does not undo them.
+   */
+  beforeTransaction(): void {
+    this.#isUsedByTransaction = false;
     if (this.#isUsedOutside) return this.store();
     const { writer, node } = this.#cell;
     const { committed, snapshot } = this.#state;
@@ -56,7 +61,10 @@ export class LateChanges {
     if (this.#state.committed.state !== committed.state) this.#alwaysCompares = true;
   }
 
-  /** Stores the late changes now. During a turn it does nothing, since they are stored with that. */
+  /**
+   * Stores the late changes now. During a transaction this does nothing, since the transaction will
+   * store them.
+   */
   store(): void {
     const { writer, entity } = this.#cell;
     if (writer.isOpen && this.#transactions.running !== undefined) return;
@@ -74,7 +82,7 @@ export class LateChanges {
   #onUse(): void {
     const { running } = this.#transactions;
     if (running !== undefined && running === currentEnvelope()) {
-      this.#isUsedByTurn = true;
+      this.#isUsedByTransaction = true;
       return;
     }
     this.#isUsedOutside = true;
@@ -97,7 +105,7 @@ export class LateChanges {
     if (changes === undefined && snapshot.surelyMatches(value)) return;
     const { host, label: actor } = this.#cell;
     // If the call has used the state too, the callback may only have read it.
-    if (this.#isUsedByTurn) host.warnOnce(MAYBE_UNDONE, { actor, method });
+    if (this.#isUsedByTransaction) host.warnOnce(MAYBE_UNDONE, { actor, method });
     else host.warn(UNDONE, { actor, method });
   }
 }

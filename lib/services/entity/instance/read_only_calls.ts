@@ -13,9 +13,12 @@ import { PROBE } from "../protocol.ts";
 import { withinLimit } from "./call_limit.ts";
 import type { EntityCell } from "./entity_cell.ts";
 
-/** Takes turns of its own at the dispatcher. Only a class with the option `readOnly` has one. */
+/**
+ * Runs the read-only calls of one instance. The dispatcher schedules it apart from the mailbox.
+ * Only a class with the option `readOnly` has one.
+ */
 export class ReadOnlyCalls implements Runnable {
-  readonly queue: Mailbox = new Mailbox(Infinity, 0); // the slot has the bound
+  readonly queue: Mailbox = new Mailbox(Infinity, 0); // the activator enforces the limit
   readonly #cell: EntityCell;
   readonly #methods: readonly unknown[];
   /** The calls that wait for something, and how to fail them. */
@@ -70,7 +73,7 @@ export class ReadOnlyCalls implements Runnable {
     return handled;
   }
 
-  /** Runs the code of a call. It is not a turn, so no other call waits for it. */
+  /** Runs the code of a call. It is not a transaction, so no other call waits for it. */
   run(envelope: Envelope, body: () => unknown): unknown {
     const cell = this.#cell;
     const isLimited = cell.host.definition.maxCallMs < Infinity;

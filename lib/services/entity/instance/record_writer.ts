@@ -2,8 +2,8 @@
  * Reads and writes the stored record of one awake entity. This is where it is enforced that only
  * one instance in the cluster writes to a key.
  *
- * The revision of the record is the fence. Each write names the revision that the instance has loaded
- * or last written:
+ * The revision of the record is the fence. Each write names the revision that the instance has
+ * loaded or last written:
  *
  * ```text
  * A loads revision 4, then freezes and is declared dead
@@ -144,7 +144,8 @@ export class RecordWriter {
    * Reads items after the earlier writes and before the later ones.
    *
    * Rejects as `confirm` does, since the items may have been those of another instance. Immutable
-   * items are valid at any later revision, so they can be read while another instance keeps writing.
+   * items are valid at any later revision, so they can be read while another instance keeps
+   * writing.
    *
    * @param isCovered Is asked at the end of a read that did not need the storage: whether the check
    * or the write of the reader's call stands in for a check of the read.
@@ -171,7 +172,8 @@ export class RecordWriter {
    * Checks that no other instance has stored.
    *
    * @returns `undefined` if that is certain already.
-   * @throws {PulsingRuntimeError} Kind `"not-owner"`, or the error of the storage. It may also reject.
+   * @throws {PulsingRuntimeError} Kind `"not-owner"`, or the error of the storage. It may also
+   * reject.
    */
   confirm(): Promise<unknown> | undefined {
     this.#nextWrite = undefined; // or this check could fail a later call whose write is stored

@@ -18,12 +18,15 @@ import {
   type StoredTimer,
 } from "../timer_schedule.ts";
 import type { EntityCell } from "./entity_cell.ts";
-import type { TurnEnd } from "./transactions.ts";
+import type { TransactionEnd } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 
 /** Asks an entity to run its earliest timer, if that is due and no operator's hold is in force. */
 export class TimerCall extends LocalAsk {
-  /** When the owners last changed. A timer that was due before may have killed its process. */
+  /**
+   * When the owners of keys last changed. A timer that was due before that may have crashed the
+   * former owner.
+   */
   readonly ownedSince: number;
   /** Set when the call is about to run. */
   timer: StoredTimer | undefined = undefined;
@@ -53,7 +56,7 @@ export class TimerCall extends LocalAsk {
 }
 
 /** What happens to a timer before and after its method. */
-export class TimerRun implements TurnEnd {
+export class TimerRun implements TransactionEnd {
   readonly #cell: EntityCell;
   readonly #state: WorkingState;
   readonly #due: StoredTimer;

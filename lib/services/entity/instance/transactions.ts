@@ -1,9 +1,11 @@
 /**
- * Runs a call or a hook of an entity as one transaction, a _turn_. Its changes are stored or undone
- * before it ends.
+ * Runs a call, timer or hook of an entity as one transaction on the entity's state. If the code
+ * returns, its changes are committed. If it throws, what it has not committed yet is undone. Either
+ * way, the caller gets the outcome only when all commits so far are stored.
  *
- * The `writer` stores the commits in order. It is _settled_ when no write or check is pending, and
- * its `confirm` checks that no other instance of the entity has stored meanwhile.
+ * Code that has awaited something may have been overtaken by another instance of the entity, on
+ * another node. So even if it has nothing to write, the stored revision is checked before it
+ * answers.
  *
  * @module
  */
@@ -13,9 +15,9 @@ import { isThenable } from "../../../actors/actor/classes/methods.ts";
 import { isCheckedRead, type RecordWriter } from "./record_writer.ts";
 import type { WorkingState } from "./working_state.ts";
 
-/** What happens at the end of a turn, before its commit. */
-export interface TurnEnd {
-  /** Converts the result. If this throws, the turn has failed. */
+/** What happens at the end of a transaction, before its commit. */
+export interface TransactionEnd {
+  /** Converts the result. If this throws, the transaction has failed. */
   succeeded(result: unknown, envelope: Envelope): unknown;
   /** Removes references to the state from an error. */
   detach?(error: unknown): void;
@@ -27,12 +29,16 @@ export interface TurnEnd {
 export class Transactions {
   /** The message whose code may change the state. Cleared when that code has returned. */
   running: Envelope | undefined = undefined;
-  /** Called before a turn is undone. */
+  /** Called before a transaction is undone. */
   onUndo: ((envelope: Envelope) => void) | undefined = undefined;
-  /** Work of the runtime that the running turn has begun and has to wait for. */
+  /** Work of the runtime that the running transaction has begun and has to wait for. */
   #included: Set<Promise<unknown>> | undefined = undefined;
   #free: PromiseWithResolvers<void> | undefined = undefined;
   readonly #state: WorkingState;
+  /**
+   * Stores the commits in order. `isSettled` says that no write or check is pending, and `confirm`
+   * checks that no other instance of the entity has stored meanwhile.
+   */
   readonly #writer: RecordWriter;
 
   constructor(state: WorkingState, writer: RecordWriter) {
@@ -40,8 +46,11 @@ export class Transactions {
     this.#writer = writer;
   }
 
-  /** Returns or throws as `body` does. That is synchronous if `body` is, and has changed nothing. */
-  run(envelope: Envelope, body: () => unknown, end: TurnEnd): unknown {
+  /**
+   * Runs `body` as a transaction, and returns or throws as it does. The outcome is synchronous if
+   * `body` is synchronous and no write is pending afterwards.
+   */
+  run(envelope: Envelope, body: () => unknown, end: TransactionEnd): unknown {
     this.running = envelope;
     let result: unknown;
     try {
@@ -60,13 +69,16 @@ export class Transactions {
     return this.#writer.isSettled ? result : this.#writer.after(() => result);
   }
 
-  /** Resolves when the code of the running turn has returned. */
+  /** Resolves when the code of the running transaction has returned. */
   whenFree(): Promise<void> {
     this.#free ??= Promise.withResolvers();
     return this.#free.promise;
   }
 
-  /** Makes the running turn wait for some work, and fail with it, if the turn's code returns first. */
+  /**
+   * Makes the running transaction wait for some work, and fail with it, if the transaction's code
+   * returns first.
+   */
   include(work: Promise<unknown>): void {
     this.#included ??= new Set();
     const included = this.#included;
@@ -75,7 +87,7 @@ export class Transactions {
     work.then(forget, forget);
   }
 
-  async #finishLater(envelope: Envelope, pending: unknown, end: TurnEnd): Promise<unknown> {
+  async #finishLater(envelope: Envelope, pending: unknown, end: TransactionEnd): Promise<unknown> {
     let isWriting = false;
     let isChecked = false;
     try {
@@ -107,7 +119,7 @@ export class Transactions {
     return this.#state.finish();
   }
 
-  #undo(envelope: Envelope, error: unknown, end: TurnEnd): boolean {
+  #undo(envelope: Envelope, error: unknown, end: TransactionEnd): boolean {
     this.#leave();
     end.detach?.(error);
     this.onUndo?.(envelope);

@@ -36,7 +36,9 @@ export interface StateStore {
   delete(): void;
 }
 
-/** Calls change the working state. A commit hands it to the writer, and streams see it once stored. */
+/**
+ * Calls change the working state. A commit hands it to the writer, and streams see it once stored.
+ */
 export class WorkingState {
   /**
    * The version of the state: the class's version, unless the record has been given a later one.
@@ -197,7 +199,9 @@ export class WorkingState {
     this.#readers.add(envelope);
   }
 
-  /** Calls a function whenever code other than a reader uses `state`, unless that is an accessor. */
+  /**
+   * Calls a function whenever code other than a reader uses `state`, unless that is an accessor.
+   */
   watch(onUse: () => void): void {
     this.#onUse = onUse;
     const field = Object.getOwnPropertyDescriptor(this.#instance, "state");

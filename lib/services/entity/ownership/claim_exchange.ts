@@ -1,9 +1,10 @@
 /**
  * Lets nodes ask each other which storage an entity class uses, so that a node with the wrong
- * storage does not serve the class. The answer is a _claim_; see `storage_claim.ts`.
+ * storage does not serve the class. The answer is a `StorageClaim`, which identifies a storage and
+ * says since when it is in use.
  *
- * A node remembers this for each class that it has hosted or called, also after the hosts are gone.
- * New hosts ask for it at the actor `system/entity-storages`.
+ * A node remembers the answer for each class that it has hosted or called, also after the hosts are
+ * gone. New hosts ask for it at the actor `system/entity-storages`.
  *
  * @module
  */

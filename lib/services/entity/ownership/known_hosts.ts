@@ -1,5 +1,5 @@
 /**
- * The _hosts_ of an entity class, the nodes that have declared it, as one node sees them in the
+ * Tracks which nodes host an entity class, that is, have declared it, as one node sees them in the
  * cluster's registry of names. Callers and hosts use this view to find the owner of a key, and to
  * check which releases the hosts run.
  *

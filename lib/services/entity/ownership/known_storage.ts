@@ -1,9 +1,10 @@
 /**
  * Keeps a node with a second, empty or copied storage from serving an entity class.
  *
- * Each node that hosts the class announces a _claim_, which identifies its storage. This file
- * remembers the highest-ranking claim that a node has heard, and selects the hosts that have that
- * storage. Only those get keys.
+ * Each node that hosts the class announces a `StorageClaim`, which identifies its storage. This
+ * file remembers the highest-ranking claim that a node has heard, and selects the hosts that have
+ * that storage. Only those get keys. For example, a node that joins with a new, empty SQLite file
+ * gets none. Otherwise the entities that move to it would seem to have lost their states.
  *
  * @module
  */
@@ -145,7 +146,9 @@ export class KnownStorage {
     }
   }
 
-  /** Asks the members that have not answered yet, such as those of a cluster that was joined late. */
+  /**
+   * Asks the members that have not answered yet, such as those of a cluster that was joined late.
+   */
   async askNewcomers(): Promise<void> {
     const { cluster } = this.#hosts.services;
     const informed = new Set(cluster.names.instances(CLAIMS_PATH).map(({ nodeId }) => nodeId));

@@ -2,8 +2,9 @@
  * Decides which node owns the key of an entity, by hashing the key with each node that hosts the
  * class.
  *
- * Nothing stored depends on the result. But nodes of one cluster must agree on it, so the hash is part
- * of the protocol. It runs twice for each call, which is too often for the MD5 that queues use.
+ * Nothing stored depends on the result. But nodes of one cluster must agree on it, so the hash is
+ * part of the protocol. It runs twice for each call, which is too often for the MD5 that queues
+ * use.
  *
  * @module
  */

@@ -3,7 +3,9 @@
  * different storages. Each of them announces a _claim_, which identifies its storage and says since
  * when it is in use.
  *
- * All nodes rank claims in the same order, so nodes that have heard the same claims agree.
+ * The storage that was used first wins, unless another one was adopted with the option
+ * `adoptStorage`. All nodes rank claims in this order, so nodes that have heard the same claims
+ * agree.
  *
  * @module
  */

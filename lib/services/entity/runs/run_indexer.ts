@@ -2,8 +2,9 @@
  * Answers `list` and `counts` of a workflow on a node that hosts it. It keeps the storage's index
  * of the runs up to date, and reads it. `run_search.ts` is the caller's side.
  *
- * The index is organized by _tenant_, the first part of a run's id if that is an array. A listing
- * is a generator that the caller advances with one call for each `yield`, so no call takes long.
+ * The index is organized by tenant, which is the first element of an id that is an array: `"acme"`
+ * in `["acme", "order-7"]`. A listing is a generator that the caller advances with one call for
+ * each `yield`, so no call takes long.
  *
  * @module
  */
@@ -24,7 +25,9 @@ import {
   tenantOf,
 } from "../storage/run_index.ts";
 
-/** After so many writes the index is updated at the next tick, so that no listing has much to do. */
+/**
+ * After so many writes the index is updated at the next tick, so that no listing has much to do.
+ */
 const MAX_UNINDEXED_WRITES = 256;
 /** After fewer writes, or a failure, it is updated this much later. */
 const MAX_DELAY_MS = 30_000;
@@ -39,7 +42,10 @@ type IndexHost = Pick<
   "services" | "definition" | "storage" | "codec" | "closed" | "warn"
 >;
 
-/** Each answer has all that any node has stored before the question. */
+/**
+ * Updates and queries the index of one workflow's runs. Each answer includes all that any node has
+ * stored before the query.
+ */
 export class RunIndexer {
   readonly #host: IndexHost;
   readonly #index: RunIndex;

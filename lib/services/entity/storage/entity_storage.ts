@@ -59,7 +59,9 @@ export interface DueEntity {
  * @category Storage backends
  */
 export interface StoredItem {
-  /** An index of a list, or a key of a map: any well-formed text of at most 1 024 bytes in UTF-8. */
+  /**
+   * An index of a list, or a key of a map: any well-formed text of at most 1 024 bytes in UTF-8.
+   */
   readonly key: number | string;
   /** Never empty. Neither the runtime nor the storage may change these bytes. */
   readonly bytes: Uint8Array;
@@ -128,8 +130,8 @@ export interface StoragePlace {
 /**
  * The records of one class, as one node reaches them. All nodes must see the same records.
  *
- * A key is well-formed text of at most 1 024 bytes in UTF-8. Calls may overlap. Each must end within
- * a bounded time, because the entity waits for it. An error reaches the entity's caller: a
+ * A key is well-formed text of at most 1 024 bytes in UTF-8. Calls may overlap. Each must end
+ * within a bounded time, because the entity waits for it. An error reaches the entity's caller: a
  * `PulsingError` as it is, any other as the cause of a `"storage-failed"`.
  *
  * State and timers need only the required methods. A feature whose method is missing fails with
@@ -213,8 +215,8 @@ export interface EntityStorage {
    * at any item, so no lock may be held between two pages.
    *
    * @param revision A revision of the record that the caller has loaded or stored.
-   * @param onRevision Saves the caller that check. Either never call it, or call it for each page with
-   * the revision that the record had in the snapshot of that page, or 0.
+   * @param onRevision Saves the caller that check. Either never call it, or call it for each page
+   * with the revision that the record had in the snapshot of that page, or 0.
    */
   readItems?(
     key: string,

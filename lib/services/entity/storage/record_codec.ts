@@ -7,8 +7,9 @@
  * the rest  { version, state, timers } in the codec of the wire; the state is encoded by itself
  * ```
  *
- * Nodes before 0.2.0 drop the fields that they do not know, and refuse any format but 1. So a record
- * has format 2 exactly if such a node would damage it: if it has `collections` or a cron timer.
+ * Nodes before 0.2.0 drop the fields that they do not know, and refuse any format but 1. So a
+ * record has format 2 exactly if such a node would damage it: if it has `collections` or a cron
+ * timer.
  *
  * @module
  */
@@ -128,7 +129,9 @@ export class RecordCodec {
     return { bytes, dueAt: earliest(timers)?.dueAt };
   }
 
-  /** @throws {PulsingRuntimeError} Kind `"storage-corrupt"`; `"not-decodable"` for a later format. */
+  /**
+   * @throws {PulsingRuntimeError} Kind `"storage-corrupt"`; `"not-decodable"` for a later format.
+   */
   fromRecord(stored: Uint8Array, actor: string): RecordContent {
     const { buffer, byteOffset, length } = stored;
     const body = new Uint8Array(buffer, byteOffset, length).subarray(HEAD_BYTES); // not a `Buffer`

@@ -1,9 +1,10 @@
 /**
  * The index in which SQLite and PostgreSQL find the runs of a workflow by state, tenant and age.
  *
- * A trigger in the database marks each key whose record is written. So no write is missed, whether it
- * comes from a call, an import or a node of version 0.2.0. Hosts move the marked records into the index
- * in batches, and always before they read it. Records from before the trigger are read once, by key.
+ * A trigger in the database marks each key whose record is written. So no write is missed, whether
+ * it comes from a call, an import or a node of version 0.2.0. Hosts move the marked records into
+ * the index in batches, and always before they read it. Records from before the trigger are read
+ * once, by key.
  *
  * @module
  */
@@ -26,7 +27,9 @@ export interface IndexedRun {
   readonly stored?: unknown;
 }
 
-/** A place in the order of runs: by the time of their start, and then by the UTF-8 of their keys. */
+/**
+ * A place in the order of runs: by the time of their start, and then by the UTF-8 of their keys.
+ */
 export type RunPosition = Pick<IndexedRun, "key" | "startedAt">;
 
 /** Asks for the newest runs. */
@@ -47,7 +50,9 @@ export type StateCounts = Record<string, number>;
 /** Reads a record; `undefined` if it is no run that has started. Never throws. */
 export type Summarize = (key: string, record: Uint8Array) => IndexedRun | undefined;
 
-/** The index of one workflow. A tenant is as {@link tenantOf} returns it, and `""` means all runs. */
+/**
+ * The index of one workflow. A tenant is as {@link tenantOf} returns it, and `""` means all runs.
+ */
 export interface RunIndex {
   /**
    * Indexes one page of the records that are missing or marked. It creates the tables if need be.
@@ -56,7 +61,9 @@ export interface RunIndex {
    * @returns `undefined` once the index has all that was stored before the first of these calls.
    */
   catchUp(summarize: Summarize, after: string): Promise<string | undefined>;
-  /** The newest runs of the tenant in `prefix`; with `dueBy`, those that have a timer until then. */
+  /**
+   * The newest runs of the tenant in `prefix`; with `dueBy`, those that have a timer until then.
+   */
   newest(query: RunQuery, dueBy?: number): Promise<readonly IndexedRun[]>;
   /** One page of the runs whose keys begin with `prefix` and come after `after`, by key. */
   within(prefix: string, after: string | undefined): Promise<readonly IndexedRun[]>;
@@ -68,7 +75,9 @@ export interface IndexingStorage extends EntityStorage {
   readonly runIndex?: RunIndex;
 }
 
-/** The JSON of an array key or prefix up to the end of its first part: `["acme"`. Otherwise `""`. */
+/**
+ * The JSON of an array key or prefix up to the end of its first part: `["acme"`. Otherwise `""`.
+ */
 export function tenantOf(text: string): string {
   return /^\["(?:[^"\\]|\\.)*"/.exec(text)?.[0] ?? "";
 }

@@ -1,14 +1,15 @@
 /**
- * The code that an entity's `storedList` and `storedMap` fields share: the field's name, its _head_
- * (the entry in the entity's record that identifies the collection), and reading and changing its
- * items.
+ * Reads and changes the items of one `storedList` or `storedMap` field of an entity. This is the
+ * code that lists and maps share. The items are stored apart from the entity's record, which has
+ * only a _head_ for each collection: its name, its id and, for a list, its range of indexes.
  *
  * Calls, hooks and their callbacks see their changes on top of what is committed. Streams and
  * read-only calls see what is stored, and cannot change it.
  *
- * A read that needs the storage checks that the instance was not replaced. One that is answered from
- * memory is as fresh as the state, so in a call the checks and the write of that call cover it. A
- * stream or a late callback may run at any time after the last check, so its reads check anyway.
+ * A read that needs the storage checks that no other instance of the entity has replaced this one.
+ * A read from memory is as fresh as the state, so during a call it needs no check beyond the call's
+ * own checks and write. A stream or a late callback may run at any time after the last check, so
+ * its reads check anyway.
  *
  * @module
  */
@@ -64,7 +65,8 @@ export class CollectionField {
   /**
    * Takes the name of the field that holds it, once the constructor has returned.
    *
-   * @throws {TypeError | PulsingRuntimeError} It is in no field, or the record has another kind there.
+   * @throws {TypeError | PulsingRuntimeError} It is in no field, or the record has another kind
+   * there.
    */
   bind(names: readonly string[], stored: readonly CollectionHead[] | undefined): void {
     const [name] = names;
@@ -83,7 +85,9 @@ export class CollectionField {
     );
   }
 
-  /** Refuses assignments to the field, since whatever replaced the collection would not be stored. */
+  /**
+   * Refuses assignments to the field, since whatever replaced the collection would not be stored.
+   */
   lockField(instance: object, collection: object): void {
     const remedy = this.#kind === "list" ? "deleteBefore(length)" : "clear()";
     const set = () => {
@@ -99,7 +103,9 @@ export class CollectionField {
     return this.#headIn((this.#seesChanges ? this.#state : this.#state.stored).collections);
   }
 
-  /** The head for a change, with a new id before the first one. Throws if the code may not change. */
+  /**
+   * The head for a change, with a new id before the first one. Throws if the code may not change.
+   */
   headToChange(): CollectionHead {
     const state = this.#state;
     const { host: { storage }, node: { random }, entity } = this.#cell;
@@ -129,8 +135,8 @@ export class CollectionField {
   /**
    * Reads items between two writes.
    *
-   * @param plan For the running call it runs at once, so that the read does not show the changes that
-   * follow it. After a move it may run again.
+   * @param plan For the running call it runs at once, so that the read does not show the changes
+   * that follow it. After a move it may run again.
    */
   read<R>(plan: ReadPlan<R>): Promise<R> {
     const envelope = currentEnvelope();
@@ -168,8 +174,9 @@ export class CollectionField {
   }
 
   /**
-   * Resolves with the items of the next write that changes the head or the state, or without any when
-   * {@link checkFollowing} fails. Waking for other writes would cost a workflow a tenth of its speed.
+   * Resolves with the items of the next write that changes the head or the state, or without any
+   * when {@link checkFollowing} fails. Waking for other writes would cost a workflow a tenth of its
+   * speed.
    */
   async nextWrite(): Promise<PendingItems> {
     const { promise, resolve } = Promise.withResolvers<ChangeSet | void>();
@@ -210,7 +217,10 @@ export class CollectionField {
     );
   }
 
-  /** Makes a delete, an import or a loss of writes fail the running stream. Returns how to stop that. */
+  /**
+   * Makes a delete, an import or a loss of writes fail the running stream. Returns how to stop
+   * that.
+   */
   holdIndex(): () => void {
     const envelope = currentEnvelope();
     const { collections, runner } = this.#cell;

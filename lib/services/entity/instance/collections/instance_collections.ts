@@ -22,7 +22,9 @@ export class InstanceCollections {
   /** The items that were written last. It may be dropped at any time. */
   cache: ItemCache | undefined = undefined;
   readonly #cell: EntityCell;
-  /** The collections that the running constructor has made. They get their names when it returns. */
+  /**
+   * The collections that the running constructor has made. They get their names when it returns.
+   */
   #unnamed: Map<object, CollectionField> | undefined = undefined;
   #followers: Set<Follower> | undefined = undefined;
   #resetListeners: Set<() => void> | undefined = undefined;
@@ -85,7 +87,9 @@ export class InstanceCollections {
     return (this.#resetListeners?.size ?? 0) > 0;
   }
 
-  /** Called at a delete, an import or a loss of writes, which make the index of a `follow` invalid. */
+  /**
+   * Called at a delete, an import or a loss of writes, which make the index of a `follow` invalid.
+   */
   notifyReset(): void {
     this.#resetListeners?.forEach((listener) => listener());
   }

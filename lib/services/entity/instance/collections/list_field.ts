@@ -1,9 +1,10 @@
 /**
- * Implements an entity's `storedList` field. The list's _head_, its entry in the entity's record,
- * says which indexes exist, so no read has to search.
+ * Implements an entity's `storedList` field: a list whose items are stored one by one beside the
+ * entity's record, and read on demand. The record says which indexes exist, so no read has to
+ * search.
  *
- * A read sees a _view_ of the list: its current `head`, the `base` head whose items the storage
- * has, and the `pending` changes that are not committed yet.
+ * A read takes the items from the storage, and puts the changes that are not committed yet on top.
+ * So a call that has pushed an item can read it back at once.
  *
  * @module
  */
@@ -117,7 +118,8 @@ export class ListField<T> implements StoredList<T> {
   /**
    * Like `follow`, but ends after the last item once a condition on what is stored holds.
    *
-   * @param next The first index. With `Infinity` it yields nothing, and only waits for the condition.
+   * @param next The first index. With `Infinity` it yields nothing, and only waits for the
+   * condition.
    */
   async *followUntil(next: number, isComplete: () => boolean): AsyncIterableIterator<T> {
     if (next > this.length && next < Infinity && !isComplete()) {
@@ -139,8 +141,8 @@ export class ListField<T> implements StoredList<T> {
   }
 
   /**
-   * Returns stored items that a follower lacks. Cached ones wait neither for a check nor for a write
-   * that is under way: like new ones, each has been current since the follower began.
+   * Returns stored items that a follower lacks. Cached ones wait neither for a check nor for a
+   * write that is under way: like new ones, each has been current since the follower began.
    */
   #missed(from: number): Run | Promise<Run> {
     const items = this.#field.cachedItems(from);
@@ -165,6 +167,10 @@ export class ListField<T> implements StoredList<T> {
     });
   }
 
+  /**
+   * Plans the read of a range. `head` has the indexes that exist for the running code, `base` those
+   * that the storage has, and `pending` the changes that are not committed yet.
+   */
   #plan(view: CollectionView, start: number, end: number, maxBytes = Infinity): ItemRead<Run> {
     const { head, base, pending } = view;
     const from = Math.max(start, head?.first ?? 0);

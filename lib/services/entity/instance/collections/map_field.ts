@@ -2,8 +2,8 @@
  * Implements an entity's `storedMap` field: a map whose entries are stored one by one beside the
  * entity's record, and read on demand.
  *
- * A read puts the `pending` changes, which are not committed yet, on top of the `base`, the map as
- * the storage has it. Each change needs the map's _head_, its entry in the entity's record.
+ * A read takes the entries from the storage, and puts the changes that are not committed yet on
+ * top. So a call that has set a key can read it back at once.
  *
  * @module
  */
@@ -49,7 +49,10 @@ type Range = {
   readonly limit: number;
 };
 
-/** See {@link StoredMap}. */
+/**
+ * See {@link StoredMap}. A `head` is the map's entry in the entity's record. It has the id under
+ * which the map's entries are stored.
+ */
 export class MapField<V> implements StoredMap<V> {
   readonly #field: CollectionField;
 
@@ -143,6 +146,7 @@ function checked(key: string): string {
   throw new RangeError(`Cannot use the key of the map: it is longer than ${MAX_KEY_BYTES} bytes`);
 }
 
+/** Plans the read of a range: the uncommitted `pending` changes on top of the stored `base`. */
 function planEntries(
   { base, pending }: CollectionView,
   { prefix, after, limit }: Range,

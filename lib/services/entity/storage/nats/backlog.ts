@@ -1,6 +1,7 @@
 /**
- * The _backlog_ in the NATS backend of entities: committed changes to an entity's stored lists and
- * maps that may not be in the separate stream of items yet.
+ * Encodes the pending item changes that the NATS backend stores with an entity's record. NATS
+ * cannot write the record and the items of its lists and maps atomically. So the record carries a
+ * _backlog_: the committed changes that may not be in the separate stream of items yet.
  *
  * The backlog is stored in the message of the record, so a small commit is a single write:
  *

@@ -68,7 +68,8 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   readonly #space: StreamSizeLimit;
   readonly #account: AccountRoom;
   readonly #direct: DirectReads;
-  #turn: Promise<unknown> = Promise.resolve();
+  /** The end of the queue of writes, while they must be sent one at a time. */
+  #lastSend: Promise<unknown> = Promise.resolve();
 
   /** Use {@link EntityStream.open}. */
   constructor(
@@ -333,10 +334,10 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
 
   #inTurn<T>(send: () => Promise<T>): Promise<T> {
     // Without a connection, each queued message would wait for a timeout of its own.
-    const sent = this.#turn.then(() =>
+    const sent = this.#lastSend.then(() =>
       this.client.isConnected ? send() : Promise.reject(notCurrent())
     );
-    this.#turn = sent.catch(() => {}); // the sender gets the error
+    this.#lastSend = sent.catch(() => {}); // the sender gets the error
     return sent;
   }
 }

@@ -17,9 +17,8 @@
  * Writers delete the messages that they replace. A limit of one message per subject would not work:
  * a current server does not record such removals, so a deleted item would return after a crash.
  *
- * A record carries a _backlog_: its committed changes that may not be applied here yet. Changes
- * that are too large for it go into a _spill_, separate messages in this stream that the backlog
- * names.
+ * The changes come from the record's `Backlog`, which lists those that are committed but may not be
+ * applied here yet.
  *
  * @module
  */
@@ -43,7 +42,10 @@ const GROUP = 256;
 const PAGE = 32;
 /** The most attempts for an item that others keep writing. */
 const MAX_ROUNDS = 16;
-/** The token under which the spills of first records are stored. The key follows it. */
+/**
+ * The subject token under which the changes of a key's first record are stored, if they are too
+ * large for the record (see {@link Items.spill}). The key follows it.
+ */
 const FIRST = "~";
 /** A scan of a map keeps this many more keys than were asked for. */
 const SPARE_KEYS = 256;
@@ -152,7 +154,8 @@ export class Items {
   }
 
   /**
-   * Stores changes in a spill. They are invisible until a record has the returned backlog.
+   * Stores changes that are too large for the record's message in a spill: separate messages in
+   * this stream. They are invisible until a record has the returned backlog, which names the spill.
    *
    * @param id Random.
    * @param revision The record that is to be replaced.

@@ -2,7 +2,8 @@
  * A set of keys in bounded memory, with which the NATS backend counts and lists entities. Above its
  * limit it keeps only a sample, and estimates its size.
  *
- * The hash of a key decides whether it is in the sample, so adding or deleting it twice does no harm.
+ * The hash of a key decides whether it is in the sample, so adding or deleting it twice does no
+ * harm.
  *
  * @module
  */

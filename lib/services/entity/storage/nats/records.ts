@@ -2,8 +2,9 @@
  * Reads and writes the records of an entity class in its NATS key-value bucket. The revision of a
  * record is its sequence number in the bucket's stream.
  *
- * A record's message may also carry a _backlog_: changes to the entity's lists and maps that may
- * not be in the stream of items yet. A _marker_ is the message that says that a key is deleted.
+ * The last message of a key is either its record, or a _marker_ (a tombstone) that says that the
+ * key is deleted. Each write names the message that it replaces, and is refused if that is no
+ * longer the last one.
  *
  * @module
  */
@@ -42,6 +43,7 @@ export interface Head {
    */
   readonly writeId?: string | undefined;
   readonly size: number;
+  /** The committed changes of the entity's lists and maps that may not be in their stream yet. */
   readonly backlog: Backlog;
 }
 

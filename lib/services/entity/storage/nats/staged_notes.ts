@@ -1,8 +1,10 @@
 /**
- * Notes in NATS which lists and maps of an entity an import has _staged_: filled with items before
- * the record that refers to them is stored. Each key has one such message.
+ * Records in NATS which lists and maps an import has begun to fill, so that their items can be
+ * removed if the import crashes. An import _stages_ items: it writes them before the entity's
+ * record that refers to them. Each key has one message with the ids of its staged collections.
  *
- * Without it, finding these collections would mean listing all subjects of the key, which is slow.
+ * Without that message, finding these collections would mean listing all subjects of the key, which
+ * is slow.
  *
  * @module
  */

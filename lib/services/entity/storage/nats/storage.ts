@@ -3,21 +3,21 @@
  * items of their stored lists and maps in another.
  *
  * NATS has no transactions across subjects, so the conditional write of the record is the commit.
- * The record carries the latest changes of its items as a backlog. When the backlog has grown, a
+ * The record carries the latest changes of its items as a _backlog_. For example, a `push` to a
+ * list writes only the record, with the new item in its backlog. When the backlog has grown, a
  * commit first applies it to the stream of items, which is idempotent. Changes that are too large
- * for the record are written before it as a spill, which is unreachable until the record is stored.
+ * for the record are written before it in separate messages (`Spill`), which are unreachable until
+ * the record is stored.
  *
- * A delete writes a marker, removes the items, and then writes a second marker to record that. Any
- * node that finds the first marker finishes the delete. The marker stays forever: after a crash, a
- * current server finds replaced messages in its files again, and without the marker the last of
- * them would become the record.
+ * A delete replaces the record with a tombstone (`Marker`), removes the items, and then writes a
+ * second marker to record that. Any node that finds the first marker finishes the delete. The
+ * marker stays forever: after a crash, a current server finds replaced messages in its files again,
+ * and without the marker the last of them would become the record.
  *
- * The _head_ of a key is its last message in the stream of records: a record or a marker.
- *
- * An `import` of exported entities writes a key's items before its record, and a periodic _sweep_
- * drops the items of imports that never finished. So that a slow import cannot commit without its
- * items, it expects the head that the key had before its first item, and a sweep writes a marker
- * before it drops any.
+ * An `import` of exported entities writes a key's items before its record, and a periodic cleanup
+ * drops the items of imports that never finished. A slow import must not commit after its items
+ * were dropped. So its commit expects the message that the key had before the first item, and the
+ * cleanup writes a marker before it drops any.
  *
  * @module
  */
@@ -87,7 +87,10 @@ class NatsStorage implements EntityStorage {
   #opened: Promise<Items> | undefined = undefined;
   /** The markers whose delete this node has tried to finish. It tries each only once. */
   readonly #swept = new WeakSet<Marker>();
-  /** For each key that is being imported: its head before the first item. */
+  /**
+   * For each key that is being imported: its head (its last message in the stream of records, a
+   * record or a marker) from before the import's first item.
+   */
   readonly #beforeImport = new Map<string, Head>();
   #hasWarned = false;
 
@@ -104,7 +107,9 @@ class NatsStorage implements EntityStorage {
     return this.#stream.roomIn("") - MAX_SUBJECT_BYTES;
   }
 
-  /** The name of the cluster that has the stream, or of its lone server. Elections change neither. */
+  /**
+   * The name of the cluster that has the stream, or of its lone server. Elections change neither.
+   */
   async #servers(): Promise<string> {
     const { cluster } = await this.#try("open", () => this.#stream.run(() => this.#stream.info()));
     if (cluster !== undefined) return cluster.name ?? cluster.leader ?? "";

@@ -2,8 +2,8 @@
  * Reads the items of entities' stored lists and maps from PostgreSQL in pages. The first pages of
  * many reads share a request.
  *
- * Each read has an equal share of the bytes of the answer. One that needs more goes on with requests
- * of its own, so the others never wait for its items.
+ * Each read has an equal share of the bytes of the answer. One that needs more goes on with
+ * requests of its own, so the others never wait for its items.
  *
  * @module
  */

@@ -1,13 +1,14 @@
 /**
- * The index by which the runs of one workflow are listed and counted in PostgreSQL.
- * `../run_index.ts` describes how it is kept up to date.
+ * The index by which the runs of one workflow are listed and counted in PostgreSQL. It implements
+ * the contract in `../run_index.ts`.
  *
- * One node at a time changes it, under the lock of the workflow's row in `run_fills`. That node never
- * waits for a writer of records, so the two cannot deadlock.
+ * One node at a time changes it, under the lock of the workflow's row in `run_fills`. That node
+ * never waits for a writer of records, so the two cannot deadlock.
  *
- * Triggers _mark_ each written record in `changed_runs`, and `catchUp` indexes the marked ones.
- * Records from before the triggers are indexed once, which is the _fill_. A run's _tenant_ is the
- * first part of its id, if that is an array.
+ * Triggers mark each written record in `changed_runs`, and `catchUp` indexes the marked ones.
+ * Records that are older than the triggers are indexed once, in a backfill. Runs are also indexed
+ * by tenant, which is the first element of an id that is an array: `"acme"` in
+ * `["acme", "order-7"]`.
  *
  * @module
  */

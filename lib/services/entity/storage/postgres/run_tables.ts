@@ -14,7 +14,8 @@ const BUSY =
 
 /**
  * - `changed_runs` has the keys whose records were written since they were indexed, and how often.
- * - `run_fills` has the last key that was read from before the triggers, and NULL after the last one.
+ * - `run_fills` has the last key that was read from before the triggers, and NULL after the last
+ *   one.
  * - The function runs as its owner, so that the role of an older node needs no new privilege.
  */
 export const RUN_TABLES: Tables = {

@@ -4,8 +4,8 @@
  *
  * The reads of many keys share a query, and their writes a commit.
  *
- * An import _stages_ items: it writes them before the record that refers to them. Items that are
- * trimmed or dropped become _garbage_, which a _sweep_ deletes in the background.
+ * Trimming or dropping a collection only notes its items as garbage. They are deleted in the
+ * background, so that a large collection does not delay the write.
  *
  * @module
  */
@@ -100,7 +100,9 @@ function placeOf(client: PostgresClient, disk: string): StoragePlace {
   return { disk: `${hashOf(disk)}`, currentMachine: () => client.serverId() };
 }
 
-/** Sets the sequence of revisions if it is unused although there are records, as in a logical copy. */
+/**
+ * Sets the sequence of revisions if it is unused although there are records, as in a logical copy.
+ */
 async function continueRevisions(client: PostgresClient): Promise<void> {
   const { schema } = client.options;
   const sequence = `${schema}.entities_revision_seq`;
@@ -208,6 +210,10 @@ class PostgresStorage implements IndexingStorage {
     );
   }
 
+  /**
+   * Writes the items of an import before the record that refers to them, and notes the time, so
+   * that the items can be found if the import crashes.
+   */
   async stageItems(key: string, changes: readonly ItemChange[]): Promise<void> {
     this.#checkSizes({ key, changes });
     const { schema, name } = this.#target;

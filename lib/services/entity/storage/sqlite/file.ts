@@ -47,8 +47,8 @@ CREATE INDEX timers ON entities (due_at, key) WHERE due_at IS NOT NULL;
 `;
 
 /**
- * `floor` is the highest revision that was deleted. The key of an item is an index, or the UTF-8 of a
- * text. `garbage` has the ranges of items that are still to be removed. `staged` has the time at
+ * `floor` is the highest revision that was deleted. The key of an item is an index, or the UTF-8 of
+ * a text. `garbage` has the ranges of items that are still to be removed. `staged` has the time at
  * which an import last gave items to a key.
  */
 const VERSION_2 = `

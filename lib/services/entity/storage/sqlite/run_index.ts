@@ -1,12 +1,13 @@
 /**
  * The index by which the runs of a workflow are listed and counted, in the workflow's SQLite file.
- * `../run_index.ts` describes how it is kept up to date.
+ * It implements the contract in `../run_index.ts`.
  *
  * Its tables do not raise the version of the file, so nodes of 0.2.0 go on using it.
  *
- * Triggers _mark_ each written record in `changed_runs`, and `catchUp` indexes the marked ones.
- * Records from before the triggers are indexed once, which is the _fill_. A run's _tenant_ is the
- * first part of its id, if that is an array.
+ * Triggers mark each written record in `changed_runs`, and `catchUp` indexes the marked ones.
+ * Records that are older than the triggers are indexed once, in a backfill. Runs are also indexed
+ * by tenant, which is the first element of an id that is an array: `"acme"` in
+ * `["acme", "order-7"]`.
  *
  * @module
  */

@@ -5,8 +5,8 @@
  * those that arrive during that wait. A commit can be read before it is durable, so reads wait for
  * the disk too.
  *
- * Soon after a write, the write-ahead log is emptied. The main file is then complete, and the log no
- * longer holds deleted data.
+ * Soon after a write, the write-ahead log is emptied. The main file is then complete, and the log
+ * no longer holds deleted data.
  *
  * @module
  */

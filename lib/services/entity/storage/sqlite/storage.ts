@@ -2,10 +2,13 @@
  * The entity backend `"sqlite"`: a file for each class, with one row for the record of each key,
  * and one for each item of a stored list or map.
  *
- * An import _stages_ items: it writes them before the record that refers to them. Items that are
- * trimmed or dropped become _garbage_, which a _sweep_ deletes in batches. A file is _extended_
- * once it has the tables for items. It then also has a _floor_, the highest revision that was
- * deleted, above which new records begin.
+ * Items that are trimmed or dropped are noted as garbage and deleted in batches, so that a large
+ * collection does not block the file.
+ *
+ * A key never gets the same revision twice. The file stores the highest revision that was deleted
+ * (`floor`), and new records begin above it. Otherwise a stale instance with revision 1 could
+ * overwrite a key that was deleted and created again. That column and the tables for items are
+ * added when they are first needed (`extend`).
  *
  * @module
  */
@@ -118,6 +121,10 @@ class SqliteStorage implements IndexingStorage {
     });
   }
 
+  /**
+   * Writes the items of an import before the record that refers to them, and notes the time, so
+   * that the items can be found if the import crashes.
+   */
   stageItems(key: string, changes: readonly ItemChange[]): Promise<void> {
     return this.#session.write(() => {
       this.#change(key, changes);
