@@ -1,5 +1,6 @@
 /**
- * Actors that belong to a key, such as the bucket of a queue and the broker of a topic.
+ * Places and finds the actors that belong to a key, such as the bucket of a queue and the broker of
+ * a topic.
  *
  * All members agree on the node that owns a key. The actor is spawned there when it is first
  * needed. When the key gets another owner, callers look for the actor there.
@@ -73,8 +74,8 @@ export function isGone(host: ServiceHost, nodeId: NodeId): boolean {
  * The node that owns a key, as far as this node knows. After a change, all nodes soon agree.
  *
  * @param except Members that must not own it.
- * @throws {PulsingRuntimeError} Kind `"node-unreachable"`, retryable: this is a visitor that reaches
- * no member.
+ * @throws {PulsingRuntimeError} Kind `"node-unreachable"`, retryable: this is a visitor that
+ * reaches no member.
  */
 export function ownerOf(
   host: ServiceHost,

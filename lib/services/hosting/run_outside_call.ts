@@ -12,8 +12,8 @@ import { outsideCalls } from "../../actors/actor/current_call.ts";
 /**
  * Runs a function soon, outside of the current call.
  *
- * Messages that it sends have no caller, and inherit no deadline and no abort signal. It sees none of
- * the `AsyncLocalStorage` values of the call.
+ * Messages that it sends have no caller, and inherit no deadline and no abort signal. It sees none
+ * of the `AsyncLocalStorage` values of the call.
  *
  * @param body Must not throw or reject.
  */

@@ -22,8 +22,8 @@ interface WorkScope {
   /**
    * The call that the work belongs to, if any.
    *
-   * Calls that arrive later can have the scope without being part of the work: on Bun, the events of
-   * a socket have the scope in which it was opened.
+   * Calls that arrive later can have the scope without being part of the work: on Bun, the events
+   * of a socket have the scope in which it was opened.
    */
   readonly envelope: Envelope | undefined;
   /** The work around this one. */

@@ -1,8 +1,8 @@
 /**
  * Opens writers and readers of topics: the implementation of `system.topic`.
  *
- * All writers and readers of a topic on this node share one _session_: the connection to the
- * topic's broker, the actor that distributes its messages.
+ * All writers and readers of a topic on this node share one `TopicSession`. That is the connection
+ * to the topic's broker, the actor that distributes its messages.
  *
  * @module
  */

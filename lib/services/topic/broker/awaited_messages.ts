@@ -4,8 +4,8 @@
  * The topic's broker collects the result of each reader here, and decides when to answer the
  * publisher.
  *
- * A _session_ is one node's connection to the broker. A message has a _position_ (`at`), its number
- * at this broker, and a `seq`, its number among the messages of its session.
+ * With the mode `"wait-any"`, the first success is enough. Otherwise every reader must have a
+ * result, unless the publisher gives up first.
  *
  * @module
  */
@@ -17,8 +17,9 @@ import type { Subscriber } from "./subscriber.ts";
 
 /** A message, and what its readers have done with it so far. */
 interface AwaitedMessage {
-  /** The session of the publisher. */
+  /** The session of the publisher: its node's connection to the broker. */
   readonly state: SessionState;
+  /** The number of the message among those that this session has published. */
   readonly seq: number;
   readonly mode: PublishMode;
   /** The id of the writer, if a reader may have the same one. */
@@ -36,13 +37,13 @@ interface AwaitedMessage {
 /** A message that has just been published. */
 export interface NewAwaited extends Pick<AwaitedMessage, "state" | "seq" | "mode" | "writerId"> {
   readonly readers: readonly Subscriber[];
-  /** The ids of the readers that have no room for it. */
+  /** The ids of the readers that miss the message, because too many others wait for them. */
   readonly full: readonly string[];
 }
 
 /** Collects the results of the readers of each message, and answers its publisher. */
 export class AwaitedMessages {
-  /** By position, in ascending order. */
+  /** By position (`at`), which is the number of a message at this broker, in ascending order. */
   readonly #messages = new Map<number, AwaitedMessage>();
   #isGathering = false;
 

@@ -1,12 +1,13 @@
 /**
- * The logic of a topic's broker: decides which reader gets which message.
+ * Decides which reader of a publish/subscribe topic gets which message. This is the logic of the
+ * topic's broker, without timers, network and actors; `topic_broker.ts` adds those.
  *
- * It works without timers, network and actors; `topic_broker.ts` adds those. A session is one
- * node's connection to the broker, and a position is the number of a message at this broker.
+ * Each node connects to the broker with one session, for all its readers and writers. The broker
+ * appends the published messages to one log, and remembers for each reader the position in that log
+ * up to which it has handled them.
  *
- * A reader's _outbox_ is the messages that it has not handled; it has _room_ while that is below
- * its capacity. _Listeners_ are sessions with readers. Readers are _absent_ while the broker
- * expects them from a former broker, or back after their session was lost.
+ * A reader that is behind by its whole capacity misses new messages, so that it does not slow down
+ * the others. If all readers are that far behind, the publisher has to wait for a while instead.
  *
  * @module
  */
@@ -54,7 +55,10 @@ export class FanOut {
     this.id = id;
   }
 
-  /** Whether readers are expected that are not here yet. */
+  /**
+   * Whether the broker expects readers that are not attached yet: those of a former broker, or of a
+   * session that was lost and may come back.
+   */
   get hasAbsent(): boolean {
     return !this.#expected.isEmpty;
   }
@@ -234,7 +238,10 @@ export class FanOut {
     return this.#awaited.giveUp(state, seq);
   }
 
-  /** Adds a batch for all readers that have room; `undefined` if no reader has. */
+  /**
+   * Adds a batch for all readers that have room, that is, fewer unhandled messages than their
+   * capacity. Returns `undefined` if all readers are full and the batch is not forced.
+   */
   #accept(
     state: SessionState,
     batch: PublishedBatch,
@@ -304,7 +311,8 @@ export class FanOut {
   }
 
   /**
-   * Deletes messages that no reader needs. For expected readers it keeps one full outbox at most.
+   * Deletes messages that no reader needs. For expected readers it keeps at most as many as may
+   * wait for a reader with the default capacity.
    */
   #release(): void {
     const { start, end } = this.#log;

@@ -1,12 +1,10 @@
 /**
- * Contacts the brokers of the same topic on other nodes, before a new broker accepts sessions.
+ * Lets a topic's new broker (the actor that distributes its messages) contact the brokers of the
+ * same topic on other nodes, before it accepts connections.
  *
  * A node that has just joined may not know yet which node owns a topic, and the former owner may
  * not know the new node. Through the contact each learns of the other's members. Then the readers
  * move to the broker of the owner.
- *
- * A _broker_ is the actor that distributes a topic's messages, and a _session_ is one node's
- * connection to it.
  *
  * @module
  */
@@ -20,7 +18,8 @@ import { type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
 /** The broker of the same topic on another node. */
 export interface OtherBroker {
   /**
-   * Makes the broker check which node owns the topic. Returns how many sessions may come from it.
+   * Makes the broker check which node owns the topic. Returns how many sessions (connections of
+   * nodes) with readers may come from it.
    */
   meet(): Promise<FormerReaders>;
 }

@@ -4,8 +4,9 @@
  * A session is one node's connection to the broker, shared by the node's writers and readers of the
  * topic.
  *
- * A _position_ (`at`) is the number of a message at this broker. A _delivery_ carries new messages
- * to the session, and what the three lists `outcomes`, `missed` and `evicted` have collected.
+ * The broker sends it one `Delivery` at a time. That carries the next messages, and what the three
+ * lists `outcomes`, `missed` and `evicted` have collected. Their entries stay until the session has
+ * received them.
  *
  * @module
  */
@@ -27,7 +28,7 @@ export class SessionState {
   readonly subscribers: Map<string, Subscriber> = new Map<string, Subscriber>();
   /** The id of the broker to which the session was attached before. */
   before: string | undefined = undefined;
-  /** The position of the next message to send. */
+  /** The position of the next message to send: its number in the broker's log. */
   next: number;
   /** The number of the last message that the session has published. */
   lastSeq = 0;

@@ -2,8 +2,6 @@
  * A reader of a topic as the broker tracks it: how far it has got, whether it has room for more
  * messages, and when it is evicted for missing or failing too many.
  *
- * A _position_ is the number of a message in the broker's log.
- *
  * @module
  */
 
@@ -21,7 +19,7 @@ export interface Subscriber {
   readonly key: string;
   readonly readerId: string;
   readonly capacity: number;
-  /** The position up to which it has handled everything. */
+  /** The position in the broker's log of messages up to which the reader has handled everything. */
   handled: number;
   /** The batches behind that position that it did not get. */
   skipped: readonly { readonly at: number; readonly count: number }[];
@@ -40,7 +38,8 @@ export function subscriberOf(entry: ReaderEntry, handled: number): Subscriber {
 /**
  * Whether a reader has room for a batch.
  *
- * Its outbox is the part of the log that it has not handled.
+ * The messages that wait for the reader are the part of the log that it has neither handled nor
+ * skipped. Both their number and their size are limited.
  */
 export function hasRoom({ handled, skipped, capacity }: Subscriber, log: BatchLog): boolean {
   const waiting = skipped.reduce((waiting, { count }) => waiting - count, log.end - handled);

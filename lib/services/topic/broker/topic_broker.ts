@@ -1,10 +1,10 @@
 /**
  * The actor that distributes the messages of a topic, on the node that owns the topic.
  *
- * Each node that uses the topic attaches one _session_ to this broker, which all readers and
- * writers of that node share. The broker takes published batches from the sessions, and sends the
- * messages to those that have readers. When the topic gets another owner, the sessions attach to
- * the new broker.
+ * Each node that uses the topic attaches one session to this broker, which all readers and writers
+ * of that node share. The broker takes published batches from the sessions, and sends the messages
+ * to those that have readers. When the topic gets another owner, the sessions attach to the new
+ * broker.
  *
  * Other nodes call its methods, also nodes of other versions: do not rename them. For what they
  * exchange, see `broker_protocol.ts`.

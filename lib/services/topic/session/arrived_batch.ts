@@ -2,8 +2,6 @@
  * A batch of messages that a node has received from a topic's broker, decoded once for all readers
  * of that node.
  *
- * Its _position_ (`at`) is the number of its first message at that broker.
- *
  * @module
  */
 
@@ -17,6 +15,7 @@ const DAMAGED = Symbol("damaged");
 export class ArrivedBatch {
   /** The id of the broker that sent it, to which its position belongs. */
   readonly broker: string;
+  /** The position of the batch: the number of its first message in that broker's log. */
   readonly at: number;
   readonly count: number;
   /** Whether this node had the messages already, from a broker that was lost. */

@@ -1,9 +1,8 @@
 /**
  * A batch of messages that a node publishes to a topic, on its way to the topic's broker.
  *
- * A _publication_ is one message with the result that its publisher waits for. It is _awaited_ if
- * the publisher waits for readers, not only for the broker. `seq` numbers the messages of this
- * node, and a _position_ those of the broker.
+ * The batch is kept after the broker has accepted it, until all readers have handled it. So it can
+ * be sent to the next broker if this one is lost.
  *
  * @module
  */
@@ -15,10 +14,13 @@ import { lateError, type Publication } from "./publication.ts";
 /** A batch that is filled, then sent, and kept until all readers have handled it. */
 export class OutgoingBatch {
   readonly writerId: string | undefined;
+  /** The messages, each with the result that its publisher waits for. */
   readonly publications: Publication[] = [];
   /** The content to send; `undefined` while the batch is open. */
   sealed: PublishedBatch | undefined = undefined;
-  /** The position behind the last message, once a broker has accepted the batch. */
+  /**
+   * The position in the broker's log behind the last message, once a broker has accepted the batch.
+   */
   end: number | undefined = undefined;
   /** The timeout of all messages without one of their own. */
   timer: Timer | undefined = undefined;
@@ -27,7 +29,11 @@ export class OutgoingBatch {
     this.writerId = writerId;
   }
 
-  /** Closes the batch: no message can be added any more. */
+  /**
+   * Closes the batch, so that no message can be added any more. In the result, `seq` numbers the
+   * first message among those of this node's session, and `awaited` lists the messages whose
+   * publishers wait for readers, not only for the broker.
+   */
   seal(bytes: Uint8Array): void {
     const { publications, writerId } = this;
     const first = publications[0]?.seq ?? 0; // a batch has at least one message

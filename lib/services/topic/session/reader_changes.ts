@@ -2,8 +2,8 @@
  * Collects the readers of a topic that were started or stopped on this node, until the topic's
  * broker has confirmed the change.
  *
- * An _inbox_ stands for one reader, with the messages that wait for it. The _session_ is the node's
- * connection to the broker, and a _position_ is the number of a message at that broker.
+ * It is a part of `TopicSession`, the node's connection to that broker. Each reader is represented
+ * by its `Inbox`, which has the messages that wait for it.
  *
  * @module
  */
@@ -35,8 +35,8 @@ export class ReaderChanges {
   /**
    * Settles when the broker has answered the last changes.
    *
-   * By then new readers know from which position on they get messages. `undefined` while
-   * nothing is being sent.
+   * By then new readers know from which position in the broker's log they get messages. `undefined`
+   * while nothing is being sent.
    */
   get known(): Promise<void> | undefined {
     return this.#known;

@@ -1,10 +1,8 @@
 /**
  * The messages that a node has published to a topic, kept until all readers have handled them.
  *
- * If the topic's broker is lost, the node's `TopicSession` sends them to the next broker.
- *
- * A _publication_ is one message with the result that its publisher waits for. A _position_ is the
- * number of a message at the broker. A reader has _room_ while its backlog is below its capacity.
+ * If the topic's broker is lost, the node's `TopicSession` sends them to the next broker. So a
+ * message that the broker had accepted but not yet delivered is not lost with it.
  *
  * @module
  */
@@ -30,7 +28,10 @@ const BATCH_BYTES = 262_144;
 /** The maximum number of batches that are sent together, and their maximum size. */
 const SENT_BATCHES = 16;
 const SENT_BYTES = 4_194_304;
-/** How long publishers wait while no reader has room, in milliseconds. */
+/**
+ * How long publishers wait while no reader has room, in milliseconds. A reader has room while fewer
+ * messages wait for it than its capacity.
+ */
 const FULL_WAIT_MS = 1_000;
 
 /** What a {@link ResendBuffer} needs. */
@@ -78,7 +79,10 @@ export class ResendBuffer {
     return this.#unsent.length > 0;
   }
 
-  /** Whether there are messages that would be lost with the broker. */
+  /**
+   * Whether a broker has accepted messages that not all readers have handled, or a publisher still
+   * waits for readers.
+   */
   get isUnsettled(): boolean {
     return this.#unsettled.length > 0 || this.#awaited.size > 0;
   }
@@ -158,7 +162,7 @@ export class ResendBuffer {
     return false;
   }
 
-  /** Forgets the messages before a position: all readers have handled them. */
+  /** Forgets the messages before a position in the broker's log: all readers have handled them. */
   settled(position: number): void {
     const isOpen = ({ end = Infinity }: OutgoingBatch) => end > position;
     if (!this.#unsettled.every(isOpen)) this.#unsettled = this.#unsettled.filter(isOpen);

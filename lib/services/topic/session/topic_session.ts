@@ -1,12 +1,15 @@
 /**
- * A session: the connection of one node to the broker of a topic, shared by all its writers and
- * readers. The broker is the actor that distributes the topic's messages, on the node that owns the
- * topic.
+ * Connects one node to the broker of a publish/subscribe topic. All writers and readers of the
+ * topic on that node share this _session_. The broker is the actor that distributes the topic's
+ * messages, on the node that owns the topic.
  *
- * The broker sends _deliveries_, with messages for readers and results for publishers, to a small
- * actor of the session: the _receiver_. Each reader has an _inbox_ for the messages that wait for
- * it. A published message is _unsettled_ from when the broker accepts it until all readers have
- * handled it.
+ * The session sends published messages to the broker in batches, and keeps them until all readers
+ * have handled them. If the broker is lost or moves, the session attaches to the next one and sends
+ * them again.
+ *
+ * In the other direction, the broker calls a small actor of the session, with messages for the
+ * readers and results for the publishers. The session puts each message into the `Inbox` of every
+ * reader.
  *
  * @module
  */
@@ -48,6 +51,7 @@ export class TopicSession {
   readonly #onEnd: () => void;
   readonly #renewal: RenewalTimer;
   readonly #warnings: RateLimitedWarnings;
+  /** The actor to which the broker sends its deliveries. It is spawned at the first connection. */
   #receiver: DeliveryReceiver | undefined = undefined;
   #owners: Disposable | undefined = undefined;
   #broker: BrokerClient | undefined = undefined;
