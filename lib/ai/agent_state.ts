@@ -2,13 +2,14 @@
  * The in-memory state that `durable`, `readAnswer` and `chat` share while an AI agent runs in one
  * workflow run.
  *
- * `durable` turns the calls of a model and its tools into steps, and `readAnswer` builds a message
- * from the streamed answer. The user's code calls these functions one by one, and passes them only
- * `run`. So they look the state up here, by the call of the workflow's function (`ownCall`), and
- * pass each helper only the part that it needs.
+ * `durable` runs the calls of a model and its tools as workflow steps, and `readAnswer` builds a
+ * message from the streamed answer. The user's code calls these functions one by one, and passes
+ * them only `run`. So they look their shared state up here, and pass each helper only the part that
+ * it needs.
  *
- * Nothing here is stored. Each execution of a workflow begins with an empty state, and its replay
- * fills that again. The length of the journal bounds the size of the state.
+ * Nothing here is stored. The state belongs to one execution, that is, one call of the workflow's
+ * function. Each execution begins with an empty state, and its replay fills that again. The length
+ * of the journal bounds the size of the state.
  *
  * @module
  */
@@ -26,7 +27,8 @@ import type { RunToolCalls } from "./tools/verdicts.ts";
 /** The state of the agent in one execution of a workflow. */
 export interface AgentState {
   /**
-   * The tool calls in stored answers. `Verdicts` adds them after each model step, for the tools.
+   * The tool calls that the model has made. `Verdicts` adds them after each model step, and a tool
+   * looks its call up here to learn whether it needs an approval.
    */
   readonly toolCalls: RunToolCalls;
   /** The failed tool calls whose errors a client may read. Tools write it for `readAnswer`. */
@@ -41,10 +43,13 @@ export interface AgentState {
   modelRules?: ModelRules;
   /** The client that reads the run's output and can run tools. Only `chat` sets it. */
   client?: ChatClient;
-  /** Why the last stream that `readAnswer` has read has ended. `chat` sends that to its client. */
+  /**
+   * The finish reason of the last stream that `readAnswer` has read. `chat` sends it to its client.
+   */
   finishReason?: FinishReason;
 }
 
+/** The state of each execution, by the object that identifies it (`RunControl.ownCall`). */
 const agents = new WeakMap<object, AgentState>();
 
 /** Returns the state of a run's agent, and creates it at the first call. */

@@ -1,6 +1,10 @@
 /**
- * `durable`: the settings that turn each call of a model or a tool by the AI SDK into a step of a
- * workflow run, so that an agent's loop continues after a crash.
+ * `durable`, which makes an agent of the AI SDK continue after a crash. It returns settings for the
+ * SDK in which the model and the tools are wrapped, so that each of their calls is a step of a
+ * workflow run. A replay runs the SDK's loop again, and the steps return their stored results.
+ *
+ * This file checks the options and puts the parts together. `model/model_step.ts` wraps the model,
+ * and `tools/tool_step.ts` wraps each tool.
  *
  * @module
  */
@@ -241,10 +245,11 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
 }
 
 /**
- * Makes the SDK report the workflow's operations to `durable`, and returns the settings for that.
+ * Installs the telemetry integration through which `durable` observes each call of `generateText`,
+ * `streamText` or the like. Returns the settings that the SDK needs for that.
  *
- * Without the option `telemetry` there are no such settings. They would replace a `telemetry` that
- * the user has written before the spread.
+ * Without the option `telemetry`, it returns no settings, and the SDK finds the integration in its
+ * global list. A setting would replace a `telemetry` that the user has written before the spread.
  */
 function watchOperations(
   run: WorkflowContext,

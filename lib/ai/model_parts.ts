@@ -40,7 +40,10 @@ export function appendPart(parts: ModelPart[], part: ModelPart): void {
   else parts.push(toStored({ ...part }));
 }
 
-/** Leaves out the request and the raw body of the response, which are large and repeat the rest. */
+/**
+ * Returns the result of `doGenerate` as a step stores it: without the request and the raw body of
+ * the response, which are large and repeat the rest.
+ */
 export function storedResult({ request: _, response, content, ...rest }: Generated): Generated {
   return {
     ...rest,

@@ -1,7 +1,10 @@
 /**
- * Runs the workflow steps of one call of `durable`, which makes the AI SDK's calls of models and
- * tools durable. It refuses new steps after a cancel, and decides whether their chunks are emitted
- * to the run's output.
+ * The wrapper around `run.step` through which `durable` runs an AI agent's calls of models and
+ * tools as workflow steps. Each call of `durable` has one.
+ *
+ * It refuses new steps once the run is cancelled. It also gives each step the function that emits
+ * the chunks of the AI SDK's UI message to the run's output, from which clients stream the answer.
+ * With `emit: false`, that function drops the chunks.
  *
  * @module
  */
@@ -20,6 +23,7 @@ export type EmitChunk = (chunk: UIMessageChunk) => Promise<void>;
 /** Begins steps unless the run is cancelled, and decides whether they emit. */
 export class Steps {
   readonly run: WorkflowContext;
+  /** Whether chunks reach the run's output. This is the option `emit` of `durable`. */
   readonly isEmitting: boolean;
   /** The names of the tools that the chat's client runs. */
   readonly clientTools: readonly string[];
@@ -64,9 +68,11 @@ export class Steps {
   }
 
   /**
-   * Returns a step's `emit`, which also marks each call of a client's tool with `isForPage`.
+   * Returns a step's `emit`, which also adds `isForPage` to each call of a tool that the client
+   * runs.
    *
-   * A chat holds such a call back until the run waits for its output. The mark is stored.
+   * A chat's stream holds such a call back until the run waits for the tool's output. The field is
+   * stored with the chunk, so its name is fixed.
    */
   #emitterOf({ emit }: StepContext): EmitChunk {
     if (!this.isEmitting) return () => Promise.resolve();
@@ -81,7 +87,8 @@ export class Steps {
 /**
  * Adds the SDK's signal, which carries its timeouts, to the options of a step.
  *
- * A step that is not cancellable does not get the signal, since that may be `run.signal`.
+ * A step that is not cancellable does not get the signal. The user may have given `run.signal` to
+ * the SDK, and a cancel of the run would then abort the step after all.
  */
 export function withSignal(options: StepOptions, signal: AbortSignal | undefined): StepOptions {
   if (signal === undefined || options.cancellable === false) return options;

@@ -93,8 +93,8 @@ export interface Client extends AsyncDisposable {
 /**
  * Connects to a gateway.
  *
- * When the connection is lost, calls that were sent fail with `"node-lost"`, since they may have run.
- * Other calls wait for a new connection, and resumable streams continue on it.
+ * When the connection is lost, calls that were sent fail with `"node-lost"`, since they may have
+ * run. Other calls wait for a new connection, and resumable streams continue on it.
  *
  * The arguments of calls may not hold cycles, regular expressions, text matches, errors, iterators
  * of collections, `Message`s or zero-copy descriptors, so that decoding cannot block the gateway. A

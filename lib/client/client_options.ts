@@ -15,8 +15,8 @@ import {
 /**
  * Whether a client has a connection.
  *
- * It is `"closed"` after `close`, and when the client has given up. In the second case, the next call
- * tries again.
+ * It is `"closed"` after `close`, and when the client has given up. In the second case, the next
+ * call tries again.
  */
 export type ClientState = "connecting" | "connected" | "reconnecting" | "closed";
 
@@ -75,7 +75,8 @@ export interface ConnectOptions {
 /** The options of one call of a client. */
 export interface ClientCallOptions {
   /**
-   * Milliseconds to wait for the answer, or for a stream to open. The deadline travels with the call.
+   * Milliseconds to wait for the answer, or for a stream to open. The deadline travels with the
+   * call.
    *
    * @default the gateway's `limits.callTimeoutMs`, which is also the maximum
    */
@@ -93,8 +94,8 @@ export interface ClientReadOptions extends ClientCallOptions {
   /**
    * Makes the stream subscribe again when it is interrupted, and is called once it has.
    *
-   * Messages may be missing at this place of the stream. The next one waits for the promise that the
-   * function returns. If it throws, the stream fails. It also replaces the error
+   * Messages may be missing at this place of the stream. The next one waits for the promise that
+   * the function returns. If it throws, the stream fails. It also replaces the error
    * `"reader-evicted"`.
    */
   readonly onGap?: () => unknown;

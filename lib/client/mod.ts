@@ -1,9 +1,9 @@
 /**
  * Calls actors from browser tabs, service workers and other programs that are not nodes.
  *
- * {@link connect} reaches a gateway of `@pulsing/core/gateway`. Its proxies have the types, streams,
- * signals, deadlines and errors of those on a node. {@link openChat} connects the AI SDK's `useChat`
- * to a `chat`. The module has no dependencies and uses only web APIs.
+ * {@link connect} reaches a gateway of `@pulsing/core/gateway`. Its proxies have the types,
+ * streams, signals, deadlines and errors of those on a node. {@link openChat} connects the AI SDK's
+ * `useChat` to a `chat`. The module has no dependencies and uses only web APIs.
  *
  * @module
  */

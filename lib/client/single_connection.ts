@@ -79,7 +79,7 @@ export class Connection {
     this.#hello(token);
   }
 
-  /** Sends a frame, together with the others of this turn. */
+  /** Sends a frame. The frames that are added before a microtask flushes them go out together. */
   send(kind: number, id: number, body?: Uint8Array): void {
     if (this.state === "closed") return;
     if (this.#outbox.bytes === 0) {
@@ -89,7 +89,10 @@ export class Connection {
     this.#outbox.add(kind, id, body);
   }
 
-  /** Calls back when it takes no more calls; at once if it does not now. May call more than once. */
+  /**
+   * Calls back when the connection takes no more calls, or at once if that is so already. It may
+   * call back more than once.
+   */
   whenUnusable(callback: (reason?: unknown) => void): void {
     this.#onUnusable = callback;
     if (this.state !== "open") callback();
@@ -176,7 +179,7 @@ export class Connection {
   #onFailure(failure: Failure): void {
     const error = errorOf(failure, "connect");
     if (this.state === "opening") this.close(error);
-    else this.#lose("was ended", error); // whatever the reason is, running calls may have had effects
+    else this.#lose("was ended", error); // whatever the reason, running calls may have had effects
   }
 
   async #renew(): Promise<void> {

@@ -2,12 +2,10 @@
  * Collects the chunks from which `readAnswer` builds the saved answer of an AI agent. It merges two
  * sources: the AI SDK's stream, and the output that the steps of the workflow run have emitted.
  *
- * The output has the order that the client saw, and the chunks that the SDK does not know:
- * approvals, and whatever steps emit. But the output has passed none of the SDK's transforms. So
- * each streamed model call, with the results of its tools, comes from the stream instead.
- *
- * A _sub-agent_ is an agent that runs inside a tool of the same run. It reads its stream with a
- * `readAnswer` of its own.
+ * Neither is enough alone. The output has the order that the client saw, and the chunks that the
+ * SDK does not know: approvals, and whatever the app's steps emit. But the output has passed none
+ * of the SDK's transforms, such as one that redacts text. So the output gives the order, and each
+ * streamed model call in it, with the results of its tools, is replaced by its form in the stream.
  *
  * @module
  */
@@ -30,7 +28,8 @@ export interface Reading {
 /**
  * Returns the chunks of the message `id`.
  *
- * If the stream's calls were emitted, the chunks include the run's output since the last answer.
+ * If the stream's calls were emitted, the chunks include the run's output since the last answer. A
+ * sub-agent, which runs inside a tool and has a `readAnswer` of its own, gets only its own stream.
  */
 export async function chunksOf(
   id: string,

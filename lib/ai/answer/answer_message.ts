@@ -1,9 +1,10 @@
 /**
  * Builds the message that an AI agent's workflow saves as its answer, from the AI SDK's chunks, as
  * a client would. It also removes or completes the unfinished parts that a model would refuse when
- * it later gets the message as history.
+ * it later gets the message as history. For example, a tool call that was stopped gets an error as
+ * its result, since providers refuse a call without one.
  *
- * A _round_ is one call of the model with its tool results: the parts from one `step-start` to the
+ * A round is one call of the model with its tool results: the parts from one `step-start` to the
  * next.
  *
  * @module
@@ -83,7 +84,10 @@ export function isToolResult(
   return chunk.type.startsWith("tool-output-");
 }
 
-/** Returns a copy of a message that can be given to a model. */
+/**
+ * Returns a copy of a message that can be given to a model. Open parts are ended, and a round
+ * without content keeps only the parts that are never sent to a model.
+ */
 export function fitForModel<Message extends UIMessage>(message: Message): Message {
   const rounds: Part[][] = [[]];
   for (const part of message.parts.flatMap(closed)) {

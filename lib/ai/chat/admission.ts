@@ -24,6 +24,15 @@ export interface Accepted {
 /** The id of a question's answer, or why the question was refused. */
 export type Asked = Accepted | { readonly refusal: Refusal };
 
+/**
+ * Why a question is refused:
+ *
+ * - `"full"`: the chat has {@link MAX_OPEN_ANSWERS} answers that are running or queued.
+ * - `"id-of-answer"`: the question has the id of a stored answer.
+ * - `"passed"`: it repeats an appended question that has no answer, but later messages follow that.
+ * - `"outdated"`: the sender's copy of the chat is out of date. For example, its edit would remove
+ *   messages that it has not seen.
+ */
 export type Refusal = "full" | "id-of-answer" | "passed" | "outdated";
 
 /** A question on its way into a chat. */
@@ -31,7 +40,7 @@ export interface Arrival {
   readonly question: Question;
   /** The id that a new answer gets. */
   readonly answerId: string;
-  /** The stored turn that has the id of the question. */
+  /** The stored turn (a question with its answer) that has a message with the question's id. */
   readonly turn: PlacedTurn | undefined;
 }
 

@@ -1,11 +1,11 @@
 /**
- * A chat answers its questions one at a time, each in a workflow run. This queue is the part of the
- * chat's `Conversation` entity that tracks the _open_ answers, those that are not known to have
- * ended. It starts their runs in order, and cancels the runs of stopped answers.
+ * The queue with which a chat answers its questions one at a time, each in a workflow run. It is
+ * part of the chat's `Conversation` entity, and holds the open answers: those that are not known to
+ * have ended. It starts their runs in order, and cancels the runs of stopped answers.
  *
- * While a later answer waits, or a run is ending after a stop or a save, `run_watchers.ts` follows
- * the current run and calls the conversation's `advance`. The conversation's timer is then only a
- * safety net.
+ * The queue moves on when the conversation's method `advance` is called. While a later answer
+ * waits, or a run is ending after a stop or a save, `run_watchers.ts` follows the current run and
+ * makes that call. The conversation's timer, which calls `advance` too, is then only a safety net.
  *
  * @module
  */
@@ -48,6 +48,9 @@ const REFUSALS: readonly ErrorKind[] = [
 export interface QueueState {
   /** The answers that are not known to have ended, oldest first. Only the first can have a run. */
   open: OpenAnswer[];
+  /**
+   * The answer to the latest question, which a client may resume or stop even if it is not open.
+   */
   lastAnswerId?: string | undefined;
 }
 
@@ -62,6 +65,10 @@ export interface SeenRun {
 
 interface OpenAnswer {
   readonly id: string;
+  /**
+   * `"stopping"`: its run has to be cancelled and to end. `"saved"`: its run has stored the
+   * message, and is about to end.
+   */
   phase: "queued" | "started" | "stopping" | "saved";
 }
 

@@ -86,8 +86,8 @@ export async function errorOf(run: AnswerRun, status: RunStatus): Promise<unknow
 export type FailureCause = Pick<RunStatus, "failedStep"> & { readonly error: unknown };
 
 /**
- * Decides which text the user gets for a failed answer, and what of its turn is left out of the
- * history of later answers.
+ * Decides which text the user gets for a failed answer, and whether its question or its files are
+ * left out of the history of later answers.
  */
 export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage): Failure {
   const failure = failureText(error);
@@ -104,7 +104,10 @@ export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage
   return { failure, withheld: isLasting ? "files" : "nothing" };
 }
 
-/** Makes the error of an answer whose model has no room for its turn, even without a history. */
+/**
+ * Makes the error for a question that, with the results of its tools, is too long for the model
+ * even without a history.
+ */
 export function tooLong(cause: unknown): Error {
   const error = new PulsingBusinessError(
     TOO_LONG,

@@ -29,6 +29,7 @@ export interface ChangeListener {
   onError(error: unknown): void;
 }
 
+/** Reports each change of a chat's messages or of its current answer's run to a listener. */
 export function followChat(chat: UserChat, { signal, onChange, onError }: ChangeListener): void {
   const { services, parts: { runs } } = chat;
   let version = 0;
@@ -41,12 +42,12 @@ export function followChat(chat: UserChat, { signal, onChange, onError }: Change
     for await (const state of await quietChanges<ConversationState>(services, entity)) {
       version = versionOf(state.edits ?? []);
       const [id] = currentAnswers(state);
-      if (id !== followed?.id) turnTo(id);
+      if (id !== followed?.id) switchToAnswer(id);
       if (answer?.id === id) onChange({ version, answer }); // else `followRun` reports it
     }
   }
 
-  function turnTo(id: string | undefined): void {
+  function switchToAnswer(id: string | undefined): void {
     followed?.ending.abort();
     followed = undefined;
     answer = undefined;

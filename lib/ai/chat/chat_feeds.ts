@@ -1,9 +1,11 @@
 /**
- * The open feeds of a node. A _feed_ is the response of a chat's route `/changes`: server-sent
- * events that notify a page of `openChat` whenever its chat has changed, as in another tab.
+ * Serves a chat's route `/changes`, and tracks its open responses on one node. Each response is a
+ * feed: a stream of server-sent events that notify a browser page of `openChat` whenever its chat
+ * has changed, for example in another tab.
  *
- * A feed never ends by itself, and an app's server waits for its responses before it shuts the
- * system down. So all feeds also end when the process gets a SIGTERM.
+ * A feed never ends by itself, and an app's HTTP server waits for its open responses before it
+ * shuts the actor system down. So that a shutdown does not hang, all feeds also end when the
+ * process gets a SIGTERM.
  *
  * @module
  */

@@ -1,4 +1,11 @@
-/** The entity that lists the chats of one user. Its fields are stored, so their names are fixed. */
+/**
+ * The entity (a durable actor) that lists the chats of one user, as for a sidebar, with the most
+ * recently active first. Each chat's `Conversation` entity keeps its own row up to date.
+ *
+ * The fields are stored, so their names are fixed.
+ *
+ * @module
+ */
 
 import { type StoredMap, storedMap } from "../../services/entity/stored_collections.ts";
 import { context } from "../../actors/system/global.ts";

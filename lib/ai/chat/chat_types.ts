@@ -80,8 +80,9 @@ export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedul
   /**
    * The most messages that an answer gets before the new one.
    *
-   * The history grows until it exceeds this bound or one of the next two. Then whole turns are cut
-   * from its start, down to half of that bound. The newest turn stays if it fits.
+   * The history grows until it exceeds this bound or one of the next two. Then whole turns
+   * (questions with their answers) are cut from its start, down to half of that bound. The newest
+   * turn stays if it fits.
    *
    * @default 50
    */
@@ -129,8 +130,8 @@ export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedul
   readonly summarize?: (run: WorkflowContext, cut: ChatCut) => string | PromiseLike<string>;
   /**
    * Decides whether a user may send a file by an HTTP or HTTPS URL. Without it, none may. It may
-   * take 10 s, and must not call the chat. It never gets a URL with a login, or with an encoded `..`
-   * segment in its path.
+   * take 10 s, and must not call the chat. It never gets a URL with a login, or with an encoded
+   * `..` segment in its path.
    *
    * The model gets the URL, which must stay valid. If its provider cannot fetch it, the model's
    * step downloads it, and calls this function again for the URL and for each redirect.

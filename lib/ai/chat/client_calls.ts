@@ -1,12 +1,16 @@
 /**
- * Decides when the client of a chat's answer stream gets the chunk `tool-input-available` of a tool
- * call.
+ * Rewrites the tool calls in the stream of a chat's answer, so that the client runs a tool only
+ * when the answer's workflow run is waiting for its result.
  *
- * The AI SDK's `useChat` calls `onToolCall` for each such chunk, also in a resumed stream. So a
- * call that already has its result is sent as an input that is still streaming, and the result
- * completes it. The call of a tool that the client runs is first sent in that form too. Its
- * `tool-input-available` follows at the end of the stream, once the answer's workflow run waits for
- * the result. Unfinished calls of the server's tools are sent unchanged.
+ * The AI SDK's `useChat` calls the app's `onToolCall` for each chunk `tool-input-available`. It
+ * does so in a resumed stream too, so a reload would run finished calls again. To show a call
+ * without running it, the stream sends the call as an input that is still streaming:
+ *
+ * - A call that already has its result is sent in that form, and the result completes it.
+ * - The call of a tool that the client runs (its chunk has `isForPage`) is first sent in that form
+ *   too. Its `tool-input-available` follows at the end of the stream, once the run waits for the
+ *   result.
+ * - An unfinished call of a server's tool is sent unchanged.
  *
  * @module
  */

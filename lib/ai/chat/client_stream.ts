@@ -49,8 +49,9 @@ interface Continued {
 /** The answer that a stream reads. */
 interface Streamed extends Accepted {
   /**
-   * Whether the client is a page of `openChat`. It reconnects by itself, so transient chunks get an
-   * `index`, and a stream that ends at a wait gets a `waitMark`.
+   * Whether the client is a browser page of `openChat`, and not plain `useChat`. Such a page
+   * reconnects by itself, and needs the extra fields `index` and `waitMark`, which
+   * `client/chat/page_protocol.ts` describes.
    */
   readonly isForPage?: boolean;
 }
@@ -182,8 +183,8 @@ export class ClientStream {
   }
 
   /**
-   * Returns the chunks that a continuing client lacks: `reset-step`, then all from its last step
-   * on.
+   * Returns the stored chunks that the client lacks. A client that continues its message gets
+   * `reset-step`, which erases its last round, and then all chunks from that round on.
    */
   #missingChunks(stored: Chunk[]): Chunk[] {
     if (this.#continued === undefined) return stored;

@@ -43,11 +43,14 @@ import type { Question } from "./posted_message.ts";
 
 /** How many runs one `advance` deletes. The chat's other calls have to wait meanwhile. */
 const DELETED_AT_ONCE = 64;
-/** When the timer calls `advance` after a change. The caller of the change usually comes first. */
+/**
+ * The delay of the timer that calls `advance` after a change. The caller that has made the change
+ * usually calls `advance` itself before then.
+ */
 const AFTER_CHANGE_MS = 1_000;
 /**
- * A stop can overtake its question. This many such stops are remembered, and a chat without
- * messages keeps them for this long.
+ * A request to stop an answer can arrive before the request with its question. A chat remembers the
+ * last `count` such stops. If it has no messages, it deletes itself after `keepMs`.
  */
 const EARLY_STOPS = { count: 4, keepMs: 300_000 };
 /** The pauses before a run that cannot be deleted yet is tried again. */
@@ -78,8 +81,13 @@ export interface FoundAnswer extends Pick<Turn, "answer" | "failure"> {
 
 /** The `state` of a conversation. */
 export interface ConversationState extends CutState, ListingState, QueueState {
+  /** How many turns (questions with their answers) the chat has, including emptied ones. */
   turnCount: number;
+  /** The log from which a browser page learns which turns it has to load again. */
   edits?: Edits;
+  /**
+   * Whether `advance` may have runs to delete. In an empty chat, it then deletes the entity too.
+   */
   hasRemovedRuns: boolean;
   /** The answers that were stopped before their questions had arrived. */
   stoppedIds?: string[];
@@ -88,6 +96,7 @@ export interface ConversationState extends CutState, ListingState, QueueState {
 /** The chat with the key `[user, chatId]`. Each of its calls is safe to repeat. */
 export class Conversation {
   state: ConversationState = { turnCount: 0, open: [], hasRemovedRuns: false };
+  /** The messages. `TranscriptFields` describes this field and the next two. */
   turns: StoredMap<Turn> = storedMap();
   positions: StoredMap<number> = storedMap();
   files: StoredMap<string[]> = storedMap();
@@ -144,6 +153,7 @@ export class Conversation {
     return { answer: turn.answer, failure: turn.failure, isQueued: wasQueued };
   }
 
+  /** Returns the ids of the running and queued answers, or else that of the last one. */
   current(): string[] {
     return currentAnswers(this.state);
   }

@@ -1,11 +1,13 @@
 /**
  * Filters the stored output of a chat's answer before it is streamed to a client. When the answer's
- * workflow run is retried from an earlier step, the output still has the chunks of the discarded
- * steps, and this file removes those that the client could not undo.
+ * workflow run is retried from an earlier step, its output still has the chunks of the steps that
+ * the retry has discarded, followed by a `retry` event for each such step.
  *
  * The AI SDK's client can undo only the chunks after its last `start-step`, which begins a round
- * (one call of the model). So it must never get discarded chunks from before that. Those that it
- * can undo stay, since a client that continues an answer has counted the rounds in them.
+ * (one call of the model). For example, if a run is retried from round 1 after round 2 has begun,
+ * the client could not take back the text of round 1. So such chunks are removed here. Discarded
+ * chunks that the client can undo stay, since a client that continues an answer has counted the
+ * rounds in them.
  *
  * @module
  */
@@ -13,6 +15,7 @@
 import { propertiesOf } from "../../base/properties.ts";
 import type { OutputEvent } from "../../services/workflow/workflow_types.ts";
 
+/** Returns the events without the discarded output that a client could not undo. */
 export function withoutForgotten(events: readonly OutputEvent[]): OutputEvent[] {
   const end = endOfForgetting(events);
   const voided = new Set<string>();

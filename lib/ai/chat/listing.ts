@@ -1,7 +1,8 @@
 /**
- * Each user has a list of chats, the entity `ChatList`, with one row for each chat. This part of a
- * chat's `Conversation` entity keeps that row up to date: the time of the latest message, and the
- * title.
+ * Keeps a chat's row in its user's list of chats up to date: the time of the latest message, and
+ * the title. The list is another entity, `ChatList`. So the chat's `Conversation` entity first
+ * records a change in its own state, and then writes it to the list in a call that can be repeated
+ * after a crash.
  *
  * @module
  */
@@ -77,6 +78,7 @@ export class Listing {
     this.#sent = list.put(row).then(() => row, () => undefined);
   }
 
+  /** Writes the recorded changes to the list, unless {@link begin} has already done so. */
   async write(list: EntityProxy<ChatList>, id: string): Promise<void> {
     const { state } = this.#fields;
     const { unlistedAt: updatedAt } = state;

@@ -1,6 +1,13 @@
 /**
- * Helpers with which a chat's routes and runs call its entities and its workflow. They repeat
- * interrupted calls, poll, and cope with older hosts during an upgrade.
+ * Helpers for the calls that a chat's server code makes within the cluster. A request can arrive at
+ * any node, while the chat's entities and the workflow runs of its answers may be on others. So the
+ * HTTP routes, the handles and the runs all have to cope with two things:
+ *
+ * - A call can be interrupted, for example because the node that hosts the chat has crashed.
+ *   {@link retryInterrupted} repeats it, so that the user sees a delay and not an error.
+ * - During a rolling upgrade, the called node may run an older release that lacks a method or a
+ *   feature. {@link olderChatHosts} and {@link hasHostWithoutPortions} check for such nodes before
+ *   a call, and {@link ignoreMissingMethod} handles their error after one.
  *
  * @module
  */
@@ -35,7 +42,9 @@ export function systemOf({ system }: ServiceHost): EntityAtOptions {
 }
 
 /**
- * Repeats a call that a crash, a move, an outage, a delete or another replica has interrupted.
+ * Makes a call, and repeats it with backoff after a temporary failure: its entity has crashed,
+ * moved or was deleted, there is an outage, or another replica has interfered. The call must be
+ * safe to repeat, since a failed attempt may have taken effect.
  *
  * @param signal Without a signal, the repeats end after 5 s. With one, they go on until the signal
  * aborts or the node shuts down.
@@ -70,7 +79,10 @@ export function pollWhile(
   });
 }
 
-/** Returns the calls with which `runEvents` reads a run from this node. */
+/**
+ * Adapts the handle of an answer's run for `runEvents`, which reads a run's output and progress
+ * both here and in browsers.
+ */
 export function runSource(
   services: ServiceHost,
   run: AnswerRun,
@@ -92,7 +104,11 @@ export function olderChatHosts(services: ServiceHost, name: string): Promise<Nod
   return hostsBefore(services, `chat-${name}`, "0.5.0");
 }
 
-/** Whether a host of the chat's workflow would replay only one call of `summarize`. */
+/**
+ * Whether a node before 0.6.0 hosts the chat's workflow. Such a node replays only one call of
+ * `summarize`, so the messages that are cut from the history must not be summarized in several
+ * portions.
+ */
 export async function hasHostWithoutPortions(
   services: ServiceHost,
   name: string,
@@ -100,12 +116,18 @@ export async function hasHostWithoutPortions(
   return (await hostsBefore(services, WORKFLOW_PREFIX + name, "0.6.0")).length > 0;
 }
 
-/** Rethrows an error, unless it says that a host of version 0.4.0 lacks the called method. */
+/**
+ * A `catch` handler for the call of a method that version 0.4.0 lacks. It returns `undefined` if
+ * the called node does not have the method, and rethrows any other error.
+ */
 export function ignoreMissingMethod(error: unknown): undefined {
   if (!isPulsingError(error, "method-not-found")) throw error;
 }
 
-/** Lets the simulator move its clock while a test awaits work that has pauses. */
+/**
+ * Runs work that may sleep between its calls. In a simulated cluster, this lets the virtual clock
+ * advance through those pauses while a test awaits the work. Elsewhere it only calls `work`.
+ */
 export function asChatCall<T>({ clock }: ServiceHost, work: () => Promise<T>): Promise<T> {
   return asOneWait(clock, () => "a call of a chat", work);
 }

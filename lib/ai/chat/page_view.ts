@@ -12,7 +12,11 @@ import { errorOf, failureText, isPausedAndCancelled, waitMark } from "./answer_r
 import { retryInterrupted } from "./node_calls.ts";
 import type { UserChat } from "./user_chat.ts";
 
-/** @param since The version that the page has. Without one, it gets the newest messages. */
+/**
+ * Returns the messages that a page lacks, and the state of the chat's current answer.
+ *
+ * @param since The version of the messages that the page has. Without one, it gets the newest.
+ */
 export async function viewOf(
   chat: UserChat,
   since: number | undefined,

@@ -25,7 +25,7 @@ import { countValues } from "../history/json.ts";
 import { type ClientResult, outputEvent } from "../tools/client_tools.ts";
 import type { ChatInput } from "./chat_types.ts";
 
-// Together with the id of an answer, a user and a chat's id always fit into the key of a run.
+// The key of a run is `[user, chatId, answerId]`. These limits make sure that it is never too long.
 export const USER: Check<string> = idOf(320);
 export const MESSAGE_ID: Check<string> = idOf(128);
 export const CHAT_ID: Check<string> = check(

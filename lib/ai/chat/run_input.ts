@@ -24,8 +24,8 @@ export interface RunInput extends ChatInput {
   /** The messages that the run has to add to the summary before it answers. */
   readonly cutMessages?: UIMessage[] | undefined;
   /**
-   * The most characters of them for one call of `summarize`. It is stored since it decides the
-   * run's steps. Without it there is a single call, as version 0.5.0 makes and replays it.
+   * The most characters of `cutMessages` for one call of `summarize`. It is stored since it decides
+   * the run's steps. Without it there is a single call, which is all that version 0.5.0 can replay.
    */
   readonly portionCharacters?: number;
 }
@@ -47,7 +47,7 @@ export function withFileNotes(message: UIMessage): UIMessage {
   return { ...message, parts };
 }
 
-/** Turns each {@link FileNote} back into a file part, with a placeholder as its URL. */
+/** Converts each {@link FileNote} back into a file part, with a placeholder as its URL. */
 export function withStandIns(message: UIMessage): UIMessage {
   const parts = message.parts.map((one) =>
     isFileNote(one) ? { ...one.pulsingFile, url: STAND_IN_URL } : one

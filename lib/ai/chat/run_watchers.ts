@@ -1,11 +1,12 @@
 /**
- * A chat answers its questions one at a time, each in a workflow run. A watcher follows the current
- * run, and calls `advance` of the chat's `Conversation` entity when that run has ended, waits for
- * the user, or is paused after a cancel. The conversation can then go on to the next answer.
+ * Tells a chat when it can go on to its next answer. A chat answers its questions one at a time,
+ * each in a workflow run. A watcher follows the current run, and calls `advance` of the chat's
+ * `Conversation` entity when that run has ended, waits for the user, or is paused after a cancel.
  *
- * A watcher belongs to its node, so it goes on while its conversation sleeps. If the node is lost,
- * the conversation's timer starts another one. That timer also renews the watcher, so a watcher
- * expires after its conversation has moved, was deleted, or has stopped waiting on another replica.
+ * A watcher belongs to its node and not to the entity, so it goes on while the conversation sleeps.
+ * The conversation's timer renews the watcher, or starts another if the node was lost. A watcher
+ * that is not renewed expires. That cleans up after a conversation that has moved, was deleted, or
+ * has stopped waiting on another replica.
  *
  * @module
  */
@@ -74,6 +75,7 @@ export class RunWatchers {
     if (this.#watchers.get(name) === watcher) this.#watchers.delete(name);
   }
 
+  /** Follows a run to its end, and calls `advance` whenever the conversation may go on. */
   async #tell(name: string, watcher: Watcher): Promise<void> {
     const { parts, key, answerId, ending } = watcher;
     const services = this.#services;

@@ -16,9 +16,12 @@ import { refusalOf } from "../model/refusals.ts";
 import type { ChatOptions } from "./chat_types.ts";
 import type { RunInput } from "./run_input.ts";
 
-/** The summary is part of the conversation's state, and of each run's argument. */
+/** The longest summary. It is limited since the conversation and each run's argument store it. */
 const MAX_CHARACTERS = 100_000;
-/** Keeps a tiny bound of the history from costing a call of the model for each turn. */
+/**
+ * The smallest limit for one call of `summarize`. Without it, a tiny `maxHistoryCharacters` would
+ * cost a call of the model for each turn (a question with its answer).
+ */
 const MIN_PORTION_CHARACTERS = 4_000;
 /** How many portions of one cut may be too long. At the next, the summary so far is kept. */
 const MAX_REFUSALS = 16;
@@ -38,8 +41,8 @@ export function portionFor(historyCharacters: number): number {
 /**
  * Returns the summary that includes the cut messages, which `summarize` gets in portions.
  *
- * If the model finds a portion too long, the portions are halved, and a single turn is left out.
- * After any other failure, this returns the summary so far.
+ * If the model finds a portion too long, the portions are halved. A portion that is only one turn
+ * cannot be halved, and is skipped. After any other failure, this returns the summary so far.
  *
  * @throws The cancel of the run.
  */

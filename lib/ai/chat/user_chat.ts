@@ -206,6 +206,7 @@ export class UserChat {
     return this.#access.parts.runs.at([...this.key, answerId], systemOf(this.services));
   }
 
+  /** Returns the call that stores a question. A host without `submit` gets the older `ask`. */
   #storing(question: Question): Call<Asked> {
     const answerId = question.request?.answerId ?? randomId(this.services.random);
     return async (conversation) =>
@@ -213,6 +214,7 @@ export class UserChat {
         await conversation.ask(question, answerId);
   }
 
+  /** Throws if the question was refused. Otherwise lets the conversation act on it at once. */
   async #begin(asked: Asked): Promise<Accepted> {
     if ("refusal" in asked) {
       if (asked.refusal === "outdated") throw new HttpError(409, "wrong-state", OUTDATED);

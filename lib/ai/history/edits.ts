@@ -37,7 +37,10 @@ export function withEdit(edits: Edits, position: number, now: number): Edits {
   return [{ version: next.version, position: oldest.position }, ...rest];
 }
 
-/** Returns a position before which no turn has changed since a version. */
+/**
+ * Returns the position of the first turn that may have changed since a version, or `Infinity` if
+ * none has.
+ */
 export function firstEditedSince(edits: Edits, since: number): number {
   if (since > versionOf(edits)) return 0; // the chat was deleted or restored
   return edits.find(({ version }) => version > since)?.position ?? Infinity;

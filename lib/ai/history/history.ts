@@ -2,9 +2,13 @@
  * Chooses the history for an answer of a chat: the earlier messages that the model gets with a new
  * question. It keeps or drops whole turns (a question with its answer), and shortens huge messages.
  *
- * Providers cache the start of a request, and some bind their reasoning to it. So a history only
- * grows until it exceeds a bound, and then its oldest turns are cut off, down to half of that
- * bound. It is also cut where an earlier answer had to cut it, since its model had no room.
+ * The history is not a sliding window. Providers cache the start of a request, and some bind their
+ * reasoning to it, so that start should rarely change. A history therefore grows until it exceeds a
+ * bound, and then its oldest turns are cut off, down to half of that bound. For example, with a
+ * bound of 50 messages, a history that has grown to 52 is cut to 24.
+ *
+ * If the model of an earlier answer had no room for a turn, that turn and all older ones are cut
+ * too.
  *
  * @module
  */
@@ -20,7 +24,10 @@ import { messagesOf, type PlacedTurn } from "./turn.ts";
 const MESSAGE_SHARE = 0.4;
 /** A message of up to this many characters is shortened only if its turn would not fit at all. */
 const HUGE_CHARACTERS = 80_000;
-/** The most characters that a refused question counts for. No model gets it, so it cuts nothing. */
+/**
+ * The most characters that a question counts for if the app has refused it, or if it was too long
+ * for the model. No model gets such a question again, so its size must not push other turns out.
+ */
 const REFUSED_CHARACTERS = 200;
 /**
  * A turn that gets shortened must still be read whole for each answer. Its `load` measures that
@@ -60,8 +67,9 @@ interface MeasuredTurn {
   readonly position: number;
   /** Whether the model of a later answer had no room for this turn. */
   readonly isTooOld: boolean;
-  /** The turn's messages, if they fit without shortening together with all newer ones. */
+  /** The turn's messages in full, if they and all newer ones fit without being shortened. */
   readonly whole: UIMessage[] | undefined;
+  /** The turn's messages, with the huge ones shortened. */
   readonly short: UIMessage[];
   /** The size of this turn and all newer ones, once they are shortened. */
   readonly total: Size;
@@ -125,6 +133,7 @@ function exceeds(size: Size, room: Size): boolean {
   return MEASURES.some((measure) => size[measure] > room[measure]);
 }
 
+/** Yields the turns, the newest first, each with the running total of their sizes. */
 async function* measured(
   turns: AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>,
   maxCharacters: number,

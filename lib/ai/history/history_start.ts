@@ -36,7 +36,9 @@ export interface Cut {
 
 /** The part of a conversation's state that is about cuts. */
 export interface CutState {
+  /** The cut that is in force. Without one, the history begins with the chat's first turn. */
   cut?: Cut | undefined;
+  /** A newer cut, whose summary the run of an answer has yet to save. */
   pendingCut?: Cut | undefined;
 }
 
@@ -68,7 +70,7 @@ export class HistoryStart {
     this.#transcript = transcript;
   }
 
-  /** Reads the history for a question that is yet to be stored at a position. It changes nothing. */
+  /** Reads the history for a question that is yet to be stored at a position. It stores nothing. */
   read(position: number, question: UIMessage, bounds: HistoryBounds): Promise<ReadHistory> {
     return this.#read(position, withUrlLengths(question), bounds);
   }
@@ -78,7 +80,7 @@ export class HistoryStart {
     return await this.#read(position, await this.#measured(question), bounds);
   }
 
-  /** Turns a history that was just read into an answer's input, and records its cut, if any. */
+  /** Makes an answer's input from a history that was just read, and records its cut, if any. */
   plan(answerId: string, { messages, cut, position, isCutVoid }: ReadHistory): PlannedHistory {
     const { state } = this.#fields;
     if (isCutVoid) state.cut = undefined;

@@ -1,10 +1,11 @@
 /**
- * Converts the stored messages of a chat into messages for a model, and keeps for that purpose the
- * result of each tool's `toModelOutput` in the message, beside the tool's real output.
+ * Converts the stored messages of a chat into messages for a model.
  *
- * The history is converted before the code of the next answer has declared its tools, so
- * `toModelOutput` cannot be called then. Without the stored result, the model would get the outputs
- * that were meant only for the client.
+ * A tool of the AI SDK may have a function `toModelOutput`, which makes the model read something
+ * other than the output that the client shows. A chat cannot call that function for its history,
+ * since it converts the history before the code of the next answer has declared any tools. So the
+ * function's result is stored with each answer, beside the tool's real output. Without it, the
+ * model would get outputs that were meant only for the client.
  *
  * @module
  */

@@ -180,6 +180,7 @@ export class Transcript {
     this.#store({ ...answer.parts.length > 0 ? mended : turn, ...origin, answer: saved });
   }
 
+  /** Records that the answer of a turn has failed. */
   markFailed(turn: PlacedTurn, failure: Failure): void {
     this.#store({ ...turn, ...failure });
   }

@@ -31,7 +31,10 @@ export interface Failure {
 
 /** Who has written an answer, and from which history. */
 export interface Origin {
-  /** Whether the app's code wrote the text. It is then no proof that a model can read the files. */
+  /**
+   * Whether the app's code wrote the text, and not a model. Such an answer does not prove that a
+   * model can read the files of its question.
+   */
   readonly isFromApp?: boolean;
   /**
    * The id of the newest message that the model had no room for. Later histories begin after its
@@ -71,7 +74,7 @@ export function withMetadata(message: UIMessage, fields: object | undefined): UI
   return { ...message, metadata: { ...earlier, ...fields } };
 }
 
-/** Turns a count into a key of a stored map, so that higher counts sort first. */
+/** Converts a count into a key of a stored map, so that higher counts sort first. */
 export function newestFirst(count: number): string {
   return `${Number.MAX_SAFE_INTEGER - count}`;
 }

@@ -1,6 +1,9 @@
 /**
- * Decides which links a chat's `allowFileUrl` gets to see. That function typically checks the
- * `origin` and the start of the `pathname`, so it must not get a URL for which those mislead.
+ * Rejects misleading links to files before a chat passes them to the app's `allowFileUrl`.
+ *
+ * That function typically checks the `origin` and the start of the `pathname`, so it must not get a
+ * URL that passes such a check and leads elsewhere. For example, the path `/uploads/..%2fsecret`
+ * begins with `/uploads/`, but a server that decodes it first serves `/secret`.
  *
  * @module
  */

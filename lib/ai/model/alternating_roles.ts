@@ -1,6 +1,10 @@
 /**
- * Rewrites a prompt for the chat templates that demand alternating roles, such as Gemma's and
- * Mistral's. A chat breaks that rule after a stop, a failure or an `append`.
+ * Rewrites a prompt for the models whose chat templates demand that the user and the assistant
+ * alternate, such as Gemma and Mistral. `history_fit.ts` uses it after a model has refused a
+ * prompt.
+ *
+ * A chat breaks that rule after a stop, a failure or an `append`. For example, an answer that was
+ * stopped before its first word leaves two messages of the user in a row.
  *
  * @module
  */

@@ -14,7 +14,10 @@ import type { UIMessageChunk } from "ai";
 import { isContinuation, type ModelPart } from "../model_parts.ts";
 import type { EmitChunk } from "../steps.ts";
 
-/** Bypasses the conversion of one answer whenever no earlier delta is still inside it. */
+/**
+ * The fast path for one answer. To keep the order of the text, a delta bypasses the SDK's
+ * conversion only when no earlier delta is still inside that conversion.
+ */
 export class DeltaShortcut {
   readonly #emitChunk: EmitChunk;
   #lastPart: ModelPart | undefined = undefined;

@@ -1,11 +1,16 @@
 /**
- * Repeats a request of a chat whose history a model has refused, since each later answer would fail
- * in the same way. A history that is too long loses its older half until it fits, and one whose
- * roles must alternate is rewritten.
+ * Changes the history in a chat's request and sends the request again when a model refuses that
+ * history. Otherwise each later answer of the chat would fail in the same way.
  *
- * All repeats are within one attempt of the model's step. So the app's code does not run again, and
- * the journal has the same steps as without a refusal. The step's result records how much was cut.
- * Later calls of the answer begin from there, and the chat stores the cut with the answer.
+ * If the history is too long, the older half of its turns (questions with their answers) is cut
+ * off, again and again until it fits. For example, a prompt with eight turns is sent with the
+ * newest four, then with two, and then with the question alone. If the model demands that the user
+ * and the assistant alternate, the history is rewritten.
+ *
+ * All of these requests are within one attempt of the workflow step that calls the model. So the
+ * app's code does not run again, and the journal has the same steps as without a refusal. The
+ * step's result records how much was cut. Later model calls of the same answer begin with that cut,
+ * and the chat stores it with the answer.
  *
  * @module
  */
@@ -26,7 +31,10 @@ export interface Fitted {
 /** One attempt of a model's step. */
 interface Attempt<Result> {
   readonly prompt: Prompt;
-  /** Whether the call writes the answer. The cut for any other call holds only for that call. */
+  /**
+   * Whether the call writes the answer that the user sees. For any other call, such as one inside a
+   * tool, a cut is not remembered.
+   */
   readonly isAnswer: boolean;
   readonly emitChunk: EmitChunk;
   call(prompt: Prompt, emitChunk: EmitChunk): Promise<Result>;
@@ -47,7 +55,7 @@ export class HistoryFit {
     return this.#history[this.#cutCount - 1]?.id;
   }
 
-  /** Takes over the cut from the result of a step, which may be replayed. */
+  /** Adopts the cut that a model's step has stored in its result, so that a replay has it too. */
   follow({ cutCount = 0 }: Fitted): void {
     this.#cutCount = Math.max(this.#cutCount, cutCount);
   }
@@ -86,8 +94,12 @@ export class HistoryFit {
   }
 }
 
-/** The output of all calls of one attempt. A refusal within a stream comes after `start-step`. */
+/**
+ * The output that the repeated requests of one attempt share. A refusal within a stream comes after
+ * the chunk `start-step`, so only the first such chunk is passed on.
+ */
 class SharedOutput {
+  /** Whether more than `start-step` was emitted. The request is then not sent again. */
   hasContent = false;
   #hasStarted = false;
   readonly emitChunk: EmitChunk;

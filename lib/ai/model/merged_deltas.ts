@@ -3,8 +3,9 @@
  * buffered until the next tick of a timer that all runs of a node share, so that many tokens share
  * one commit to storage.
  *
- * Parts keep their order. A part that is not a delta is passed on at once, behind the held deltas.
- * So is the first text after such a part.
+ * The parts of the stream keep their order. A part that is not a delta, such as a tool call,
+ * flushes the buffer and is passed on at once. The first text after such a part is not buffered
+ * either, so the user sees the start of a text without delay.
  *
  * @module
  */

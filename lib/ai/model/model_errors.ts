@@ -14,6 +14,9 @@ import type { StepOptions } from "../../services/workflow/workflow_types.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
 import { refusalOf } from "./refusals.ts";
 
+/**
+ * The milliseconds before a retry, `"never"` for no retry, or `undefined` for the step's backoff.
+ */
 type Pause = number | "never" | undefined;
 
 /** The names of the SDK's errors about a wrong request, which was never sent to a server. */
@@ -24,8 +27,8 @@ const MISTAKE =
 const RETRY_DELAY = /"retryDelay":\s*"([\d.]+)s"/;
 
 /**
- * Returns the options of a model's step. The user's `retryAfter` decides first. If it returns
- * nothing, {@link retryAfterOf} does.
+ * Returns the options of a model's step, with its rule for retries. The user's `retryAfter` decides
+ * first. If it returns nothing, {@link retryAfterOf} decides.
  *
  * @param maxRetryAfterMs If a server asks for a longer pause, the step's backoff applies.
  */
@@ -82,10 +85,11 @@ function askedPauseOf(error: unknown): number | undefined {
 }
 
 /**
- * Whether a provider has refused the content of a request, or an item that the request names.
+ * Whether a provider has refused the content of a request, or a stored item that the request names.
  *
- * A provider's package refuses the result of another provider's tool by itself, with its schema. A
- * middleware may have wrapped the error.
+ * That is usually the status 400 or 404, in an error that a middleware may have wrapped. But if the
+ * request has the result of another provider's tool, the provider's package fails to validate that
+ * result, and throws before it sends anything.
  */
 export function isRefusal(error: unknown): boolean {
   if (TypeValidationError.isInstance(error)) return true;

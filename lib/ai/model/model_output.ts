@@ -1,6 +1,7 @@
 /**
- * Turns the answer of a model into the chunks of an AI SDK UI message, and emits them to the output
- * of the workflow run while the model's step is running. Clients stream the answer from there.
+ * Converts the answer of a model to the chunks of an AI SDK UI message, and emits them to the
+ * output of the workflow run while the model's step is running. Clients stream the answer from
+ * there.
  *
  * @module
  */
@@ -32,7 +33,10 @@ export function activeTools({ tools = [] }: ModelRequest): Set<string> {
   return new Set(tools.map(({ name }) => name));
 }
 
-/** Prepares the output for the answer to a request. */
+/**
+ * Restricts an output to what one request allows: only the tools that the request offers, and no
+ * tool calls at all if its `toolChoice` is `"none"`.
+ */
 export function outputFor(request: ModelRequest, { tools, emitChunk }: ModelOutput): ModelOutput {
   const active = activeTools(request);
   const offered = Object.entries(tools).filter(([name]) => active.has(name));

@@ -1,12 +1,17 @@
 /**
- * Wraps a model of the AI SDK, for `durable`, so that each of its calls is a step of a workflow
- * run.
+ * Wraps a language model of the AI SDK so that each of its calls runs as a step of a workflow. The
+ * step stores the model's answer in the journal, so a replay after a crash gets the same answer
+ * without calling the model. `durable` gives the wrapped model to the SDK.
  *
- * The step reads the whole answer and emits it while it arrives. The SDK gets the answer only when
- * the step is stored, so it gets the same in each replay, and runs no tool inside the step.
+ * Clients and the SDK get the answer at different times. The step emits it to the run's output
+ * while it arrives, so clients see the text at once. The SDK gets it only when it is complete and
+ * stored, even from `doStream`. So the SDK never acts on half an answer: if a stream breaks after a
+ * tool call, that tool has not run, and the step can be retried.
  *
- * With the answer it stores a _verdict_ on each tool call: whether the call is valid, has an
- * approval rule, and how it runs. Replays follow the verdicts, also after a deploy.
+ * The step also stores a verdict on each tool call in the answer: whether its input was valid,
+ * whether the tool had an approval rule, and whether the tool ran as a step. Replays follow the
+ * verdicts. For example, if a deploy makes a tool's schema stricter, a call that was valid before
+ * stays valid, and so the replay takes the same steps. `tools/verdicts.ts` has those rules.
  *
  * @module
  */
@@ -58,25 +63,29 @@ import { withRefusal } from "./refusals.ts";
 import { blameIfRejected } from "./rejected_answers.ts";
 import { type RunStreams, trackStream } from "./streamed_calls.ts";
 
-/** The rules that a chat has for the calls of its models. */
+/** What `chat` adds to each model in the run of an answer. Other workflows have none of this. */
 export interface ModelRules {
   /** The longest `Retry-After` that is obeyed. For a longer one, the step's backoff applies. */
   readonly maxRetryAfterMs: number;
   /** Middleware that wraps the real model, inside the model's step. */
   readonly middleware: readonly LanguageModelMiddleware[];
-  /** Repeats a request whose history the model has refused. */
+  /** Shortens or rewrites a history that the model has refused, and sends the request again. */
   readonly fit: HistoryFit;
 }
 
 /** What the steps of a model need besides the model. */
 export interface ModelPlan extends Partial<ModelRules> {
+  /** The name of the model's steps. */
   readonly name: string;
   readonly options: StepOptions | undefined;
   /** Runs the steps, and emits their chunks to the run's output. */
   readonly steps: Steps;
   readonly tools: ToolSet;
+  /** Makes the verdicts on the tool calls of a new answer, and applies those of a stored one. */
   readonly verdicts: Verdicts;
+  /** Records the step of each streamed call, for `readAnswer`. */
   readonly streams: RunStreams;
+  /** Leads to the timeouts and the telemetry of the SDK's call that is using the model. */
   readonly telemetry: RunTelemetry;
 }
 
@@ -86,10 +95,17 @@ export interface ModelPlan extends Partial<ModelRules> {
  */
 type StepPlan = ModelPlan & { readonly callee: Callee; readonly watcher?: StepWatcher };
 
-/** The result of `doGenerate` or of `doStream`. After a deploy, the SDK may want the other form. */
+/**
+ * A complete answer: the result of `doGenerate`, or that of `doStream` with its stream read into
+ * `parts`. A deploy may switch between `generateText` and `streamText`, so a replay has to convert
+ * either form into the other.
+ */
 type ModelResponse = Generated | Omit<Streamed, "stream"> & { readonly parts: ModelPart[] };
 
-/** The result of a model's step: the answer, with a verdict for each of its tool calls. */
+/**
+ * The stored result of a model's step: the answer, how much of the history was cut for it, and in
+ * `calls` a verdict for each of its tool calls.
+ */
 type StoredResponse = ModelResponse & Fitted & { readonly calls: readonly Verdict[] };
 
 /** Calls the real model within the step, and emits its answer. */
@@ -113,6 +129,7 @@ export function durableModel(given: Exclude<LanguageModel, string>, settings: Mo
   return wrapLanguageModel({ model: given, middleware });
 }
 
+/** The wrapped model's `doGenerate`. Clients get the whole answer at once. */
 async function generate(model: Model, params: ModelRequest, plan: StepPlan): Promise<Generated> {
   const { timeouts, reported } = currentModelCall(controlOf(plan.steps.run), plan.telemetry);
   const ask: Ask = async (request, output) => {
@@ -126,6 +143,9 @@ async function generate(model: Model, params: ModelRequest, plan: StepPlan): Pro
   return { ...result, content: result.content.map(fromStored) };
 }
 
+/**
+ * The wrapped model's `doStream`. It resolves after the step, with a stream of the stored parts.
+ */
 async function stream(model: Model, params: ModelRequest, plan: StepPlan): Promise<Streamed> {
   const control = controlOf(plan.steps.run);
   const { timeouts, reported } = currentModelCall(control, plan.telemetry);
@@ -145,7 +165,10 @@ async function stream(model: Model, params: ModelRequest, plan: StepPlan): Promi
 }
 
 /**
- * Returns the answer of the model's next step, or pauses the run if the current code cannot use it.
+ * Runs or replays the model's next step, and returns its answer.
+ *
+ * It pauses the run if the deployed code cannot use a stored result: the result is not a model's
+ * answer, or it calls a tool that has since been removed or that runs in another way.
  */
 async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Promise<ModelResponse> {
   const { steps, verdicts } = plan;
@@ -170,7 +193,8 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
 }
 
 /**
- * Runs or replays the model's step. Older code may have stored any result under the step's name.
+ * Runs or replays the model's step. The result is `unknown`, since the code before a deploy may
+ * have had a different step with the same name.
  */
 async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Promise<unknown> {
   const { name, steps, tools, verdicts, callee, watcher, fit } = plan;
@@ -215,11 +239,12 @@ function usageOf(answer: ModelResponse): unknown {
 }
 
 /**
- * Returns a function that reads the next part and appends it to `parts`. That function fails if the
- * stream ends too early.
+ * Returns a function that reads the next part of the model's stream, and appends it to `parts`.
+ * That function fails if the stream ends too early.
  *
- * The provider has the signal too, but on Deno a `fetch` ignores its signal once its `Response` has
- * been garbage collected. Cancelling the stream still closes the connection.
+ * An abort of `signal` cancels the stream. The provider has the signal too, but on Deno a `fetch`
+ * ignores its signal once its `Response` has been garbage collected. Cancelling the stream still
+ * closes the connection.
  */
 function recordingReader(
   stream: ReadableStream<ModelPart>,

@@ -1,16 +1,18 @@
 /**
- * A middleware for the models of `durable`. It repeats a request that a model's provider has
- * refused because of provider-specific data in its own earlier answers.
+ * A middleware for the models of `durable`. When a provider refuses a request because of
+ * provider-specific data in earlier answers, it sends the request again in plain form: with only
+ * the content that every provider understands.
  *
  * Anthropic binds each thinking block to all that came before it, Gemini signs its calls, and
- * OpenAI refers to items that it keeps only for a while. A cut of the history, a deploy or time
- * makes these invalid. They cannot simply be left out, since the same providers need them back
- * while they hold.
+ * OpenAI refers to items that it keeps only for a while. Such data becomes invalid when old
+ * messages are dropped, when a deploy changes the prompt, or with time. It cannot always be left
+ * out, since the providers need it back for as long as it is valid.
  *
- * So a request goes out as it is. If it is refused, it is repeated once in its plain form, which
- * has only what every provider understands. That answer gets a mark in its `providerMetadata`, and
- * later requests to that provider send all messages before its last mark plain. A change thus costs
- * one refused request, and no state is needed outside of the messages.
+ * So a request first goes out as it is, and is repeated once in plain form if it is refused. The
+ * answer to that second request gets a mark in its `providerMetadata`. For example, if the fifth
+ * answer has the mark, later requests to that provider send everything before that answer in plain
+ * form, and the rest unchanged. Invalid data thus costs one refused request, and no state is needed
+ * outside of the messages.
  *
  * @module
  */
@@ -30,7 +32,10 @@ interface Sending<Result> {
   mark(result: Result): Result;
 }
 
-/** The parts that always get the mark. A saved round of an answer has at least one of them. */
+/**
+ * The types of parts that always get the mark. Each model call that is kept in a saved message has
+ * at least one such part, so the mark is not lost.
+ */
 const MARKED_TYPES: readonly string[] = ["text", "text-start", "tool-call", "file"];
 
 /** Repeats a refused call of a model once in its plain form, as the module's comment describes. */
@@ -67,14 +72,19 @@ async function send<Result>(
     try {
       return mark(await call(plain(prompt)));
     } catch (error) {
-      // A chat can mend a history that is too long or has the wrong roles, so it has to hear that.
+      // If the plain form is refused too, report the first error. The exception is a history that
+      // is too long or has the wrong roles: a chat can mend that, so it needs the second error.
       throw isRefusal(error) && refusalOf(error) === undefined ? refusal : error;
     }
   }
 }
 
 /**
- * Ignores the marks of other providers, since this one may need the reasoning that they refused.
+ * Returns the prompt with the messages before this provider's last mark in plain form, and with all
+ * marks removed.
+ *
+ * The marks of other providers do not count, since this one may need the reasoning that they
+ * refused.
  */
 function plainBeforeMark(prompt: Prompt, provider: string): Prompt {
   if (!prompt.flatMap(assistantParts).some((part) => markOf(part.providerOptions))) return prompt;
@@ -85,7 +95,10 @@ function plainBeforeMark(prompt: Prompt, provider: string): Prompt {
   return [...plain(unmarked.slice(0, last)), ...unmarked.slice(last)];
 }
 
-/** Removes provider fields, the reasoning that has them, and the calls of providers' tools. */
+/**
+ * Returns the plain form of a prompt. It lacks the provider's fields, the reasoning that has such
+ * fields, and the calls of tools that a provider has executed.
+ */
 function plain(prompt: Prompt): Prompt {
   /** Whether the latest call with each id was left out. Its result has to go with it. */
   const isLeftOut = new Map<string, boolean>();

@@ -1,9 +1,12 @@
 /**
- * Finds the turns of a chat's history in the prompt of a model, and cuts the oldest off.
+ * Cuts the oldest turns of a chat out of a prompt that is too long for its model. A turn is a
+ * question with its answer. `history_fit.ts` decides when to cut.
  *
- * The app's code stands between the two. It may add examples or context, prune the history, or call
- * a model about something else. So a turn is found by the text of its first message, and whatever
- * comes before the history stays.
+ * The chat knows its stored messages, but the app's code builds the prompt from them. It may add
+ * examples or context, prune the history, or call a model about something else. So a turn is found
+ * by searching the prompt for the text of its first message. For example, the stored question
+ * "Why?" is also found in "Be brief. Why?". System messages, and whatever comes before the oldest
+ * turn that is found, are never cut.
  *
  * @module
  */

@@ -1,9 +1,12 @@
 /**
- * Recognizes the errors with which a model's server refuses a history: it is too long for the
- * model, or its roles do not alternate. The status does not tell: it may be 400, 500, or 200 with
- * an error in the stream. So the error's text has to.
+ * Recognizes the errors with which a model's server refuses a chat's history: it is too long for
+ * the model, or the user and the assistant do not alternate in it. A chat can mend both, and then
+ * send the request again.
  *
- * Not every server has both refusals. Ollama leaves out the oldest messages in silence, so it can
+ * The errors are recognized by their text. The HTTP status does not identify them: it may be 400,
+ * 500, or 200 with an error in the stream.
+ *
+ * Not every server has both refusals. Ollama silently leaves out the oldest messages, so it can
  * refuse only a last message that is too long by itself. OpenAI is not known to refuse any order of
  * users' and assistants' messages.
  *
@@ -103,7 +106,10 @@ function isRefusal(value: unknown): value is Refusal {
   return value === "too-long" || value === "roles";
 }
 
-/** A provider's package leaves the text in the body if it does not know the body's format. */
+/**
+ * Returns the texts of an error that may name a refusal. They include the response's body, since a
+ * provider's package extracts no message from a body whose format it does not know.
+ */
 function textsOf(error: unknown): string[] {
   const { message, code, responseBody, error: inner } = propertiesOf(error);
   return [error, message, code, responseBody, propertiesOf(inner)["message"]].filter(isText);

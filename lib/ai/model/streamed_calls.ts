@@ -1,9 +1,11 @@
 /**
  * Records which workflow step is behind each model call of the AI SDK's `streamText`. `readAnswer`
- * needs that to match the SDK's stream with the output of the run.
+ * builds the saved message from both the SDK's stream and the run's output, and needs this record
+ * to recognize the same model call in the two.
  *
- * After a cancel, the SDK gets the text that the stopped call has emitted. So that text also passes
- * the SDK's transforms before it is saved.
+ * It also handles a cancel in the middle of a call. The SDK normally gets an answer only when its
+ * step is complete. After a cancel, it gets the text that the step has emitted so far. So the
+ * partial text passes the SDK's transforms, which may redact it, before it is saved.
  *
  * @module
  */
@@ -22,7 +24,10 @@ import { markOf } from "./plain_history.ts";
 export interface StreamedCall {
   /** Whether the call's step adds its chunks to the run's output. */
   readonly isEmitted: boolean;
-  /** Absent until `readAnswer` reaches the call. It is `"sub-agent"` if that ran inside a tool. */
+  /**
+   * Whose `readAnswer` has read the call: `"sub-agent"` for an agent that runs inside a tool.
+   * Absent until a `readAnswer` reaches the call.
+   */
   reader?: "agent" | "sub-agent";
   /** The call and the results of its tools, as `readAnswer` has read them from the SDK's stream. */
   chunks: UIMessageChunk[];

@@ -1,13 +1,12 @@
 /**
- * Connects each call of a model or a tool that `durable` runs as a workflow step to its operation:
- * one call of the AI SDK's `generateText`, `streamText` or the like. The step needs the operation's
- * timeouts and telemetry.
+ * Gives the workflow steps of `durable` the timeouts and the telemetry of their operation. An
+ * operation is the AI SDK's term for one call of `generateText`, `streamText` or the like, which
+ * may call a model and its tools many times.
  *
  * The SDK reveals its operations and their `timeout` only to telemetry integrations. So `durable`
- * always adds an integration, which forwards the events to those of the user.
- *
- * A `Report` does the forwarding for one operation. It holds each start event back until `open` is
- * called for its span, so that replayed calls are not reported again.
+ * always adds an integration of its own, {@link watcher}. For each operation, that makes a
+ * `Timeouts`, and a `Report`, which forwards the events to the user's integrations unless they are
+ * replayed.
  *
  * @module
  */
@@ -95,8 +94,7 @@ export function watcher(
   integrations: readonly Telemetry[],
 ): Telemetry {
   const control = controlOf(run);
-  // An operation is never removed, since events may follow its end. The journal bounds their
-  // number.
+  // Events may follow the end of an operation, so none is removed. The journal bounds their number.
   const operations = new Map<string, { report: Report; timeouts: Timeouts }>();
   const of = ({ callId }: OperationEvent) => operations.get(callId);
   const start = (span: Span, hook: Hook) => (event: OperationEvent) =>

@@ -23,7 +23,8 @@ export interface WrapperLookup extends Pick<RunControl, "currentCall"> {
 }
 
 /**
- * A getter of the list. It calls the getter that it has replaced, so it has that one's lookups too.
+ * A getter of the SDK's global list. It falls back on the getter that it has replaced, so its
+ * `lookups` include those of all earlier getters.
  */
 interface ListGetter {
   (): Telemetry[] | undefined;

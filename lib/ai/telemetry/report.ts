@@ -1,11 +1,13 @@
 /**
- * Keeps the replay of a workflow from reporting its model and tool calls to the AI SDK's telemetry
- * a second time.
+ * Forwards the AI SDK's telemetry events from a workflow to the user's integrations, and keeps a
+ * replay from reporting its model and tool calls a second time.
  *
- * The SDK sends a start event before anyone knows whether the call's step is stored. So each start
- * event is held until a step really runs in its span, or the span ends with a result that is new.
+ * The SDK sends the start event of a call before it is known whether the call's step will run or be
+ * replayed. So each start event is held back until a step really runs in its span, or the span ends
+ * with a new result. For example, if a run continues after a crash with two model calls in its
+ * journal, only the third call is reported.
  *
- * Only steps wait for an integration. If workflow code did, a replay would take its steps in
+ * Only steps wait for an async integration. If workflow code did, a replay would take its steps in
  * another order, and they would get each other's results.
  *
  * @module
@@ -16,7 +18,8 @@ import { controlOf } from "../../services/workflow/run_control.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 
 /**
- * The subject of a start and an end event: an operation, a round of its loop, or a call in that.
+ * What a start and an end event enclose: a call of `generateText` or the like (`"operation"`), a
+ * round of its loop (`"step"`, which is not a workflow's step), or a call of the model or a tool.
  */
 export type Span = "operation" | "step" | "model" | `tool ${string}`;
 export type Hook = Extract<keyof Telemetry, `on${string}`>;

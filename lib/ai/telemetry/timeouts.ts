@@ -1,12 +1,12 @@
 /**
  * Makes the AI SDK's option `timeout` work when `durable` runs the model's calls as workflow steps.
+ * Two things would break it:
  *
- * The SDK gets an answer only when it is complete, so the step has to watch the pauses in its
- * stream. And no timer of the SDK fires in a replay, so the journal has to say where one has ended
- * the loop.
- *
- * The loop is that of one _operation_: a call of `generateText` or `streamText`, which alternates
- * between the model and its tools. A timeout is _recorded_ when it is stored in the run's journal.
+ * - The SDK gets an answer only when its step is complete, so it cannot see pauses in the model's
+ *   stream. The step therefore enforces `firstChunkMs` and `chunkMs` itself.
+ * - A replay is too fast for the SDK's timers to fire. If a timeout has ended the SDK's loop after
+ *   the second model call, a replay would go on to a third. So the timeout is recorded in the run's
+ *   journal, and a replay fails at the same place.
  *
  * @module
  */
@@ -20,7 +20,7 @@ type Read = () => Promise<ModelPart | undefined>;
 /** The fields of an operation's start event that say how it times out. */
 type OperationStart = Partial<Pick<GenerateTextStartEvent, "timeout" | "operationId">>;
 
-/** The timeouts of one operation of the SDK. */
+/** The timeouts of one operation: a call of `generateText`, `streamText` or the like. */
 export class Timeouts {
   readonly #control: RunControl;
   readonly #timeout: OperationStart["timeout"];
@@ -79,6 +79,7 @@ export class Timeouts {
       : execute());
   }
 
+  /** Stops watching for a timeout, since the operation has ended. */
   onEnd(): void {
     this.#onLoopEnd?.();
     this.#unwatch?.();

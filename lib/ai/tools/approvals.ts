@@ -1,8 +1,8 @@
 /**
  * Lets an AI agent's tool call wait in its workflow run until the user approves or denies it.
  *
- * A call of a tool that has an approval rule passes up to three entries of the journal before
- * it runs:
+ * A tool has an approval rule if the option `toolApproval` or its own `needsApproval` covers it.
+ * Before a call of such a tool runs, the run takes up to two steps and one wait:
  *
  * 1. The step `TOOL:approval` evaluates the rule, stores the tool's input, and emits the request.
  *    Its `stepId` is the id of the approval. If the rule does not apply, the tool runs next.
@@ -11,9 +11,10 @@
  *    event. `chatTransport` does the same from the browser.
  * 3. The step `TOOL:decision` emits the decision, if the call is emitted at all.
  *
- * The wait is part of the tool's `execute`, not of the SDK's `toolApproval`. The SDK calls that
- * function for one call after the other, but `useChat` sends no decision before all other calls
- * have ended or were decided. So each side would wait for the other.
+ * The wait is part of the tool's `execute`, since a wait in the SDK's `toolApproval` would
+ * deadlock. With two calls that need an approval, the SDK would not ask about the second before the
+ * first is decided. But `useChat` sends no decision before all other calls have ended or were
+ * decided.
  *
  * @module
  */
@@ -54,8 +55,9 @@ export interface ToolCall {
   /** The call as the model has made it, before a schema or a repair has changed it. */
   readonly stored: StoredCall;
   /**
-   * The steps of the outer agent, if this is the call of a sub-agent that emits nothing. They emit
-   * the request for an approval in the sub-agent's place, so that it reaches the user.
+   * The steps of the outer agent, if the caller is a sub-agent (an agent inside a tool) that emits
+   * nothing. The request for an approval is then emitted as the outer agent's, so that it reaches
+   * the user.
    */
   readonly relay: Steps | undefined;
 }
@@ -68,7 +70,7 @@ export interface Decided {
   readonly relayedId?: string | undefined;
 }
 
-/** The tool call that a request asks to approve. The steps of 0.3.0 have no `toolCallId`. */
+/** The tool call that a request asks to approve. Version 0.3.0 has stored no `toolCallId`. */
 interface Subject {
   readonly input: unknown;
   readonly toolCallId?: string;

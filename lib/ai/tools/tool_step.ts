@@ -1,12 +1,12 @@
 /**
  * Wraps a tool of the AI SDK, for `durable`, so that each of its calls is a step of a workflow run.
  * A tool that is listed in `inWorkflow` runs as workflow code instead. A call first waits for its
- * approval, if it needs one, and its result or error is emitted to the run's output.
+ * approval, if it needs one. Its result or error is emitted to the run's output, which clients
+ * read.
  *
- * A _sub-agent_ is an agent that runs inside a tool in `inWorkflow`. By default it emits nothing,
- * so its requests for approval are _relayed_: the outer agent emits them under a new id. `verdicts`
- * has the tool calls that the model's steps have stored, and whether each was valid and had an
- * approval rule.
+ * A tool in `inWorkflow` may run another agent, a sub-agent. By default a sub-agent emits nothing,
+ * but the user still has to see its requests for approval. So the outer agent relays them: it emits
+ * each such call, under a new id, as if it were its own.
  *
  * @module
  */
@@ -55,6 +55,10 @@ export interface ToolPlan {
   readonly exposedErrors: ExposedErrors;
   readonly steps: Steps;
   readonly approvals: Approvals;
+  /**
+   * Has the tool calls that the model's steps have stored, and whether each was valid and had an
+   * approval rule at that time.
+   */
   readonly verdicts: Verdicts;
 }
 
@@ -75,8 +79,9 @@ interface CallView {
 const WRAP_MODEL = "wrap the model of prepareStep as durable(run, { model, tools }).model";
 
 /**
- * Has a value while a tool in `inWorkflow` runs: the steps of the nearest agent around that tool
- * which emits. If none emits, the value is the steps of the tool's own agent.
+ * Tells a sub-agent which agent it runs in. While a tool in `inWorkflow` runs, this has the steps
+ * of the nearest agent around it that emits. If none emits, it has the steps of the tool's own
+ * agent.
  */
 const outerSteps = new AsyncScope<Steps>();
 
@@ -137,7 +142,10 @@ async function admit(
   return { input, view };
 }
 
-/** Emits a sub-agent's result with `null` as its output, which is for the sub-agent alone. */
+/**
+ * Returns the view of a sub-agent's relayed call. The client gets `null` as its output, since the
+ * real output is for the sub-agent alone.
+ */
 function relayedView(relay: Steps, toolCallId: string): CallView {
   return { steps: relay, fields: { toolCallId, output: null }, before: [] };
 }
@@ -149,7 +157,8 @@ function relayOf({ run, isEmitting }: Steps): Steps | undefined {
 }
 
 /**
- * Emits a call's error and throws it. This needs a new step, since a failed step's output is void.
+ * Emits a call's error and throws it. This needs a new step, since the output of a failed step is
+ * discarded.
  */
 async function emitError(
   error: unknown,

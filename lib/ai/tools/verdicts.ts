@@ -2,14 +2,13 @@
  * Keeps a deploy from changing what happens to the tool calls that a model has already made in a
  * workflow run of an AI agent.
  *
- * Steps are matched by their name and count. If a new schema or a new approval rule made a replay
- * skip or add one, later calls would get the results of others. So the step of the model stores a
- * verdict on each call: whether it is valid, has a rule, and how it runs. Replays follow the
- * verdict. Where they cannot, the run pauses.
+ * A replay matches steps by their name and count. Suppose that a model has called the tool `pay`
+ * twice, and a deploy adds a schema that refuses the first input. The replay would skip the first
+ * call, and give its stored result to the second.
  *
- * `durable` is the function that wraps a model and its tools as steps. A workflow may call it
- * several times, and each such call, "a `durable`" below, has its own tools and its own `Verdicts`.
- * "Today" means in the code that runs now, which may be newer than the verdict.
+ * So the model's step stores a verdict on each tool call: whether its input was valid, whether the
+ * tool had an approval rule, and how the tool was executed. Replays follow the verdict, not the
+ * deployed code. Where they cannot, as when the tool was removed, the run pauses.
  *
  * @module
  */
@@ -60,8 +59,11 @@ export interface StoredCall extends Verdict {
   readonly providerMetadata: ToolCallPart["providerMetadata"];
   /** Whether the input has arrived in pieces. */
   readonly wasStreamed: boolean;
-  /** Whether any `durable` had declared a rule for the tool when this execution got the answer. */
-  readonly hasRuleToday: boolean;
+  /**
+   * Whether the deployed code, which may be newer than the verdict, had declared an approval rule
+   * for the tool by the time this execution got the answer. Any call of `durable` counts.
+   */
+  readonly hasDeployedRule: boolean;
   /** The verdicts of the `durable` whose model has made the call. */
   readonly source: Verdicts;
 }
@@ -88,7 +90,12 @@ export interface RunToolCalls {
   latest: readonly StoredCall[];
 }
 
-/** Makes the verdicts for one call of `durable`, and applies the stored ones. */
+/**
+ * Makes the verdicts for one call of `durable`, and applies the stored ones.
+ *
+ * `durable` is the function that wraps a model and its tools as steps. A workflow may call it
+ * several times. Each such call ("a `durable`") has its own tools and its own `Verdicts`.
+ */
 export class Verdicts {
   readonly #schemas: ReadonlyMap<string, Schema>;
   readonly #rules: ToolRules;
@@ -128,7 +135,7 @@ export class Verdicts {
       wasStreamed: parts.some(({ type, id }) =>
         type === "tool-input-start" && id === call.toolCallId
       ),
-      hasRuleToday: this.#shared.toolsWithRules.has(call.toolName),
+      hasDeployedRule: this.#shared.toolsWithRules.has(call.toolName),
       source: this,
     }));
     this.#shared.latest = this.#latest;
@@ -136,20 +143,21 @@ export class Verdicts {
   }
 
   /**
-   * Checks that today's tools can execute the calls of the latest answer as their verdicts say.
+   * Checks that the deployed tools can execute the calls of the latest answer as their verdicts
+   * say.
    *
    * @returns Why they cannot, as the rest of a sentence that begins with the step's id.
    */
   findMismatch(active: ReadonlySet<string>): string | undefined {
     for (const { name, mode, isValid, ruled } of this.#latest) {
       const called = `has called the tool "${name}"`;
-      const wasForeign = mode === undefined && ruled !== undefined;
-      if (wasForeign && !active.has(name)) return `${called}, which is now ${MODES.inactive}`;
+      const wasUndeclared = mode === undefined && ruled !== undefined;
+      if (wasUndeclared && !active.has(name)) return `${called}, which is now ${MODES.inactive}`;
       if (!isValid) continue;
-      const today = this.#schemas.has(name) ? this.#modeOf(name, active) : undefined;
-      if (today === undefined) return `${called}, which durable() no longer has`;
-      if (mode === undefined || mode === today) continue;
-      return `${called}, which was ${MODES[mode]} and is now ${MODES[today]}`;
+      const deployed = this.#schemas.has(name) ? this.#modeOf(name, active) : undefined;
+      if (deployed === undefined) return `${called}, which durable() no longer has`;
+      if (mode === undefined || mode === deployed) continue;
+      return `${called}, which was ${MODES[mode]} and is now ${MODES[deployed]}`;
     }
     return undefined;
   }
@@ -170,12 +178,12 @@ export class Verdicts {
 
   /** Whether a claimed call needs the step that evaluates the approval rule of the tool `name`. */
   needsApprovalStep(name: string, call: StoredCall): boolean {
-    const today = this.#rules.hasRule(name);
+    const hasOwnRule = this.#rules.hasRule(name);
     if (!this.#isAbout(name, call) || call.mode === "inactive") {
-      return today || call.ruled?.includes(name) === true;
+      return hasOwnRule || call.ruled?.includes(name) === true;
     }
     // The stored verdict holds, unless a `durable` that was called after the answer adds the rule.
-    return call.hasRule || (today && !call.hasRuleToday);
+    return call.hasRule || (hasOwnRule && !call.hasDeployedRule);
   }
 
   /**
@@ -189,9 +197,9 @@ export class Verdicts {
         const result = await schema.validate?.(value) ?? { success: true, value };
         if (call === undefined || call.isValid === result.success) return result;
         // Another `durable` may have a different tool of this name.
-        const isForeign = call.source !== this &&
+        const isOtherTool = call.source !== this &&
           await call.source.#isValid(name, value) !== result.success;
-        if (isForeign) return result;
+        if (isOtherTool) return result;
         if (call.isValid) return { success: true, value };
         const error = new TypeError("Cannot use this input: an earlier schema has refused it");
         return { success: false, error };

@@ -111,7 +111,9 @@ function runSource({ run, clock, signal }: AnswerSource, mayWait: () => boolean)
   };
 }
 
-/** Repeats a call that a lost node has interrupted. */
+/**
+ * Makes a call through the gateway, and repeats it after a temporary failure, such as a lost node.
+ */
 export async function retryLostCall<T>(clock: Clock, call: () => Promise<T>): Promise<T> {
   const backoff = new Backoff(FIRST_RETRY_MS, LONGEST_RETRY_MS);
   for (let attempt = 1;; attempt++) {

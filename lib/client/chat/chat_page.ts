@@ -1,11 +1,14 @@
 /**
- * The browser side of `openChat`: keeps the AI SDK's chat object on one web page in step with the
+ * The browser side of `openChat`: keeps the AI SDK's chat object on one web page in sync with the
  * chat on the server.
  *
- * The page listens to the server's feed, a stream of events that say that the chat has changed.
- * Each such event, and the end of each answer's stream, makes the page catch up: it loads the
- * changed messages and the state of the answer, shows them, and reads that answer if it is open. It
- * never does so during a stream, since the SDK then writes the messages.
+ * The page listens to the server's feed, a stream of events that only say that the chat has
+ * changed. After each such event, and after the end of each answer's stream, the page catches up:
+ * it loads the changed messages and the state of the latest answer, and shows them. If that answer
+ * is still open (not ended), the page streams it.
+ *
+ * While an answer streams, the SDK writes the messages, so the page does not catch up. For example,
+ * a question from another tab appears only when the current stream has ended.
  *
  * @module
  */
@@ -45,6 +48,7 @@ interface SdkReply {
   readonly state?: string;
 }
 
+/** Creates the SDK's chat object, overrides some of its methods, and keeps its messages current. */
 export class ChatPage<Chat extends SdkChat> {
   readonly chat: Chat & ChatConnection;
   readonly #world: PageWorld;
@@ -70,10 +74,12 @@ export class ChatPage<Chat extends SdkChat> {
    * after a reload, so this page runs the answer's tools.
    */
   #hasLoadedInAnswer = false;
+  /** Whether the server may have changes that the page has yet to load. */
   #isBehind = false;
   #isCatchingUp = false;
   /** The answer whose stream has just failed. Reading it again at once would loop. */
   #failed: PageAnswer | undefined;
+  /** How many calls of `stop` are in progress. */
   #stopCount = 0;
 
   constructor(
@@ -209,7 +215,8 @@ export class ChatPage<Chat extends SdkChat> {
     const { version } = this.#known;
     const { streamCount } = this.#transport;
     let view = await this.#messages(version === undefined ? "" : `?since=${version}`, signal);
-    // A page that is several turns behind gets only the newest messages, and must not shrink.
+    // A page that is far behind gets only the newest messages. Load earlier ones too, so that it
+    // shows no fewer messages than before.
     let oldest = view.messages[0];
     while (
       oldest && !view.keptId && view.hasEarlier && view.messages.length < this.chat.messages.length
@@ -337,6 +344,7 @@ export class ChatPage<Chat extends SdkChat> {
     void this.#sdk.resumeStream();
   }
 
+  /** Updates the page's state, and passes it to `onState` if it has changed. */
   #tell(change: Partial<ChatPageState>): void {
     const state = this.#state;
     if (Object.entries(change).every(([name, value]) => Reflect.get(state, name) === value)) return;
@@ -349,8 +357,9 @@ export class ChatPage<Chat extends SdkChat> {
   }
 
   /**
-   * Whether the page should stream an answer: never after a disconnect, and in a hidden tab only
-   * its own. That also applies before the first `connect`.
+   * Whether the page should stream an answer. After a disconnect it streams none, and a hidden tab
+   * streams only the answers that it has asked for or replied to. A page that has never connected
+   * does not count as disconnected.
    */
   #wants({ isOwn }: PageAnswer): boolean {
     return !this.#connection?.signal.aborted && (isOwn || !this.#world.tab?.hidden);

@@ -12,7 +12,7 @@ import type { OpenChatOptions } from "./open_chat_types.ts";
 
 /** A connection counts as lost after this time without a byte. The server writes every 5 s. */
 const SILENCE_MS = 12_000;
-/** The slowest upload for which a request is given time. */
+/** The slowest upload that is expected. A request's timeout grows with its body at this rate. */
 const UPLOAD_BYTES_PER_MS = 10;
 const FIRST_PAUSE_MS = 250;
 const LONGEST_PAUSE_MS = 5_000;
@@ -73,7 +73,10 @@ export class ChatServer {
     }
   }
 
-  /** Yields the server-sent events of one attempt. It ends without an error if the attempt fails. */
+  /**
+   * Yields the server-sent events of one attempt. If the connection fails, they end without an
+   * error.
+   */
   async *events<T>(request: ServerRequest): AsyncGenerator<T> {
     let rest = "";
     for await (const piece of this.#attempt(request, "text/event-stream")) {
@@ -157,7 +160,9 @@ function resolved<T>(given: T | (() => T | PromiseLike<T>)): T | PromiseLike<T> 
   return given instanceof Function ? given() : given;
 }
 
-/** Whether a status is temporary: a proxy cannot reach the server, or that cannot work now. */
+/**
+ * Whether a status is temporary: a timeout, a server that is unavailable or out of a proxy's reach.
+ */
 function isPassing(status: number): boolean {
   return status === 408 || status > 501;
 }

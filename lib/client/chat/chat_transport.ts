@@ -1,4 +1,13 @@
-/** Connects the `useChat` of the AI SDK to the runs of a workflow, without importing the SDK. */
+/**
+ * `chatTransport`, which connects the AI SDK's `useChat` in a browser to a workflow of the app,
+ * through a gateway. Each answer is one run of that workflow. A `chat` of `@pulsing/core/ai` has
+ * HTTP routes of its own, and is used with `openChat` instead.
+ *
+ * The client library must load without the SDK, so this file declares the SDK's types that it
+ * needs.
+ *
+ * @module
+ */
 
 import { isPulsingError } from "../../base/errors.ts";
 import { anything, callback, checkOptions, oneOf, type OptionTable } from "../../base/options.ts";

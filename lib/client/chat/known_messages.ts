@@ -1,8 +1,11 @@
 /**
- * What a browser page of `openChat` knows of its chat: a copy of the newest messages that the
- * server has stored, and the ids that the page has posted since it loaded them. The page shows this
- * copy. With each question it sends the ids that it knows from that question on, so the server can
- * refuse an edit that would remove unseen messages.
+ * A browser page's copy of the newest messages that the server has stored for its chat. A page of
+ * `openChat` shows this copy, and updates it with the changes that it loads.
+ *
+ * The copy also protects against edits from an outdated page. Editing a question removes all later
+ * messages. So each request lists the ids that the page knows from its question on, including those
+ * that it has posted since its last load. If another tab has added a message meanwhile, the server
+ * finds that message missing from the list, and refuses the edit.
  *
  * @module
  */

@@ -107,8 +107,8 @@ export interface OpenChatOptions<Message extends ChatMessage = ChatMessage> {
   /** Gets each new state. */
   readonly onState?: (state: ChatPageState) => void;
   /**
-   * Gets each call of a tool once: in the tab that has asked, and in one that loads while the answer
-   * is open. Answer those of the page with `addToolOutput`, and do not await that.
+   * Gets each call of a tool once: in the tab that has asked, and in one that loads while the
+   * answer is open. Answer those of the page with `addToolOutput`, and do not await that.
    *
    * A call of a tool without `execute` comes after its approval, and after the server's tools have
    * finished. The first output counts. The tools of providers and sub-agents never run in the page.

@@ -21,24 +21,34 @@ export interface Reading {
   onDelivered(): void;
 }
 
+/** Streams one answer, and remembers across reconnects what the page has sent and received. */
 export class PageAnswer {
   readonly id: string;
   /** Whether this page has asked for the answer, or has replied to it. */
   isOwn = false;
+  /**
+   * Whether this page passes the answer's tool calls to `onToolCall`. It does if it has asked for
+   * the answer, has replied to it, or has connected while the answer was open.
+   */
   mayRunTools = false;
   /**
-   * The `waitMark` at which the last stream ended. While the server reports the same one, the
-   * answer still waits for the user, and the page has all of it.
+   * Identifies the wait for the user at which the last stream ended, if it ended at one. While the
+   * server reports the same `waitMark`, the answer still waits there, and the page has all of it.
    */
   waitMark: unknown;
   /**
-   * The request's fields with the question. They are posted until the server has confirmed them.
+   * The fields of the request that posts the question. Each attempt sends them, until the server
+   * has responded.
    */
   question: object | undefined;
   /** The decisions and outputs that the server has not confirmed, as parts of a message. */
   readonly #replies = new Set<object>();
-  /** The round in which each call of a tool or approval was last seen, by its id. */
+  /**
+   * The round (one call of the model) in which each tool call or approval was last seen, by its id.
+   * A model may use the same id again in a later round.
+   */
   readonly #rounds = new Map<unknown, number>();
+  /** The tool calls that `onToolCall` has got, each as its round and its id. */
   readonly #announced = new Set<string>();
   /** The index, in the run's output, of the last transient chunk that the page has received. */
   #transientIndex = -1;

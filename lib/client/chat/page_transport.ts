@@ -1,7 +1,7 @@
 /**
- * The `ChatTransport` that `openChat` gives to the AI SDK's chat object in a browser. It turns the
- * SDK's requests to send or to resume into streams of answers, delivers them to the server in
- * order, and ends the streams that the page no longer needs.
+ * The `ChatTransport` that `openChat` gives to the AI SDK's chat object in a browser. It answers
+ * each of the SDK's requests to send or to resume with a stream of an answer's chunks. It also
+ * makes the requests reach the server in order, and ends the streams that the page no longer needs.
  *
  * @module
  */
@@ -27,6 +27,7 @@ interface Page {
 
 type SdkRequest = Partial<ChatRequest> & Pick<Reading, "headers">;
 
+/** Opens the streams of one page. `ChatPage` reads and sets its public fields. */
 export class PageTransport implements ChatTransport {
   readonly resumeStreamIsReplay = true as const;
   /** What the SDK's next `resumeStream` gets: an answer to read, or an error to show. */
@@ -53,6 +54,7 @@ export class PageTransport implements ChatTransport {
     return this.#streams.size > 0;
   }
 
+  /** Returns the page's record of an answer, and creates it if there is none. */
   answer(id: string): PageAnswer {
     const known = this.answers.find((answer) => answer.id === id);
     if (known !== undefined) return known;

@@ -1,11 +1,15 @@
 /**
- * Turns the output of a workflow run into the chunks of one chat message of the AI SDK. The answer
- * streams of both `chat` and `chatTransport` use it.
+ * Converts the output of a workflow run into the chunks of one chat message of the AI SDK, and
+ * takes chunks back when a step of the workflow is retried. The answer streams of both `chat` and
+ * `chatTransport` use it.
  *
- * When a step of the workflow is retried, the client has to drop the chunks of its earlier attempt.
- * The SDK's `reset-step` drops only the parts after the last `start-step` of a message, its tail.
- * So a `start-step` is passed on only if it is the first chunk of a workflow's step. A retry then
- * resets the tail, and repeats the chunks that other steps have added to it.
+ * The only way to take chunks back is the SDK's `reset-step`. It drops the whole tail of a message:
+ * the parts after its last `start-step`. So a retry sends `reset-step`, and then repeats the chunks
+ * that other steps have added to the tail. For example, if two tools run in parallel and one is
+ * retried, the client gets `reset-step`, the model's chunks, and the other tool's output again.
+ *
+ * A `start-step` is passed on only if it is the first chunk of a workflow's step. A later one would
+ * put the step's earlier chunks out of reach of `reset-step`.
  *
  * @module
  */

@@ -5,8 +5,8 @@
  * frame = body length (4 bytes)  kind (1 byte)  id (4 bytes)  body
  * ```
  *
- * Numbers are big-endian, and a body is one value of the codec that nodes use. The client chooses the
- * ids of calls and uploads; 0 means the connection. Frames of unknown kinds or ids are ignored.
+ * Numbers are big-endian, and a body is one value of the codec that nodes use. The client chooses
+ * the ids of calls and uploads; 0 means the connection. Frames of unknown kinds or ids are ignored.
  *
  * @module
  */

@@ -11,7 +11,9 @@
 import type { StreamSource } from "../../actors/actor/reply_stream.ts";
 import { violation } from "./frames.ts";
 
-/** How far a sender may be ahead of the consumer, plus one item. A result begins with this credit. */
+/**
+ * How far a sender may be ahead of the consumer, plus one item. A result begins with this credit.
+ */
 export const WINDOW_BYTES = 262_144;
 
 /** What an item costs on top of its bytes, so that a window holds at most 1 024 items. */
