@@ -88,8 +88,8 @@ export class NatsClient {
   }
 
   /**
-   * Whether streams may be replicated by servers with the flaws of 2.9.10, where neither an expected
-   * sequence number nor a partial purge is safe. 2.10.3 is known to have both fixes.
+   * Whether streams may be replicated by servers with the flaws of 2.9.10, where neither an
+   * expected sequence number nor a partial purge is safe. 2.10.3 is known to have both fixes.
    */
   get mayBeOldCluster(): boolean {
     const { info } = this.connection;
@@ -140,7 +140,9 @@ export class NatsClient {
     }
   }
 
-  /** Describes an error of a request. Credentials and certificates that once worked may work again. */
+  /**
+   * Describes an error of a request. Credentials and certificates that once worked may work again.
+   */
   failure(thrown: unknown): NatsFailure {
     const failure = natsFailure(this.options.address, thrown);
     const isRefused = ["credentials", "tls"].includes(problemOf(thrown));

@@ -1,10 +1,10 @@
 /**
  * Compare-and-set on a subject of a NATS stream, even on servers whose own check has a race.
  *
- * A replicated stream on NATS 2.9.10 checks the expected sequence number when it receives a message,
- * but not when it stores it. Two messages that expect the same number can both be stored and
- * acknowledged. Message ids are checked when storing, so on such servers each message gets an id
- * that names its predecessor.
+ * A replicated stream on NATS 2.9.10 checks the expected sequence number when it receives a
+ * message, but not when it stores it. Two messages that expect the same number can both be stored
+ * and acknowledged. Message ids are checked when storing, so on such servers each message gets an
+ * id that names its predecessor.
  *
  * Newer servers get no id. They reserve it on receipt, so a message that is lost in an election
  * could block its subject.
@@ -26,8 +26,8 @@ export interface ConditionalMessage {
   /** The sequence number of the subject's last message; 0 if it must have none. */
   readonly after: number | undefined;
   /**
-   * A unique name of that last message. Without one, its sequence number is used. Replicas on 2.9.10
-   * can number messages differently, and a reused number blocks the subject for two minutes.
+   * A unique name of that last message. Without one, its sequence number is used. Replicas on
+   * 2.9.10 can number messages differently, and a reused number blocks the subject for two minutes.
    */
   readonly afterName?: string;
   /** The sequence number of the whole stream's last message, if that is a condition. */

@@ -1,8 +1,8 @@
 /**
  * The values that this package uses of the NATS libraries. Types are imported directly.
  *
- * At each start from the sources, Deno checks `node_modules` anew for every import of a package in a
- * late module, even if the program never loads that module. So only this file imports them.
+ * At each start from the sources, Deno checks `node_modules` anew for every import of a package in
+ * a late module, even if the program never loads that module. So only this file imports them.
  *
  * @module
  */
@@ -25,5 +25,6 @@ export {
   nkeyAuthenticator,
   nuid,
 } from "@nats-io/transport-node";
-// For `internals.ts`. By name, a missing internal would be a `SyntaxError` before its check has run.
+// For `internals.ts`. If the internals were imported by name, a missing one would be a
+// `SyntaxError` before its check has run.
 export * as client from "@nats-io/transport-node";

@@ -70,8 +70,8 @@ export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
   /**
    * Deletes the messages of some subjects, if that is safe.
    *
-   * When a replica on NATS 2.9.10 restarts, it replays recent purges without their subject and their
-   * bound, and so empties the whole stream. There, messages must be deleted one by one.
+   * When a replica on NATS 2.9.10 restarts, it replays recent purges without their subject and
+   * their bound, and so empties the whole stream. There, messages must be deleted one by one.
    *
    * @param before Only messages with a lower sequence number are deleted.
    * @returns `false` if it is not safe.

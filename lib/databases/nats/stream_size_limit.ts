@@ -1,9 +1,9 @@
 /**
  * Keeps a NATS stream below its `max_bytes`, although its writers are on different nodes.
  *
- * NATS 2.9 and early 2.10 underestimate a message when they check for room. They store one that does
- * not quite fit, and then drop the oldest message of the stream. So a stream must never get that
- * full. Its last sixteenth is kept free of records:
+ * NATS 2.9 and early 2.10 underestimate a message when they check for room. They store one that
+ * does not quite fit, and then drop the oldest message of the stream. So a stream must never get
+ * that full. Its last sixteenth is kept free of records:
  *
  * ```text
  * |  records: 30/32  |  markers: 1/32  |  allowances: 1/32  |  max_bytes

@@ -30,8 +30,8 @@ const { checkOptions, DataBuffer, extractProtocolMessage, INFO } = internals;
 const MAX_GREETING_BYTES = 1_048_576;
 
 /**
- * Except on Bun, the client's own transport expects a certificate for "localhost" when it upgrades a
- * connection to an IP address. Setups that rely on that keep working.
+ * Except on Bun, the client's own transport expects a certificate for "localhost" when it upgrades
+ * a connection to an IP address. Setups that rely on that keep working.
  */
 const TAKES_ADDRESSES_FOR_LOCALHOST = !("Bun" in globalThis);
 

@@ -54,8 +54,8 @@ export const INDEXES_ONLY: Readonly<Record<string, string>> = {
 };
 
 /**
- * Like {@link INDEXES_ONLY}, but a prepared statement is planned only once, perhaps while its tables
- * are empty. Every plan costs about the same then, so a statement must allow only good ones.
+ * Like {@link INDEXES_ONLY}, but a prepared statement is planned only once, perhaps while its
+ * tables are empty. Every plan costs about the same then, so a statement must allow only good ones.
  */
 export const PLANNED_ONCE: Readonly<Record<string, string>> = {
   ...INDEXES_ONLY,
@@ -200,9 +200,9 @@ export class PostgresClient {
   }
 
   /**
-   * Like `write`, for unlogged tables, and listens on a channel where {@link Connection.listen} can.
-   * The session then keeps the settings, which saves three statements in each request. So the pool
-   * must have no other client, and one request at a time.
+   * Like `write`, for unlogged tables, and listens on a channel where {@link Connection.listen}
+   * can. The session then keeps the settings, which saves three statements in each request. So the
+   * pool must have no other client, and one request at a time.
    */
   writeAndListen(
     statements: readonly Statement[],
@@ -235,8 +235,8 @@ export class PostgresClient {
   }
 
   /**
-   * Waits until the synchronous standby has the commits that were cancelled. They are visible on the
-   * primary already, and an answer that was read from them would confirm them.
+   * Waits until the synchronous standby has the commits that were cancelled. They are visible on
+   * the primary already, and an answer that was read from them would confirm them.
    *
    * Only a commit that has written something waits, so this one adds a row and removes it.
    */
@@ -248,7 +248,8 @@ export class PostgresClient {
       [`INSERT INTO ${table} VALUES (pg_current_xact_id()::text, 0)`],
       [`DELETE FROM ${table} WHERE part = pg_current_xact_id()::text`],
     ]).catch((error) => {
-      if (!codeOf(error).startsWith("42")) throw error; // the table is missing, or not for this role
+      // Class 42: the table is missing, or this role may not use it.
+      if (!codeOf(error).startsWith("42")) throw error;
     });
     cancelled.replicated = Math.max(cancelled.replicated, all);
   }

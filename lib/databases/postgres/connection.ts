@@ -45,7 +45,10 @@ interface Message {
   readonly values: unknown[];
 }
 
-/** Runs one request at a time. On the server it keeps only prepared statements, and what `listen` sets up. */
+/**
+ * Runs one request at a time. On the server it keeps only prepared statements, and what `listen`
+ * sets up.
+ */
 export class Connection {
   readonly server: Server;
   readonly #driver: Driver;
@@ -125,7 +128,9 @@ export class Connection {
     return this.#isOpen;
   }
 
-  /** Whether its last request was cancelled. A commit may then be visible without being replicated. */
+  /**
+   * Whether its last request was cancelled. A commit may then be visible without being replicated.
+   */
   get wasCancelled(): boolean {
     return this.#wasCancelled;
   }
@@ -184,7 +189,8 @@ export class Connection {
   /**
    * Listens on a channel, unless it does already. Call it between two transactions.
    *
-   * @param onNotified Also called when the connection ends, since notifications are lost from then on.
+   * @param onNotified Also called when the connection ends, since notifications are lost from then
+   * on.
    * @param setUp Runs once, in the same request.
    * @returns Whether it listens. It does so only in a session that has proved to be its own: behind
    * a pooler, `LISTEN` succeeds, and the notifications go to whoever has the session by then.
@@ -296,7 +302,8 @@ export class Connection {
 }
 
 /**
- * Writes the messages of a request. Without `prepared` its statements are unnamed. One Sync ends them all.
+ * Writes the messages of a request. Without `prepared` its statements are unnamed. One Sync ends
+ * them all.
  *
  * No timeout of the server runs while it reads a request. So the large part, the values, is sent
  * before the first row is locked: a node that freezes or vanishes while it sends must not block

@@ -133,8 +133,8 @@ export function isCrowded(thrown: unknown): boolean {
 }
 
 /**
- * Whether a proxy has made an error, as those of Neon and Supabase do. They use the code for internal
- * errors, but unlike the server they name no function of its source code.
+ * Whether a proxy has made an error, as those of Neon and Supabase do. They use the code for
+ * internal errors, but unlike the server they name no function of its source code.
  */
 export function isFromProxy(thrown: unknown): boolean {
   return codeOf(thrown) === "XX000" && !propertiesOf(reasonOf(thrown))["routine"];

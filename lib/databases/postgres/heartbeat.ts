@@ -24,7 +24,10 @@ export interface Poll {
   readonly sql: string;
   /** Called right before each request. */
   values(): readonly Scalar[];
-  /** Gets the rows whose column `poll` has its position in the arrays, and those without that column. */
+  /**
+   * Gets the rows whose column `poll` has its position in the arrays, and those without that
+   * column.
+   */
   onRows(rows: readonly Row[]): void;
 }
 

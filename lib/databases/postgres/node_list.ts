@@ -70,7 +70,9 @@ export class NodeList {
     ) ${runningIn(schema)}`;
   }
 
-  /** Whether the last heartbeat has shown a running node that is no member of this node's cluster. */
+  /**
+   * Whether the last heartbeat has shown a running node that is no member of this node's cluster.
+   */
   get hasStrangers(): boolean {
     return this.#strangers.size > 0;
   }

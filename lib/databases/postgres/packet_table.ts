@@ -1,6 +1,6 @@
 /**
  * The PostgreSQL table through which nodes without a port (`addr: "storage"`) send each other
- * packets. In one _exchange_, a node inserts its outgoing packets and takes its incoming ones.
+ * packets. In one exchange, a node inserts its outgoing packets and takes its incoming ones.
  *
  * It is unlogged, so a commit waits for neither the disk nor a standby. It may lose, repeat and
  * reorder packets, as a network does; `transports/postgres/` makes connections of them.

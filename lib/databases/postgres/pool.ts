@@ -111,7 +111,7 @@ export class Pool {
 
   /** Lends a connection to `work`, which must either destroy it or leave no transaction open. */
   async use<T>(work: (connection: Connection) => Promise<T>, access: Access): Promise<T> {
-    if (this.#waiting.size > 0 || this.#busy >= this.#limit()) await this.#turn();
+    if (this.#waiting.size > 0 || this.#busy >= this.#limit()) await this.#waitForSlot();
     else this.#busy++;
     let connection: Connection | undefined;
     try {
@@ -148,7 +148,11 @@ export class Pool {
     return this.#node.clock.now() < until ? limit : this.#options.maxConnections;
   }
 
-  #turn(): Promise<void> {
+  /**
+   * Waits until the pool has room for this request, behind all earlier ones, for up to
+   * `requestTimeoutMs`.
+   */
+  #waitForSlot(): Promise<void> {
     const { requestTimeoutMs } = this.#options;
     return new Promise((resolve, reject) => {
       const timer = this.#node.clock.setTimer(() => {

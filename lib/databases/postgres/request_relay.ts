@@ -2,12 +2,13 @@
  * Carries out the requests for one workflow or queue that applications have made through the SQL
  * functions in PostgreSQL (`request_tables.ts`): to start a run, send an event or put a job.
  *
- * A request is deleted once it has taken effect. So there is no position to keep, and transactions may
- * commit in any order. If a node dies in between, another one repeats the request, and the id of the
- * run, the event or the job makes that harmless.
+ * A request is deleted once it has taken effect. So there is no position to keep, and transactions
+ * may commit in any order. If a node dies in between, another one repeats the request, and the id
+ * of the run, the event or the job makes that harmless.
  *
- * A node that takes a request puts off its `due_at`, which only saves others the work. It then carries
- * out all open requests of that run in order, also those that others have taken.
+ * A node that takes a request moves its `due_at` into the future. That is no lock: it only saves
+ * other nodes the work. The node then carries out all open requests of that run in order, also
+ * those that others have taken.
  *
  * @module
  */
@@ -28,7 +29,9 @@ const MAX_REQUESTS = 1_024;
 const MAX_BYTES = 16 * 2 ** 20;
 /** How long other nodes leave a request to the one that has taken it. */
 const LEASE = "interval '5 s'";
-/** The pause before a request is tried again: a tenth of its age, from half a second to a minute. */
+/**
+ * The pause before a request is tried again: a tenth of its age, from half a second to a minute.
+ */
 const PAUSE = "least('1 min', greatest('0.5 s', (now() - requested_at) / 10))";
 
 /** Whose requests to carry out. */

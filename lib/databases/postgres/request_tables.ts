@@ -12,8 +12,8 @@ import type { Tables } from "./tables.ts";
  * - `serial` only orders the requests. It is no key, because a logical copy restarts its sequence.
  * - `due_at` is when a node may take the request next. It is NULL once the request has failed.
  *
- * The functions check what `start`, `send` and `put` would refuse, so that the caller gets the error.
- * They read no table, so they add no conflicts to a serializable transaction.
+ * The functions check what `start`, `send` and `put` would refuse, so that the caller gets the
+ * error. They read no table, so they add no conflicts to a serializable transaction.
  */
 export const REQUEST_TABLES: Tables = {
   part: "requests",

@@ -29,7 +29,9 @@ const LOCK = 0x70756c73;
 
 const VERSION_COLUMNS = "(part text PRIMARY KEY, version integer NOT NULL)";
 
-/** The catalogue is read as a table: its caches may not yet show what another node has just made. */
+/**
+ * The catalogue is read as a table: its caches may not yet show what another node has just made.
+ */
 const FIND = `SELECT c.oid IS NOT NULL AS "hasVersions" FROM pg_namespace n
   LEFT JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = 'table_versions'
   WHERE n.nspname = convert_from($1, 'UTF8')::name`;

@@ -65,8 +65,8 @@ export function statementsOf(database: DatabaseSync): Connection["sql"] {
 }
 
 /**
- * Reads rows as arrays, and leaves the statement in that mode. Use it for many rows: Deno gives each
- * row object a hidden class of its own, which stays until a full GC.
+ * Reads rows as arrays, and leaves the statement in that mode. Use it for many rows: Deno gives
+ * each row object a hidden class of its own, which stays until a full GC.
  */
 export function tuplesOf<Row extends readonly unknown[]>(
   statement: TupleStatement,

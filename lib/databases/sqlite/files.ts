@@ -49,7 +49,9 @@ export function openToRead(path: string): DatabaseSync {
   return new DatabaseSync(`${pathToFileURL(path).href}?immutable=1`, { readOnly: true });
 }
 
-/** Whether the "-shm" file cannot be made. Any other error is left to the first query of the caller. */
+/**
+ * Whether the "-shm" file cannot be made. Any other error is left to the first query of the caller.
+ */
 export function lacksSharedMemory(database: DatabaseSync): boolean {
   try {
     database.exec("PRAGMA schema_version");
@@ -96,7 +98,8 @@ export function identityOf(path: string, platform: string = process.platform): s
 }
 
 /**
- * The name under which a file or folder is stored: on Windows, that of a device gets a "+" in front.
+ * The name under which a file or folder is stored: on Windows, that of a device gets a "+" in
+ * front.
  *
  * What exists keeps its name. So do all names on other systems, where nodes of earlier versions may
  * share the folder and must find the same files.

@@ -8,10 +8,10 @@
  *
  * After a failed sync, Linux treats the pages as written, and the next sync succeeds without them.
  * The log then has a hole, and a recovery would drop all commits behind it. So nothing counts as
- * durable until the log was emptied into the main file. Linux reports the failure to all descriptors
- * that are open, and the file `<database>-unsynced` does to connections that open later. A process
- * may be killed or delayed before it has made that file, so a log that was there before the opening
- * is emptied as well.
+ * durable until the log was emptied into the main file. Linux reports the failure to all
+ * descriptors that are open, and the file `<database>-unsynced` does to connections that open
+ * later. A process may be killed or delayed before it has made that file, so a log that was there
+ * before the opening is emptied as well.
  *
  * @module
  */

@@ -2,8 +2,8 @@
  * Decides when a SQLite file is rebuilt. SQLite leaves stray copies of rows that it has moved, so
  * deleted data could stay in the file until a rebuild erases them.
  *
- * A rebuild follows a delete soon, and other writes later. It writes the whole file to the log, which
- * only grows while another program keeps reading. So it waits until the log can be emptied.
+ * A rebuild follows a delete soon, and other writes later. It writes the whole file to the log,
+ * which only grows while another program keeps reading. So it waits until the log can be emptied.
  *
  * @module
  */

@@ -2,10 +2,14 @@
  * Decides whether the next sync of a SQLite file's write-ahead log (`log_sync.ts`) runs on the
  * event loop or on another thread.
  *
- * The way to a thread adds a third to a quick sync, at thrice the CPU time. On a busy machine, any
- * sync may seem slow, and one on a thread mostly does. So a few slow syncs change nothing. Syncs leave
- * the loop when the disk is steadily slow, or when its stalls add up.
- * SQLite itself still syncs on the loop when it creates a file, opens a bucket or checkpoints.
+ * Handing a quick sync to a thread makes it a third slower, at three times the CPU time. But a slow
+ * sync on the event loop blocks all other work.
+ *
+ * On a busy machine, any sync may seem slow, and one on a thread mostly does. So a few slow syncs
+ * change nothing. Syncs leave the loop when the disk is steadily slow, or when its stalls add up.
+ *
+ * SQLite itself still syncs on the loop when it creates a file, opens a queue's bucket or
+ * checkpoints.
  *
  * @module
  */
@@ -16,7 +20,9 @@ const QUICK_MS = 1;
 const QUICK_ROW = 2;
 /** So many slow syncs in a row show a slow disk. */
 const SLOW_ROW = 8;
-/** The share of the time for which slow syncs may block the loop, and how far they may exceed it. */
+/**
+ * The share of the time for which slow syncs may block the loop, and how far they may exceed it.
+ */
 const STALL_SHARE = 0.1;
 const STALL_BURST_MS = 100;
 /** A longer stall counts as this long, since the process may have been suspended. */

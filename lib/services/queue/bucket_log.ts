@@ -4,9 +4,8 @@
  * It wraps the backend's storage, and runs the calls of writers, readers, jobs and retention on it
  * one at a time.
  *
- * Records are stored in _batches_. A _commit_ stores a number under a name: how far a consumer
- * group has read, or metadata. A _volatile_ storage loses its records with its node. _Upkeep_ is
- * the optional part of a storage that lists commits and deletes data.
+ * Records are stored in batches. Beside them, the log stores numbers under names (`commit`): how
+ * far each consumer group has read, and metadata of the bucket.
  *
  * @module
  */
@@ -159,9 +158,8 @@ export class BucketLog {
   }
 
   /**
-   * How many unread records would be lost with this node.
-   *
-   * They are only in its memory, and not committed by all groups.
+   * How many records would be lost with this node: they are only in its memory, and not committed
+   * by all groups.
    */
   get unread(): number {
     const { volatile } = this;
@@ -180,7 +178,10 @@ export class BucketLog {
     return this.#mutex.waiting;
   }
 
-  /** The storage, if it is a volatile one: a new owner must copy its records. */
+  /**
+   * The storage, if it is in memory and so loses its records with its node. A new owner must copy
+   * those records.
+   */
   get volatile(): VolatileStorage | undefined {
     return isVolatile(this.#storage) ? this.#storage : undefined;
   }
@@ -211,8 +212,8 @@ export class BucketLog {
   }
 
   /**
-   * Returns the last batch without asking the storage, if it is small and has an offset. That does not
-   * detect a takeover, so the caller must write before it answers.
+   * Returns the last batch without asking the storage, if it is small and contains `offset`. That
+   * does not detect a takeover by another node, so the caller must write before it answers.
    */
   lastBatchWith(offset: number): StoredBatch | undefined {
     const last = this.#lastBatch;
@@ -270,7 +271,11 @@ export class BucketLog {
     this.newCommits.notify();
   }
 
-  /** @throws {PulsingRuntimeError} kind `"unsupported"`: the storage has no upkeep. */
+  /**
+   * Returns the optional part of the storage that lists commits and deletes data.
+   *
+   * @throws {PulsingRuntimeError} kind `"unsupported"`: the storage has no such part.
+   */
   upkeep(verb: string): StorageUpkeep {
     if (this.#storage.upkeep !== undefined) return this.#storage.upkeep;
     throw storageError(verb, this.#name, NO_UPKEEP);

@@ -118,7 +118,7 @@ export interface PermitRequest extends HolderRequest, RateLimit {
   readonly wanted: number;
   /** How long after its time the holder may use a permit. */
   readonly validMs: number;
-  /** The `book` of the last answer that the holder has got. */
+  /** The id of the start log in the holder's last answer; see {@link PermitReply.book}. */
   readonly book: string | undefined;
 }
 
@@ -128,7 +128,9 @@ export interface PermitReply {
   readonly count: number;
   /** When they may start, or else when to ask again. */
   readonly afterMs: number;
-  /** The id of bucket 0's list of recent starts. It changes when that list was lost. */
+  /**
+   * The id of bucket 0's start log, its list of recent starts. It changes when that log was lost.
+   */
   readonly book: string;
 }
 

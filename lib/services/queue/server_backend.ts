@@ -10,7 +10,10 @@ import type { BucketOpening } from "./storage.ts";
 
 /** The opening of a bucket on a server. */
 export interface ServerOpening extends BucketOpening {
-  /** Set if this node has no `backendOptions` for the queue. Those of another one lack its functions. */
+  /**
+   * Set if this node has no `backendOptions` for the queue. Those of another one lack its
+   * functions.
+   */
   readonly areOptionsBorrowed?: boolean;
   /** Where the backend reports outages of the server. */
   readonly failures?: StorageFailures;

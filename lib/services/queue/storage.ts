@@ -118,7 +118,8 @@ export interface BucketStorage {
    * Checks that the storage still has all that this node has written, before the node answers from
    * memory. Needed if it can lose writes while it is open, as a server does in a failover.
    *
-   * @throws {PulsingRuntimeError} kind `"not-owner"`: it has less, or another node has opened the bucket.
+   * @throws {PulsingRuntimeError} kind `"not-owner"`: it has less, or another node has opened the
+   * bucket.
    */
   confirm?(): void | Promise<void>;
   /**
@@ -148,7 +149,9 @@ export interface StorageUpkeep {
    * A storage that deletes slowly may stop early; `start` tells how far it got.
    */
   trim(offset: number): void | Promise<void>;
-  /** Deletes the whole bucket: it opens as a new one next time. Only `close` is called afterwards. */
+  /**
+   * Deletes the whole bucket: it opens as a new one next time. Only `close` is called afterwards.
+   */
   destroy(): void | Promise<void>;
 }
 
@@ -183,7 +186,9 @@ export interface StateTable {
    * the bucket in the meantime.
    */
   write(changes: TableChanges): void | Promise<void>;
-  /** Called after rows with a user's record were deleted. Erase what they have left behind, soon. */
+  /**
+   * Called after rows with a user's record were deleted. Erase what they have left behind, soon.
+   */
   eraseDeleted?(): void;
 }
 

@@ -6,10 +6,9 @@
  * Other nodes call its methods, also nodes of other versions: do not rename them, nor the fields of
  * what they take and return.
  *
- * A consumer group reads the bucket through one reader at a time. That reader has a _grant_, a
- * number that it passes with its commits. Workers lease single records as _jobs_ instead; the
- * _holder_ of a lease is its worker or reader. An _opening_ counts how often this actor has opened
- * the log.
+ * A consumer group uses the bucket in one of two ways. Its readers read the log in order, one
+ * reader at a time (`attend`, `read`, `commit`). Or its workers lease single records as jobs
+ * (`takeJobs`, `reportJobs`).
  *
  * @module
  */
@@ -29,7 +28,7 @@ import { remote, type RemoteClass } from "../../../actors/system/remote.ts";
 import { runtimeActor } from "../../../actors/system/services/runtime_actor_marks.ts";
 import { hostOf, type ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { ActorContext } from "../../../actors/system/actor_system.ts";
-import type { GroupUpdate, SeatTerms } from "../groups/bucket_group.ts";
+import type { AssignmentTerms, GroupUpdate } from "../groups/bucket_group.ts";
 import type { ShareRequest } from "../groups/group_shares.ts";
 import type * as jobs from "../job_messages.ts";
 import type { Removal } from "../upkeep/queue_removal.ts";
@@ -161,7 +160,8 @@ class Bucket {
    * Returns the batches from an offset on.
    *
    * @param wait Whether to wait until there is one, or the caller gives up.
-   * @param opening The opening of the log to which the offset belongs.
+   * @param opening How often this actor had opened the log when the caller attached. The read is
+   * refused if the log was opened again since, because it may have lost records.
    */
   read(
     offset: number,
@@ -186,7 +186,7 @@ class Bucket {
     return statsOf(this.#served, this.#host.nodeId);
   }
 
-  /** Tells a reader of a group its share of the buckets. Only bucket 0 is asked. */
+  /** Tells a reader of a group which buckets it should read. Only bucket 0 is asked. */
   async *shares(request: ShareRequest): AsyncGenerator<readonly number[], void> {
     yield* this.#asMember(request.group, ({ shares }, signal) => shares.follow(request, signal));
   }
@@ -195,14 +195,15 @@ class Bucket {
    * Adds a reader to a group, for as long as it reads this stream.
    *
    * @param reader The id of the reader.
-   * @param grant The last grant that the reader got, if it lost the connection to this bucket.
+   * @param grant The fencing token that the reader last got with this bucket, if it has lost the
+   * connection.
    * @returns Whether the reader has the bucket: at once, and after every change.
    */
   async *attend(
     group: string,
     reader: string,
     grant?: number,
-    terms?: SeatTerms,
+    terms?: AssignmentTerms,
   ): AsyncGenerator<GroupUpdate, void> {
     yield* this.#asMember(
       group,
@@ -215,13 +216,19 @@ class Bucket {
     await (await this.#served.groups.open(group)).giveBack(grant);
   }
 
-  /** Stores how far a group has read; `false` if another reader has the bucket by now. */
+  /**
+   * Stores how far a group has read; `false` if another reader has the bucket by now. `grant` is
+   * the fencing token that the reader got from `attend`, and `opening` is as in `read`.
+   */
   async commit(group: string, grant: number, offset: number, opening?: number): Promise<boolean> {
     this.#ownership.ownedSince(opening).served.jobs.tidySoon();
     return await (await this.#served.groups.open(group)).commit(grant, offset);
   }
 
-  /** Tells a worker whether there are jobs: at once, and whenever there are some again. */
+  /**
+   * Tells a worker whether there are jobs: at once, and whenever there are some again. `holder` is
+   * the id under which the worker holds its leases.
+   */
   async *watchJobs(group: string, holder: string): AsyncGenerator<boolean, void> {
     yield* this.#asMember(
       group,

@@ -3,10 +3,10 @@
  * same bucket in memory, as after a network partition.
  *
  * The copy has other offsets, so its commits and leases are ignored: its records are new to all
- * consumer groups. They keep their labels: job ids, due times and traces.
+ * consumer groups. They keep their job ids, due times and traces (`Labels`).
  *
- * The copy arrives in _parts_: first its batches of records, then the rows of its job state, a
- * key-value table that has the labels and the dead letters.
+ * The copy arrives in several messages (`BucketPart`): first its batches of records, then the rows
+ * of its job state, a key-value table that has those labels and the dead letters.
  *
  * @module
  */

@@ -1,14 +1,13 @@
 /**
- * An actor that answers questions of other nodes about all queues of its node.
+ * An actor that answers other nodes about all queues of its node: which queues it has, what their
+ * settings are, whether it reaches their server, and whether it can take over buckets (partitions).
+ * It also renews the job leases of workers whose thread is blocked.
  *
- * A handle learns the definition of a queue from bucket 0. If that bucket was lost with its node,
- * its next owner asks the nodes that have the other buckets.
+ * Writers and readers learn the settings of a queue (`QueueDefinition`), such as its number of
+ * buckets, from bucket 0. If that bucket was lost with its node, its next owner asks this actor on
+ * the nodes that have the other buckets.
  *
  * Other nodes call the methods, also nodes of other versions: do not rename them.
- *
- * A _handle_ is a writer's or reader's access to a queue. A queue's _definition_ is its settings,
- * such as its number of _buckets_ (partitions). A _holder_ is a worker or reader that has leased
- * jobs.
  *
  * @module
  */
@@ -75,7 +74,10 @@ class Node {
     return this.#host.service(NodeBuckets).queues;
   }
 
-  /** Renews all leases of a holder whose thread may be blocked, and returns their buckets. */
+  /**
+   * Renews all job leases of a worker or reader (their holder) whose thread may be blocked, and
+   * returns the buckets of those leases.
+   */
   keepLeases(queue: string, holder: string): number[] {
     return this.#host.service(NodeBuckets).keepLeases(queue, holder);
   }
@@ -157,7 +159,8 @@ export async function listQueues(host: ServiceHost): Promise<string[]> {
     possibleOwners(host).map(async (nodeId) => {
       const ask = async () => await (await findOn(host, nodeId, NODE.name, QueueNode))?.queues();
       return await askUnlessSuspect(host, nodeId, ask).catch((error) => {
-        if (!isPulsingError(error, "method-not-found")) throw error; // older nodes cannot list theirs
+        // Older nodes cannot list their queues.
+        if (!isPulsingError(error, "method-not-found")) throw error;
       }) ?? [];
     }),
   );

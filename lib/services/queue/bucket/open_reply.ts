@@ -18,7 +18,9 @@ export interface Attachment {
   readonly logId: string;
   /** The offset that the next record gets. */
   readonly end: number;
-  /** Changes when the actor opens the log again. Absent if the owner is of version 0.2.0 or older. */
+  /**
+   * Changes when the actor opens the log again. Absent if the owner is of version 0.2.0 or older.
+   */
   readonly opening?: number;
   /** Where the log ended at that opening. Records from here on may have replaced lost ones. */
   readonly openedEnd?: number;

@@ -23,8 +23,8 @@
  * `postgres/claim.ts`. In memory both nodes go on with a log of their own. The logs are merged when
  * the nodes reach each other again.
  *
- * A _volatile_ log is in memory, so a handover copies it in _parts_. A queue's _definition_ is its
- * settings, such as its backend and its number of buckets.
+ * A handover copies a log that is in memory (`log.volatile`) to the new owner, part by part. Any
+ * other log is only closed, and the new owner opens its storage.
  *
  * @module
  */
@@ -84,13 +84,17 @@ export class Ownership {
   readonly #find: (nodeId: NodeId) => Promise<FormerOwner | undefined>;
   readonly #onIdle: ServedBucket["onIdle"];
   #open: OwnedBucket | undefined = undefined;
+  /** The opening of the bucket that is under way, if there is one. */
   #opening: Promise<OpenBucket> | undefined = undefined;
   #openings = 0;
   /** The log that was last dropped, to detect that its storage has lost records. */
   #dropped: { readonly end: number; readonly generation: number | undefined } | undefined;
   /** The node that has received the whole bucket from this one, until it confirms that. */
   #successor: NodeId | undefined = undefined;
-  /** Runs one definition at a time: a second handle must see what the first one defined. */
+  /**
+   * Lets one caller at a time fill in the queue's settings (its definition): a second caller must
+   * see what the first one has set.
+   */
   readonly #defining = new Mutex();
 
   /** @param find Finds the bucket's actor on another node. */
@@ -126,8 +130,8 @@ export class Ownership {
   /**
    * Like {@link Ownership.owned}, for a reader whose offsets are those of a certain opening.
    *
-   * @throws {PulsingRuntimeError} kind `"not-owner"`, also if the log was opened again since. It may
-   * have lost records, so the reader must attach again and check its position.
+   * @throws {PulsingRuntimeError} kind `"not-owner"`, also if the log was opened again since. It
+   * may have lost records, so the reader must attach again and check its position.
    */
   ownedSince(opening: number | undefined): OwnedBucket {
     const { owned } = this;
@@ -210,7 +214,10 @@ export class Ownership {
     await this.take(definition);
   }
 
-  /** Opens the log again, if this node had no options for it before. A new node gets buckets early. */
+  /**
+   * Opens the log again with this node's own `backendOptions`, if it was opened with those of
+   * another node. That happens because a new node gets buckets before its program opens the queue.
+   */
   async useOwnOptions(): Promise<void> {
     await this.settled();
     const { open } = this;
@@ -233,7 +240,8 @@ export class Ownership {
   async handOver(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
     const log = this.open?.log;
     if (log?.isOpen && log.canConfirm && this.#owner === to) {
-      // If records were lost, this drops the log. The new owner would refuse a storage without them.
+      // If records were lost, this drops the log. The new owner would refuse a storage without
+      // them.
       await endsWithin(this.#host.clock, log.confirm().catch(() => {}), CONFIRM_MS);
     }
     return await this.#nextPart(to, from, fromKey);
@@ -329,7 +337,7 @@ export class Ownership {
 
   /** Fills the gaps in the definition of the queue with what is requested. */
   async #define(requested: QueueDefinition): Promise<OwnedBucket> {
-    if (isComplete(this.owned.definition)) return this.owned; // by a call that was ahead in line
+    if (isComplete(this.owned.definition)) return this.owned; // an earlier call has filled it in
     const definition = await withStoredDefinition(this.owned, this.#name, requested);
     this.#open = { ...this.owned, definition };
     return this.#open;

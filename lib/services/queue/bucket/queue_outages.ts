@@ -2,8 +2,8 @@
  * Gives the buckets (partitions) of a queue to other nodes while this node alone cannot reach the
  * NATS or PostgreSQL server that stores them.
  *
- * The node announces that with a public actor, whose name gossip brings to the others. All nodes then
- * leave it out when they look for the owner of a bucket of that queue.
+ * The node announces that with a public actor, whose name gossip brings to the others. All nodes
+ * then leave it out when they look for the owner of a bucket of that queue.
  *
  * @module
  */

@@ -132,7 +132,10 @@ export class ServedBucket {
     });
   }
 
-  /** Moves groups back to the end of a log that has lost its last records, or they would skip new ones. */
+  /**
+   * Moves groups back to the end of a log that has lost its last records, or they would skip new
+   * ones.
+   */
   async #rewindGroups(): Promise<void> {
     const { log } = this;
     if (log.volatile !== undefined) return;

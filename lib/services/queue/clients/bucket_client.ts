@@ -1,7 +1,8 @@
 /**
- * A queue is split into _buckets_, and each bucket is an actor on the node that owns it. The
- * queue's writers, readers and workers call a bucket through this client, which finds the owner,
- * and tries again when the bucket has moved.
+ * Calls one bucket (partition) of a queue, for the queue's writers, readers and workers.
+ *
+ * Each bucket is an actor on the node that owns it. This client finds that node, and tries again
+ * when the bucket has moved.
  *
  * @module
  */
@@ -42,7 +43,7 @@ const FEATURE_FIELDS = {
   remove: "hasJobRemoval",
 } as const;
 
-/** What a handle knows of its queue. */
+/** What a writer or reader knows of its queue. `QueueHandle` implements it. */
 export interface KnownQueue {
   /** What is known of the queue, or requested for it. */
   readonly definition: QueueDefinition;
@@ -200,7 +201,8 @@ export class BucketClient {
   }
 
   /**
-   * Resolves when one more call may begin or be cancelled; `undefined` if it may at once.
+   * Waits for a turn of the event loop in which one more call may begin or be cancelled;
+   * `undefined` if it may at once.
    *
    * Calling thousands of buckets at once would hold the event loop for hundreds of milliseconds.
    */

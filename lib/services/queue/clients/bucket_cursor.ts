@@ -158,8 +158,8 @@ export class BucketCursor {
   }
 
   /**
-   * Checks the position at a bucket that was found anew. It starts over if the log is another one, and
-   * goes back to where the log has lost records.
+   * Checks the position at a bucket that was found anew. It starts over if the log is another one,
+   * and goes back to where the log has lost records.
    */
   async follow(bucket: FoundBucket): Promise<void> {
     const { logId, actor, opening, end, openedEnd } = bucket;

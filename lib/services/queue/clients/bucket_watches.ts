@@ -2,8 +2,8 @@
  * The long polls with which a queue's reader waits for new records, one at each of its buckets
  * (partitions).
  *
- * A _cursor_ is the reader's position in one bucket, with the records that it has fetched from
- * there.
+ * Each poll belongs to a `BucketCursor`, the reader's position in one bucket, which also receives
+ * the records that the poll brings.
  *
  * @module
  */
@@ -15,8 +15,9 @@ import { CALLS_PER_TURN } from "./bucket_client.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 
 /**
- * Above this number of buckets, the requests stay open for the next wait. Sending and cancelling one
- * for each bucket would otherwise make up most of the cost of each record that a reader waits for.
+ * Above this number of buckets, the requests stay open for the next wait. Sending and cancelling
+ * one for each bucket would otherwise make up most of the cost of each record that a reader waits
+ * for.
  */
 const FEW_BUCKETS = 16;
 
@@ -136,7 +137,8 @@ export class BucketWatches {
       }
       this.#waiters.forEach(tell);
     };
-    // If nobody waits when it fails, the next `get` asks the bucket again and gets the error itself.
+    // If nobody waits when it fails, the next `get` asks the bucket again and gets the error
+    // itself.
     runInBackground(() => cursor.fetch({ wait: true, timeoutMs: Infinity, signal })).then(
       () => end(({ resolve }) => resolve()),
       (error) => end(({ reject }) => reject(error)),

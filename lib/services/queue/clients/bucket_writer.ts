@@ -2,8 +2,8 @@
  * The part of a queue's writer that writes to one bucket (partition): collects records into
  * batches, and sends one batch after the other.
  *
- * The _label_ of a put is its job id, delay and trace. Its _kind_ says whether it has an id, only a
- * delay, or neither; puts of different kinds never share a batch.
+ * There are three kinds of puts: with a job id, with only a delay, and with neither. A bucket
+ * stores or refuses each kind in its own way, so puts of different kinds never share a batch.
  *
  * @module
  */
@@ -26,7 +26,10 @@ const BATCH_BYTES = 1_048_576;
 /** The share of its timeout that a batch may wait in a full bucket. The rest is for the answer. */
 const WAIT_SHARE = 0.9;
 
-/** The answer to a put may wait for the next turn only if this much of its timeout is left. */
+/**
+ * The answer to a put may wait for the next turn of the event loop only if this much of its timeout
+ * is left.
+ */
 const AMPLE_MS = 5_000;
 
 /** How a {@link BucketWriter} writes. */
@@ -71,7 +74,7 @@ export class BucketWriter {
   #waitingBytes = 0;
   #serial = 0;
   #sending: Promise<void> | undefined = undefined;
-  /** Resolves when the answers that wait for the next turn have been given. */
+  /** Resolves when the answers that wait for the next turn of the event loop have been given. */
   #answered: Promise<void> | undefined = undefined;
   /** The lowest offset at which the current batch can be, and the log for which that holds. */
   #earliest = 0;
@@ -134,6 +137,7 @@ export class BucketWriter {
    * Sends the records that were added since the last call, all of them or none.
    *
    * @param timeoutMs How long to wait until they are stored, with everything that was put before.
+   * @param label The job id, delay and trace of the records.
    * @returns The offset of the first record.
    */
   put(timeoutMs: number, label?: PutLabel): Promise<number> {
@@ -221,7 +225,8 @@ export class BucketWriter {
    * Returns a pause before the puts of a batch are answered, if one is due. Buckets of this node
    * answer without I/O, so a loop of puts would hold up timers and sockets.
    *
-   * Only the answer waits for the next turn. A batch that waited could be overtaken by a shutdown.
+   * Only the answer waits for the next turn of the event loop. A batch that waited could be
+   * overtaken by a shutdown.
    */
   #pauseAfter({ bytes, count, deadline }: Batch): Promise<void> | undefined {
     const { clock, slice } = this.#options;

@@ -1,11 +1,15 @@
 /**
- * The buckets (partitions) of a queue that a reader gets from its consumer group, and the reader's
- * commits to them. The buckets change when readers come and go.
+ * Tracks which buckets (partitions) of a queue a reader gets from its consumer group, and commits
+ * the reader's offsets to them. The buckets change when readers come and go.
  *
- * A reader's _share_ is the set of buckets that the group wants it to have. At each of them it has
- * a _seat_: an open stream on which the bucket says whether the reader has it. A bucket is given
- * with a _grant_, a number that the reader passes with its commits. A _cursor_ is the reader's
- * position in one bucket.
+ * The group gives each reader a share: the set of buckets that it should read. `GroupMembership`
+ * keeps the streams over which the reader learns its share, and whether each bucket has accepted
+ * it.
+ *
+ * When a bucket leaves the share, the reader gives out no more of its records. But it keeps the
+ * bucket for a limited time, until those that it has given out are committed. For example, a reader
+ * has got the records up to offset 100 and has committed 80 when a second reader joins. The second
+ * one gets the bucket after the next commit, and begins at 100 instead of reading 20 records again.
  *
  * @module
  */
@@ -30,23 +34,26 @@ export interface GroupBucketsOptions {
   readonly group: string;
   /** The id of the reader, different for each one. */
   readonly reader: string;
-  /** How long it keeps a bucket of another reader's share, if it neither commits nor reads more. */
+  /**
+   * How long the reader keeps a bucket that has left its share, if it neither commits nor reads
+   * more.
+   */
   readonly leaseMs: number;
   readonly host: ServiceHost;
 }
 
-/**
- * How long a reader keeps a bucket of another reader's share, if it reads more without a commit.
- */
+/** How long a reader keeps a bucket that has left its share, if it reads more without a commit. */
 const OVERDUE_MS = 5_000;
 
 /** A bucket that this reader has. */
 interface HeldBucket {
+  /** The fencing token with which the bucket was given. The reader passes it with its commits. */
   readonly grant: number;
+  /** The reader's position in the bucket. */
   readonly cursor: BucketCursor;
   /** How far the group has committed. */
   committed: number;
-  /** How far it had committed when the reader last joined the bucket. */
+  /** How far the group had committed when the reader last joined the bucket. */
   committedAtJoin?: number;
   /** Whether the bucket must be given back: its records are not given out any more. */
   isRecalled: boolean;
@@ -63,8 +70,10 @@ export class GroupBuckets implements ReaderBuckets {
   readonly #closed = new AbortController();
   /** Aborts when the reader is closed, or its system shuts down. */
   readonly #ended: AbortSignal;
-  readonly #seats: GroupMembership;
-  /** Buckets that are no longer in its share, but have records that are being worked on. */
+  readonly #membership: GroupMembership;
+  /**
+   * Buckets that are no longer in the reader's share, but have records that are being worked on.
+   */
   readonly #surplus = new Map<number, { readonly dueAt: number; readonly timer: Timer }>();
   #hasJoined = false;
   #resigning: Promise<void> | undefined = undefined;
@@ -73,7 +82,7 @@ export class GroupBuckets implements ReaderBuckets {
   constructor(options: GroupBucketsOptions) {
     this.#options = options;
     this.#ended = AbortSignal.any([this.#closed.signal, options.host.ended]);
-    this.#seats = new GroupMembership({
+    this.#membership = new GroupMembership({
       ...options,
       ended: this.#ended,
       grantOf: (bucketId) => this.#rejoin(bucketId),
@@ -99,7 +108,7 @@ export class GroupBuckets implements ReaderBuckets {
     draining.throwIfAborted();
     if (numBuckets === undefined || this.#hasJoined) return;
     this.#hasJoined = true;
-    const all = this.#seats.join(numBuckets);
+    const all = this.#membership.join(numBuckets);
     const { host, handle, group } = this.#options;
     const operation = `join group "${group}" of queue "${handle.queue}"`;
     const either = AbortSignal.any([signal, this.#closed.signal, draining]);
@@ -138,19 +147,22 @@ export class GroupBuckets implements ReaderBuckets {
   }
 
   leaveIdle(): void {
-    this.#resigning = this.#seats.resign();
+    this.#resigning = this.#membership.resign();
   }
 
   async close(): Promise<void> {
     await this.#resigning;
     this.#closed.abort();
     for (const { timer } of this.#surplus.values()) timer.cancel();
-    await this.#seats.ended();
+    await this.#membership.ended();
   }
 
-  /** Leaves the buckets outside of its share that have nothing to commit. */
+  /**
+   * Leaves the buckets outside of the reader's share that have nothing to commit, and sets a
+   * deadline for the others.
+   */
   #leaveSurplus(): void {
-    const surplus = new Set(this.#seats.surplus);
+    const surplus = new Set(this.#membership.surplus);
     for (const [bucketId, { timer }] of this.#surplus) {
       if (surplus.has(bucketId)) continue;
       this.#surplus.delete(bucketId);
@@ -164,7 +176,10 @@ export class GroupBuckets implements ReaderBuckets {
     this.#changed();
   }
 
-  /** Sets the time at which it leaves a bucket without a commit, unless an earlier one is set. */
+  /**
+   * Sets the time at which the reader leaves a bucket without a commit, unless an earlier one is
+   * set.
+   */
   #leaveWithin(bucketId: number, ms: number): void {
     const { clock } = this.#options.host;
     const known = this.#surplus.get(bucketId);
@@ -178,7 +193,7 @@ export class GroupBuckets implements ReaderBuckets {
     this.#surplus.get(bucketId)?.timer.cancel();
     this.#surplus.delete(bucketId);
     this.#drop(bucketId);
-    this.#seats.leave(bucketId);
+    this.#membership.leave(bucketId);
   }
 
   /** Returns the grant with which to join a bucket again. */

@@ -1,14 +1,14 @@
 /**
- * The streams with which a queue's reader belongs to its consumer group. The group divides the
- * queue's buckets (partitions) among its readers: each gets a share, and a bucket grants itself to
- * one reader at a time.
+ * Keeps a queue's reader in its consumer group, which divides the queue's buckets (partitions)
+ * among its readers. A reader is a member for as long as it keeps two kinds of streams open:
  *
- * One stream from bucket 0 tells the reader its share. It then has a seat at each bucket of that
- * share: a stream on which the bucket sends its grants. A bucket stays with a reader for as long as
- * that reader keeps its seat.
+ * - One from bucket 0, which tells the reader its share: the buckets that it should read.
+ * - One from each bucket of that share, which tells the reader whether it may read that bucket,
+ *   since a bucket accepts one reader of a group at a time. Each of these is a `BucketAssignment`.
+ *   The bucket stays with the reader for as long as the stream is open.
  *
- * If the owner of bucket 0 is of a version without shares, the reader has a seat at all buckets,
- * and each bucket chooses its reader.
+ * If the node that owns bucket 0 is of a version without shares, the reader opens a stream from
+ * every bucket, and each bucket chooses its reader.
  *
  * @module
  */
@@ -23,7 +23,7 @@ import type { QueueHandle } from "./queue_handle.ts";
 /** The wait before a reader joins again, after a bucket has failed and not only moved. */
 const REJOIN_MS = 1_000;
 
-/** The reader whose seats these are. */
+/** The reader that belongs to the group. */
 export interface GroupMember {
   readonly handle: QueueHandle;
   readonly group: string;
@@ -31,29 +31,37 @@ export interface GroupMember {
   readonly host: ServiceHost;
   /** Ends all streams. */
   readonly ended: AbortSignal;
-  /** The last grant that it got for a bucket. */
+  /**
+   * The last grant that the reader got for a bucket: the fencing token that it passes with its
+   * commits.
+   */
   grantOf(bucketId: number): number | undefined;
   onUpdate(bucketId: number, update: GroupUpdate): void;
   /** Called when {@link GroupMembership.surplus} may have changed. */
   onShare(): void;
 }
 
+/** The open stream with which the reader asks for one bucket, and keeps it. */
 interface BucketAssignment {
+  /** Ends the stream, which frees the bucket for another reader. */
   readonly left: AbortController;
   /**
-   * Whether the seat comes from a share that bucket 0 has assigned, not from asking all buckets.
+   * Whether the assignment comes from a share that bucket 0 has given, not from asking all buckets.
    */
   readonly isPlanned: boolean;
 }
 
-/** Follows the share of a reader. It takes seats by itself, and leaves them when it is told to. */
+/**
+ * Follows the share of a reader. It opens the stream of a new bucket by itself, but ends one only
+ * in `leave`, so that the reader can commit first.
+ */
 export class GroupMembership {
   readonly #reader: GroupMember;
-  readonly #seats = new Map<number, BucketAssignment>();
+  readonly #assignments = new Map<number, BucketAssignment>();
   readonly #streams = new Set<Promise<unknown>>();
   readonly #resigned = new AbortController();
   readonly #joined = Promise.withResolvers<void>();
-  /** Seats whose buckets have not answered yet. */
+  /** The assigned buckets that have not answered yet. */
   readonly #unanswered = new Set<number>();
   #share: ReadonlySet<number> = new Set();
   /** Whether the owner of bucket 0 assigns shares. */
@@ -63,9 +71,12 @@ export class GroupMembership {
     this.#reader = reader;
   }
 
-  /** The buckets at which the reader should leave its seat. */
+  /**
+   * The buckets that the reader should leave: they are no longer in its share, or `isPlanned` has
+   * changed since it asked for them.
+   */
   get surplus(): number[] {
-    return [...this.#seats].flatMap(([bucketId, { isPlanned }]) => {
+    return [...this.#assignments].flatMap(([bucketId, { isPlanned }]) => {
       return this.#share.has(bucketId) && isPlanned === this.#isPlanned ? [] : [bucketId];
     });
   }
@@ -88,7 +99,9 @@ export class GroupMembership {
     return this.#joined.promise;
   }
 
-  /** Gives the share to the other readers. All seats are surplus when this resolves. */
+  /**
+   * Gives the share to the other readers. All assigned buckets are in `surplus` when this resolves.
+   */
   async resign(): Promise<void> {
     this.#resigned.abort();
     const turn = this.#reader.handle.bucket(0).turn();
@@ -96,11 +109,11 @@ export class GroupMembership {
     this.#setShare([]);
   }
 
-  /** Leaves a seat that is surplus. */
+  /** Ends the assignment of a bucket that is in `surplus`. */
   leave(bucketId: number): void {
-    this.#seats.get(bucketId)?.left.abort();
-    this.#seats.delete(bucketId);
-    if (this.#share.has(bucketId)) this.#sit(bucketId); // on other terms than before
+    this.#assignments.get(bucketId)?.left.abort();
+    this.#assignments.delete(bucketId);
+    if (this.#share.has(bucketId)) this.#attend(bucketId); // on other terms than before
     else this.#answered(bucketId);
   }
 
@@ -111,16 +124,18 @@ export class GroupMembership {
 
   #setShare(share: Iterable<number>): void {
     this.#share = new Set(this.#resigned.signal.aborted ? [] : share);
-    for (const bucketId of this.#share) if (!this.#seats.has(bucketId)) this.#sit(bucketId);
+    for (const bucketId of this.#share) {
+      if (!this.#assignments.has(bucketId)) this.#attend(bucketId);
+    }
     this.#reader.onShare();
     if (this.#unanswered.size === 0) this.#joined.resolve();
   }
 
-  #sit(bucketId: number): void {
+  #attend(bucketId: number): void {
     const { group, reader, grantOf, onUpdate } = this.#reader;
     const left = new AbortController();
     const isPlanned = this.#isPlanned;
-    this.#seats.set(bucketId, { left, isPlanned });
+    this.#assignments.set(bucketId, { left, isPlanned });
     this.#unanswered.add(bucketId);
     this.#follow(bucketId, left.signal, async ({ actor }, signal) => {
       const grant = grantOf(bucketId);

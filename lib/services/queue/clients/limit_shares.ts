@@ -14,9 +14,9 @@ export function shares(available: readonly number[], limit: number, first: numbe
     const open = available.flatMap((count, index) => count > (taken[index] ?? 0) ? [index] : []);
     if (open.length === 0) break;
     const start = open.findIndex((index) => index >= first);
-    const turn = start < 0 ? open : [...open.slice(start), ...open.slice(0, start)];
-    const each = Math.max(1, Math.floor(left / turn.length));
-    for (const index of turn.slice(0, left)) {
+    const order = start < 0 ? open : [...open.slice(start), ...open.slice(0, start)];
+    const each = Math.max(1, Math.floor(left / order.length));
+    for (const index of order.slice(0, left)) {
       const more = Math.min(each, (available[index] ?? 0) - (taken[index] ?? 0));
       taken[index] = (taken[index] ?? 0) + more;
       left -= more;

@@ -1,10 +1,10 @@
 /**
- * What the writers and readers of a queue have in common. A handle opens the queue, decides which
- * storage a new queue gets, and keeps the queue's definition and a client for each of its buckets
- * (partitions).
+ * Opens a queue for a writer, reader or worker, which reaches the queue through this handle from
+ * then on.
  *
- * The _definition_ is the queue's settings, such as its backend and its number of buckets. A
- * _visitor_ is a process that is connected to the cluster without being a member.
+ * The handle decides which storage a new queue gets. It keeps the queue's settings
+ * (`QueueDefinition`), such as its backend and its number of buckets (partitions), and a client for
+ * each bucket.
  *
  * @module
  */
@@ -222,8 +222,8 @@ export class QueueHandle implements KnownQueue {
   }
 
   /**
-   * For a visitor: returns the `storage` of the member that owns a bucket, or else the visitor's
-   * own.
+   * For a visitor, a process that is connected to the cluster without being a member: returns the
+   * `storage` of the member that owns a bucket, or else the visitor's own.
    */
   async #storageOfMembers(
     bucket: BucketClient,

@@ -46,7 +46,9 @@ export class ReadTrail {
     this.#marks = this.#marks.filter(({ end }) => end <= offset);
   }
 
-  /** Returns the offset from which to read again; `undefined` if the log has all that was fetched. */
+  /**
+   * Returns the offset from which to read again; `undefined` if the log has all that was fetched.
+   */
   async lostFrom(log: ReopenedLog): Promise<number | undefined> {
     let lost: Mark | undefined;
     for (const mark of this.#marks.toReversed()) {

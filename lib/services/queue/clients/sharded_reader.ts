@@ -74,8 +74,11 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   readonly #openTaker: () => JobTaker<T>;
   /** Serves `take`, which leases single records as jobs instead of reading them in order. */
   #taker: JobTaker<T> | undefined = undefined;
-  /** The bucket that may give one record more than the others. */
-  #turn = 0;
+  /**
+   * The index of the cursor that is served first, and so may give one record more than the others.
+   * It rotates, so that no bucket is preferred.
+   */
+  #firstIndex = 0;
   /** Finds the cursors that have fetched records. */
   #index: FilledCursors = new FilledCursors([]);
 
@@ -148,7 +151,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
 
   reset(): void {
     this.setOffset(0);
-    this.#turn = 0; // so that the same records come first as before
+    this.#firstIndex = 0; // so that the same records come first as before
   }
 
   setOffset(offset: number, bucketId?: number): void {
@@ -203,11 +206,11 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     if (this.#end.hasBegun) return undefined;
     this.#buckets.readsOn();
     const filled = this.#filled;
-    const index = filled.next(this.#turn);
+    const index = filled.next(this.#firstIndex);
     if (index < 0) return this.#waitForNext();
     const cursor = filled.all[index] as BucketCursor; // `next` returns an index of `all`
     cursor.prepare(1);
-    this.#turn = (index + 1) % filled.all.length;
+    this.#firstIndex = (index + 1) % filled.all.length;
     this.#received(1);
     return cursor.take(1)[0] as T; // the user declares what is in the queue
   }
@@ -296,14 +299,14 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
 
   #take(limit: number): T[] {
     const all = this.#cursors;
-    const indexes = this.#filled.several(this.#turn, limit);
+    const indexes = this.#filled.several(this.#firstIndex, limit);
     // `several` returns indexes of `all`.
     const cursors = indexes.map((index) => all[index] as BucketCursor);
-    const first = indexes.filter((index) => index < this.#turn).length;
+    const first = indexes.filter((index) => index < this.#firstIndex).length;
     const counts = shares(cursors.map(({ available }) => available), limit, first);
     // Decode everything before anything is taken: taken records are never given out again.
     for (const [index, cursor] of cursors.entries()) cursor.prepare(counts[index] ?? 0);
-    this.#turn = (this.#turn + 1) % Math.max(1, all.length);
+    this.#firstIndex = (this.#firstIndex + 1) % Math.max(1, all.length);
     const taken = cursors.flatMap((cursor, index) => cursor.take(counts[index] ?? 0));
     return taken as T[]; // the user declares what is in the queue
   }

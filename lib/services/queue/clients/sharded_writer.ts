@@ -226,7 +226,7 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
     }
     if (jobId !== undefined) return bucketOf(jobId, numBuckets);
     if (!(bucketColumn in record)) {
-      // Not in turn: a program may open a new writer for each record.
+      // Random, not round robin: a program may open a new writer for each record.
       if (!needsColumn) return randomInteger(host.random, numBuckets);
       throw new TypeError(
         `Cannot put record into queue "${this.queue}": Missing partition column "${bucketColumn}", ` +

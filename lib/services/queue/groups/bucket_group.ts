@@ -1,13 +1,13 @@
 /**
- * The readers of one consumer group at one bucket (partition) of a queue.
- *
- * The bucket grants itself to one of them at a time. This file stores the decisions of
- * `group_decision.ts`, and sends them to the readers.
+ * Gives one bucket (partition) of a queue to one reader of a consumer group at a time. This runs at
+ * the bucket: it stores the decisions of `group_decision.ts`, and sends them to the readers.
  *
  * A reader belongs to the group for as long as it reads the stream of its updates.
  *
- * A _grant_ is a number that rises with each reader that gets the bucket. Only the last grant may
- * commit. A reader's _share_ is the set of buckets that the group wants it to have.
+ * The reader that gets the bucket also gets a grant: a fencing token that rises with each such
+ * reader. Only the last grant may commit. For example, reader A has grant 1 and is cut off, and
+ * reader B gets the bucket with grant 2. A late commit of A is then refused, and cannot move the
+ * offset of B.
  *
  * @module
  */
@@ -46,8 +46,11 @@ export interface GroupUpdate {
 }
 
 /** How a reader asks for a bucket. Part of the protocol between nodes. */
-export interface SeatTerms {
-  /** Whether the bucket is in its share. Otherwise it asks for all buckets. */
+export interface AssignmentTerms {
+  /**
+   * Whether the bucket is in the reader's share, the set of buckets that bucket 0 has told it to
+   * read. Otherwise the reader asks for all buckets.
+   */
   readonly isPlanned: boolean;
 }
 
@@ -110,7 +113,7 @@ export class BucketGroup {
     reader: string,
     grant: number | undefined,
     signal: AbortSignal,
-    { isPlanned }: SeatTerms = { isPlanned: false },
+    { isPlanned }: AssignmentTerms = { isPlanned: false },
   ): AsyncGenerator<GroupUpdate, void> {
     const either = AbortSignal.any([signal, this.failed]);
     const present: PresentReader = {

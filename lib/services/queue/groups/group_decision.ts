@@ -2,8 +2,8 @@
  * Decides which reader of a consumer group has a bucket (partition) of a queue. A pure function,
  * without time and network.
  *
- * Readers ask only for the buckets of their share, see `share_decision.ts`. The first one to ask has
- * the bucket until it leaves.
+ * Readers ask only for the buckets of their share, see `share_decision.ts`. The first one to ask
+ * has the bucket until it leaves.
  *
  * Readers of versions without shares ask for all buckets. While one of them is there, bucket `b`
  * goes to number `b % readers.length` of its readers, sorted by their ids. When that changes, the
@@ -133,7 +133,7 @@ function free(state: GroupState): GroupState {
   return { ...state, holder: undefined, isRecalled: false };
 }
 
-/** Gives a free bucket to the reader whose turn it is, or asks the holder to return it. */
+/** Gives a free bucket to the reader that should have it, or asks the holder to return it. */
 function balanced(state: GroupState, notices: readonly GroupNotice[] = []): GroupDecision {
   const { readers, holder, bucketId, grant } = state;
   const reader = state.unplanned.length === 0

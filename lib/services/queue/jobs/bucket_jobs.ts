@@ -1,12 +1,12 @@
 /**
- * The jobs of one bucket (partition) of a queue, for all its consumer groups.
+ * Manages the jobs of one bucket (partition) of a queue, for all its consumer groups. A job is a
+ * record of the bucket's log that is leased to a worker.
  *
  * The bucket's actor passes its requests about jobs to this file, which opens the table with their
  * state, has a `GroupJobs` for each group, and deletes rows that are no longer needed.
  *
- * A job is a record of the bucket's log. Its _label_ is its id, due time and trace. A group's
- * _ledger_ tracks which of its jobs are leased, waiting, finished or dead. `BucketLog.use` runs the
- * calls to the bucket's storage one at a time.
+ * All writes run within `BucketLog.use`, the lock that lets one call at a time reach the bucket's
+ * storage.
  *
  * @module
  */
@@ -59,7 +59,10 @@ const STATE_FULL: StorageFailure = {
     'remove dead letters or set "retention"',
 };
 
-/** Opens the state of jobs when it is first needed. Valid as long as the same log is open. */
+/**
+ * The jobs of one bucket. It opens their state table when that is first needed, and is valid as
+ * long as the same log is open.
+ */
 export class BucketJobs implements Disposable {
   readonly #name: BucketName;
   readonly #log: BucketLog;
@@ -88,7 +91,10 @@ export class BucketJobs implements Disposable {
     });
   }
 
-  /** Appends a batch with or without labels; see `putLabelled`. */
+  /**
+   * Appends a batch of records, with the job ids, delays and traces in `labels` if there are any;
+   * see `putLabelled`.
+   */
   put(
     batch: RecordBatch,
     labels?: readonly BatchLabel[],
@@ -126,8 +132,8 @@ export class BucketJobs implements Disposable {
     for (const [group, committed] of groups) {
       const first = Math.max(from, committed);
       if (first >= to) continue;
-      const ledger = this.#groups.get(group)?.ledger;
-      this.#dropped.add(group, ledger?.unfinishedIn(first, to) ?? to - first);
+      const states = this.#groups.get(group)?.states;
+      this.#dropped.add(group, states?.unfinishedIn(first, to) ?? to - first);
     }
     if (groups.size > 0) return;
     // Before the first worker, only records with an id or a delay are known to be jobs.
@@ -136,7 +142,10 @@ export class BucketJobs implements Disposable {
     this.#dropped.add(undefined, jobs.reduce((sum, { count }) => sum + count, 0));
   }
 
-  /** Runs a step of a group, which counts as a group of the bucket from then on. */
+  /**
+   * Runs `step` with the jobs of a consumer group, within `BucketLog.use`. The group counts as a
+   * group of the bucket from then on.
+   */
   withGroup<R>(group: string, step: (jobs: GroupJobs) => R | Promise<R>): Promise<R> {
     return this.#use(async (store) => {
       const reading = this.#host.service(NodeHolds).untilRead();
@@ -148,16 +157,17 @@ export class BucketJobs implements Disposable {
 
   /** The groups that have dead letters. */
   get groupsWithDead(): string[] {
-    return [...this.#groups].flatMap(([group, { ledger }]) =>
-      ledger.progress.dead > 0 ? [group] : []
+    return [...this.#groups].flatMap(([group, { states }]) =>
+      states.progress.dead > 0 ? [group] : []
     ).sort();
   }
 
+  /** Lists, sends back or removes one page of the dead letters of a consumer group. */
   dead(request: DeadRequest): Promise<DeadReply> {
     return this.#use(async (store) => {
       const jobs = this.#groups.get(request.group);
       if (jobs === undefined) return { letters: [], count: 0, next: undefined };
-      const reply = await deadPage(store, jobs.ledger, request);
+      const reply = await deadPage(store, jobs.states, request);
       jobs.changed();
       this.#log.newCommits.notify(); // puts may wait for room in the state
       return reply;
@@ -167,7 +177,7 @@ export class BucketJobs implements Disposable {
   /** See {@link removeJob}. The removal is flushed, or the job could run after a power loss. */
   async remove(request: RemoveRequest): Promise<boolean> {
     const isRemoved = await this.#use((store) =>
-      removeJob(store, [...this.#groups.values()].map(({ ledger }) => ledger), request)
+      removeJob(store, [...this.#groups.values()].map(({ states }) => states), request)
     );
     if (!isRemoved) return false;
     for (const jobs of this.#groups.values()) jobs.changed();
@@ -182,7 +192,7 @@ export class BucketJobs implements Disposable {
 
   backlog(group: string, committed: number): GroupJobCounts {
     const jobs = this.#groups.get(group);
-    return backlogOf(this.#log, committed, this.#store && jobs && [this.#store, jobs.ledger]);
+    return backlogOf(this.#log, committed, this.#store && jobs && [this.#store, jobs.states]);
   }
 
   /** Deletes the rows of a group in one write. Runs within `BucketLog.use`. */
@@ -200,7 +210,9 @@ export class BucketJobs implements Disposable {
     this.#groups.delete(group);
   }
 
-  /** Deletes labels and ids that are not needed any more, in a moment. */
+  /**
+   * Schedules the deletion of the stored job ids, due times and traces that are no longer needed.
+   */
   tidySoon(delayMs: number = TIDY_MS): void {
     const store = this.#store;
     if (store === undefined || this.#isEnded) return;
@@ -248,10 +260,10 @@ export class BucketJobs implements Disposable {
     const committed = await store.storage.committed(group);
     if (committed === 0) await store.storage.commit(group, 0);
     this.#log.noteCommit(group, committed);
-    const step = await jobs.ledger.begin();
-    jobs.ledger.rows.forgetRemoved(step);
+    const step = await jobs.states.begin();
+    jobs.states.rows.forgetRemoved(step);
     // The bucket's last owner may not have committed the group's progress.
-    await jobs.ledger.finish(step);
+    await jobs.states.finish(step);
     await jobs.endOrphanedLeases().catch(ignoreDamage);
     this.#groups.set(group, jobs);
     if (this.#isEnded) jobs[Symbol.dispose]();

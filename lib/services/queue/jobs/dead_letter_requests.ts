@@ -3,9 +3,9 @@
  * group, one page at a time. This runs at a queue's bucket; `workers/dead_jobs.ts` is the client's
  * side.
  *
- * The group's _ledger_ tracks the state of its jobs in rows of a table, and a _step_ is one atomic
- * change to them. A dead letter has a _copy_ of its record there. One that is sent back becomes
- * _pending_: it waits for a worker again.
+ * A dead letter is stored with a copy of its record, so it can be listed or sent back after
+ * retention has deleted the record from the log. A job that is sent back waits for a worker again,
+ * and has all its attempts anew.
  *
  * @module
  */
@@ -24,10 +24,10 @@ const SCANNED_LETTERS = 2_048;
 /** Handles one page. Runs within `BucketLog.use`. */
 export async function deadPage(
   store: JobStore,
-  ledger: JobStates,
+  states: JobStates,
   request: DeadRequest,
 ): Promise<DeadReply> {
-  const { rows } = ledger;
+  const { rows } = states;
   const prefix = request.jobId === undefined ? "" : `${textKey(request.jobId)}/`;
   const { group, newest } = request;
   const length = newest === undefined ? PAGE_LETTERS : SCANNED_LETTERS;
@@ -51,7 +51,7 @@ export async function deadPage(
     }
     return { letters, count: letters.length, next };
   }
-  const step = await ledger.begin();
+  const step = await states.begin();
   for (const [key, { offset, jobId, putAt }] of page) {
     rows.dead.delete(step.changes, key);
     step.progress.dead--;
@@ -62,6 +62,6 @@ export async function deadPage(
       rows.addPending(step, { offset, attempt: 0, dueAt: store.now(), copy: { jobId, putAt } });
     }
   }
-  if (page.length > 0) await ledger.finish(step);
+  if (page.length > 0) await states.finish(step);
   return { letters: [], count: page.length, next };
 }

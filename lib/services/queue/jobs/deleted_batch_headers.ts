@@ -2,8 +2,8 @@
  * Remembers, for each writer of a queue's bucket (partition), the last batch that retention has
  * deleted.
  *
- * A writer that has missed its answer sends the batch again, and must not store it twice. It has one
- * batch under way at a time, so one row is enough: `w/<period of the put>/<writer>`.
+ * A writer that has missed its answer sends the batch again, and must not store it twice. It has
+ * one batch under way at a time, so one row is enough: `w/<period of the put>/<writer>`.
  *
  * @module
  */

@@ -2,23 +2,30 @@
  * Decides whether a queue's bucket gives a consumer group a new job next, or a delayed or retried
  * one that is due. It shares the starts between the two kinds.
  *
- * A turn begins with all jobs that are due at that moment. Jobs that become due during the turn wait
- * until as many new jobs have started. So jobs that keep postponing themselves get at most half of the
- * starts while new ones wait, and a backlog does not delay a retry for long.
+ * It works in rounds. A round begins with all jobs that are due at that moment. Jobs that become
+ * due during the round wait until as many new jobs have started. For example, a round begins with 3
+ * due jobs, and each of them postpones itself by a millisecond. If there is a backlog, 3 new jobs
+ * then start before those run again.
+ *
+ * So jobs that keep postponing themselves get at most half of the starts while new ones wait, and a
+ * backlog does not delay a retry for long.
  *
  * @module
  */
 
-/** The current turn of one group at one bucket. It is not stored. */
+/** The current round of one group at one bucket. It is not stored. */
 export class DueShare {
   #beganAt: number | undefined = undefined;
   /**
-   * How many more due jobs than new ones have started in this turn. While it is positive, new jobs
-   * go before the jobs that have become due during the turn.
+   * How many more due jobs than new ones have started in this round. While it is positive, new jobs
+   * go before the jobs that have become due during the round.
    */
   #owed = 0;
 
-  /** Whether a due job waits for a new one. If it does not, a new turn may have begun. */
+  /**
+   * Whether a job that is due must let a new job start first. If it need not, this call may begin
+   * the next round.
+   */
   mustWait(dueAt: number, now: number, { hasNew }: { readonly hasNew: boolean }): boolean {
     if (this.#beganAt !== undefined && dueAt <= this.#beganAt) return false;
     if (this.#owed > 0 && hasNew) return true;

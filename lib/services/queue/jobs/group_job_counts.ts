@@ -2,10 +2,12 @@
  * Counts the jobs that a consumer group has left to do at one bucket (partition) of a queue, for
  * statistics and metrics.
  *
- * A group that takes jobs has a _ledger_, which tracks them. It has not looked at the records from
- * `next` on. Its `pending` jobs are earlier ones that wait outside of a lease, because they were
- * delayed or given back. The _labels_ of records have their due times; a removed job is due
- * `NEVER`.
+ * The count has three parts:
+ *
+ * - The records from the offset `next` on, at which the group has not looked yet. Their stored due
+ *   times show which of them are delayed, and which were removed (those are due `NEVER`).
+ * - Pending jobs: earlier ones that wait without a lease, because they were delayed or given back.
+ * - Running jobs: those that have a lease.
  *
  * @module
  */
@@ -19,8 +21,9 @@ import { type Label, NEVER } from "./labels.ts";
 /** How many jobs that could begin are read. The jobs behind them count as waiting. */
 const MAX_COUNTED = 2_048;
 /**
- * How many labels are read at most. Delayed jobs stay unread while all workers are busy, and must
- * not look like a backlog. But counting blocks the thread, so jobs beyond these count as waiting.
+ * How many labels (the stored ids and due times of records) are read at most. Delayed jobs stay
+ * unread while all workers are busy, and must not look like a backlog. But counting blocks the
+ * thread, so jobs beyond these count as waiting.
  */
 const MAX_LABELS = 32 * MAX_COUNTED;
 
@@ -54,11 +57,11 @@ export function backlogOf(
       dueSince: Infinity,
     };
   }
-  const [store, ledger] = jobs;
-  const { pending, dead } = ledger.progress;
-  const running = ledger.leases.size;
+  const [store, states] = jobs;
+  const { pending, dead } = states.progress;
+  const running = states.leases.size;
   const now = store.now();
-  const due = ledger.due(now, MAX_COUNTED);
+  const due = states.due(now, MAX_COUNTED);
   let delayed = due.length < MAX_COUNTED ? pending - due.length : 0;
   let removed = 0;
   let firstWaiting = from;
@@ -82,7 +85,10 @@ export function backlogOf(
   };
 }
 
-/** Yields the labels from an offset on, until they show a real backlog. */
+/**
+ * Yields the labels from an offset on, until about `MAX_COUNTED` of them belong to jobs that could
+ * begin, or `MAX_LABELS` are read.
+ */
 function* unreadLabels({ labels, log }: JobStore, from: number, now: number): Generator<Label> {
   let next = from;
   let ready = 0;

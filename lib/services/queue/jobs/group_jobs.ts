@@ -6,13 +6,9 @@
  * does not end them, and no clocks of two machines are compared. A new owner of the bucket gives
  * every stored lease its full time, unless its holder has certainly ended; see `lone_owner.ts`.
  *
- * Under an operator's stored hold the bucket gives out no jobs. This also stops the workers of a
- * visitor (a non-member) that has just started, or is too old to know of holds.
- *
- * The group's _ledger_ stores the state of each job, and a _step_ is one atomic change to it. In a
- * _report_, a holder ends some leases and renews others. Its _receipt_ is the stored answer, for
- * the case that the report is repeated. `BucketLog.use` runs the calls to the bucket's storage one
- * at a time.
+ * While an operator has put the queue on hold for the whole cluster, the bucket gives out no jobs.
+ * This also stops the workers of a process that is connected without being a member, and that has
+ * just started or is too old to know of holds.
  *
  * @module
  */
@@ -40,18 +36,25 @@ const TICK_MS = 250;
 const LONGEST_SLEEP_MS = 60_000;
 
 /**
- * How many hex digits of a holder's id choose the row of its receipt, which bounds the rows.
+ * How many hex digits of a holder's id choose the row of its receipt, which bounds the number of
+ * rows. A receipt is the stored answer to the holder's last report, for the case that the report is
+ * repeated.
  *
- * If another holder overwrites it, a repeated report is refused although it was stored.
+ * If another holder overwrites the receipt, a repeated report is refused although it was stored.
  */
 const RECEIPT_DIGITS = 3;
 
 /** Limits that lease no new jobs. A repeated request still gets the jobs of its lost answer. */
 const NO_NEW_JOBS = { limit: 0, ahead: 0 };
 
-/** The jobs of a group. `take` and `report` run within `BucketLog.use`. */
+/**
+ * The jobs of one consumer group. `take` and `report` run within `BucketLog.use`, the lock that
+ * lets one call at a time reach the bucket's storage.
+ */
 export class GroupJobs implements Disposable {
-  readonly ledger: JobStates;
+  /** Stores whether each job is leased, waiting, finished or dead. */
+  readonly states: JobStates;
+  /** Enforces the group's rate limit. Only that of bucket 0 is used. */
   readonly limiter: StartLimiter;
   readonly #store: JobStore;
   readonly #host: ServiceHost;
@@ -66,14 +69,14 @@ export class GroupJobs implements Disposable {
   readonly #ended = new AbortController();
 
   constructor(store: JobStore, group: string, host: ServiceHost) {
-    this.ledger = new JobStates(store, group);
-    this.limiter = new StartLimiter(store, this.ledger.rows, host);
+    this.states = new JobStates(store, group);
+    this.limiter = new StartLimiter(store, this.states.rows, host);
     this.#store = store;
     this.#host = host;
     this.#leasesExpire = !onlyShowsBuckets(host);
     this.#holds = host.service(NodeHolds);
     this.#holds.onChange(() => this.changed(), this.#ended.signal);
-    this.#holds.addRunning(() => this.ledger.leases.size, this.#ended.signal);
+    this.#holds.addRunning(() => this.states.leases.size, this.#ended.signal);
   }
 
   /** Yields at once whether there are jobs, then `true` whenever there are some again. */
@@ -97,13 +100,16 @@ export class GroupJobs implements Disposable {
     }
   }
 
+  /**
+   * Leases jobs to a holder, and stores the report that came with the request in the same write.
+   */
   async take(request: TakeRequest): Promise<TakeReply> {
-    const { ledger } = this;
+    const { states } = this;
     const { holder, serial, report } = request;
-    const step = await ledger.begin();
+    const step = await states.begin();
     const stored = report && await this.#addReport(step, report);
-    const jobs = await ledger.take(step, this.#isHeld ? { ...request, ...NO_NEW_JOBS } : request);
-    if (report !== undefined || jobs.length > 0 || ledger.hasMore) await ledger.finish(step);
+    const jobs = await states.take(step, this.#isHeld ? { ...request, ...NO_NEW_JOBS } : request);
+    if (report !== undefined || jobs.length > 0 || states.hasMore) await states.finish(step);
     // The request may be a repetition.
     for (const { offset } of jobs) this.#renew(holder, [offset, serial]);
     const hasMore = this.#hasJobs;
@@ -113,17 +119,18 @@ export class GroupJobs implements Disposable {
     return { jobs, hasMore, report: stored?.(), canPostpone: true };
   }
 
+  /** Stores a holder's report, which ends some of its leases and renews others. */
   async report(request: ReportRequest): Promise<ReportReply> {
-    const step = await this.ledger.begin();
+    const step = await this.states.begin();
     const stored = await this.#addReport(step, request);
-    await this.ledger.finish(step);
+    await this.states.finish(step);
     this.changed();
     return stored();
   }
 
   /** Renews all leases of a holder whose thread is blocked; `false` if it has none. */
   keep(holder: string): boolean {
-    const held = [...this.ledger.leases.values()].filter((lease) => lease.holder === holder);
+    const held = [...this.states.leases.values()].filter((lease) => lease.holder === holder);
     for (const lease of held) this.#silences.delete(lease);
     return held.length > 0;
   }
@@ -132,15 +139,15 @@ export class GroupJobs implements Disposable {
   async endOrphanedLeases(): Promise<void> {
     const { endedOwner } = this.#store.storage;
     if (endedOwner === undefined) return;
-    const orphaned = [...this.ledger.leases.values()].filter(({ node }) => node === endedOwner);
+    const orphaned = [...this.states.leases.values()].filter(({ node }) => node === endedOwner);
     if (orphaned.length > 0) await this.#end(orphaned);
   }
 
-  /** Sets the timers and wakes idle workers, after a step of the ledger. */
+  /** Sets the timers and wakes idle workers, after the job states have changed. */
   changed(): void {
     if (this.#ended.signal.aborted) return;
     const { clock } = this.#host;
-    const { leases, dueAt } = this.ledger;
+    const { leases, dueAt } = this.states;
     if (leases.size > 0 && this.#leasesExpire) {
       this.#ticker ??= clock.setTimer(() => {
         void this.#tick();
@@ -166,15 +173,19 @@ export class GroupJobs implements Disposable {
   }
 
   get #hasJobs(): boolean {
-    return this.ledger.hasMore && !this.#isHeld;
+    return this.states.hasMore && !this.#isHeld;
   }
 
-  /** @returns A function that makes the answer, once the step is stored. */
+  /**
+   * Adds the changes that a report causes to `step`, which the caller stores with one write.
+   *
+   * @returns A function that makes the answer, once the step is stored.
+   */
   async #addReport(step: Step, request: ReportRequest): Promise<() => ReportReply> {
     const { holder, serial, outcomes, renewals, begun = [] } = request;
-    const { ledger } = this;
+    const { states } = this;
     const slot = holder.slice(0, RECEIPT_DIGITS);
-    const receipt = ledger.rows.receipts.get(slot);
+    const receipt = states.rows.receipts.get(slot);
     const isRepeated = receipt?.holder === holder && receipt.serial === serial;
     const refused = isRepeated ? [...receipt.refused] : [];
     const interrupted: Lease[] = [];
@@ -182,12 +193,12 @@ export class GroupJobs implements Disposable {
       const lease = this.#leaseOf(holder, name);
       if (lease === undefined) refused.push(index);
       else {
-        await ledger.settle(step, lease, outcome);
+        await states.settle(step, lease, outcome);
         if (outcome.kind === "retry" && outcome.isInterrupted) interrupted.push(lease);
       }
     }
     if (step.ended.length > 0) {
-      ledger.rows.receipts.set(step.changes, slot, { holder, serial, refused });
+      states.rows.receipts.set(step.changes, slot, { holder, serial, refused });
     }
     for (const lease of begun.map((name) => this.#leaseOf(holder, name))) {
       if (!lease?.isReserved && !lease?.isAhead) continue;
@@ -202,7 +213,7 @@ export class GroupJobs implements Disposable {
   }
 
   #leaseOf(holder: string, [offset, serial]: LeaseName): Lease | undefined {
-    const lease = this.ledger.leases.get(offset);
+    const lease = this.states.leases.get(offset);
     return lease?.holder === holder && lease.serial === serial ? lease : undefined;
   }
 
@@ -228,20 +239,20 @@ export class GroupJobs implements Disposable {
 
   async #expire(): Promise<void> {
     const expired: Lease[] = [];
-    for (const lease of this.ledger.leases.values()) {
+    for (const lease of this.states.leases.values()) {
       const ticks = this.#silences.get(lease) ?? 0;
       this.#silences.set(lease, ticks + 1);
       if (ticks * TICK_MS > lease.leaseMs) expired.push(lease);
     }
     if (this.#ended.signal.aborted) return;
-    if (expired.length === 0) return await this.ledger.commit();
+    if (expired.length === 0) return await this.states.commit();
     await this.#end(expired);
   }
 
   async #end(expired: readonly Lease[]): Promise<void> {
-    const step = await this.ledger.begin();
-    for (const lease of expired) await this.ledger.settle(step, lease, undefined);
-    await this.ledger.finish(step);
+    const step = await this.states.begin();
+    for (const lease of expired) await this.states.settle(step, lease, undefined);
+    await this.states.finish(step);
     this.#warnOfDead(expired);
   }
 
@@ -254,7 +265,7 @@ export class GroupJobs implements Disposable {
         "a job was interrupted in its last attempt, and is a dead letter",
         {
           queue: name.queue,
-          group: this.ledger.progress.group,
+          group: this.states.progress.group,
           jobId: jobIdOf(name.bucketId, lease),
           attempt: lease.attempt,
         },

@@ -2,8 +2,9 @@
  * The rows in which a queue's bucket (partition) stores the state of one consumer group's jobs.
  * They are in the bucket's state table, a sorted key-value table beside its log of records.
  *
- * A job at or after `next` is only in the log, so a backlog takes no rows. A job before `next`
- * is finished unless it has a row. This is a stored format: do not rename keys or fields.
+ * `next` is the first offset at which the group has not looked. A job at or after `next` is only in
+ * the log, so a backlog takes no rows. A job before `next` is finished unless it has a row. This is
+ * a stored format: do not rename keys or fields.
  *
  * ```text
  * g/<group>                      progress
@@ -71,14 +72,17 @@ export interface Lease extends OpenJob {
   readonly isAhead?: true | undefined;
 }
 
-/** Lets a report be answered again, although its leases have ended. */
+/**
+ * The stored answer to a worker's last report of how its jobs ended. With it, a repeated report
+ * gets the same answer, although its leases have ended.
+ */
 export interface Receipt {
   readonly holder: string;
   readonly serial: number;
   readonly refused: readonly number[];
 }
 
-/** The changes of one step, with the progress after it. */
+/** One atomic change to the job states of a group: the rows to write, and the progress after it. */
 export interface Step {
   readonly changes: Changes;
   readonly progress: Progress;

@@ -1,14 +1,16 @@
 /**
- * Tracks the state of each job of one consumer group at one bucket (partition) of a queue: leased,
- * pending, finished or dead. It has no timers; those are in `group_jobs.ts`.
+ * Tracks the state of each job of one consumer group at one bucket (partition) of a queue. A job is
+ * a record of the bucket's log. It is leased to a worker, pending (delayed or given back, and
+ * waiting for a lease), finished, or a dead letter. This file has no timers; those are in
+ * `group_jobs.ts`.
  *
- * Each step collects its changes, writes them at once, and only then changes what is in memory. So
- * an attempt is stored before its worker gets the job. Steps run within `BucketLog.use`.
+ * The states change in steps. A step is one atomic change: `begin` makes it, `take` and `settle`
+ * add to it, and `finish` stores it with one write and only then changes what is in memory. So an
+ * attempt is stored before its worker gets the job, and counts even if the bucket's node dies right
+ * afterwards.
  *
- * A job is a record of the bucket's log, and its _label_ has its id and due time. A _pending_ job
- * was delayed or given back, and waits for a lease. A _suspect_ job has let its lease expire, so it
- * may have killed its worker. For its last attempt it is _reserved_: it runs alone. A job that is
- * _ahead_ was prefetched. A dead letter has a _copy_ of its record, which outlives the log's.
+ * Steps run within `BucketLog.use`, the lock that lets one call at a time reach the bucket's
+ * storage.
  *
  * @module
  */
@@ -56,11 +58,13 @@ export class JobStates {
   readonly #store: JobStore;
   readonly #leases: Map<number, Lease>;
   /**
-   * The caches for new jobs and for retried ones. With one, a retry would discard the read-ahead.
+   * The record caches for new jobs and for retried ones. With a single cache, a retry would discard
+   * the read-ahead.
    */
   readonly #ahead: RecordCache;
   readonly #behind: RecordCache;
-  readonly #turns = new DueShare();
+  /** Decides whether a due job or a new one is offered next. */
+  readonly #dueShare = new DueShare();
   #progress: Progress;
   #dueAt: number;
   /** The step that is being stored. The table may show its rows before they are durable. */
@@ -111,10 +115,15 @@ export class JobStates {
   }
 
   /**
-   * Adds leases to a step. A repeated request gets those that it got before.
+   * Leases jobs to a worker or reader, as part of a step. A repeated request gets the jobs that it
+   * got before.
    *
-   * Only jobs straight from the log are prefetched, so a job gets at most one uncounted attempt.
-   * Nothing is prefetched while delayed or retried jobs are due.
+   * Jobs beyond the request's `limit` are prefetched (`isAhead`). Only jobs straight from the log
+   * are prefetched, so a job gets at most one uncounted attempt. Nothing is prefetched while
+   * delayed or retried jobs are due.
+   *
+   * A job whose lease has expired (`isSuspect`) may have killed its worker. So its last attempt is
+   * marked to run alone (`isReserved`), if the worker can do that.
    */
   async take(step: Step, request: TakeRequest): Promise<LeasedJob[]> {
     const { holder, serial, attempts, leaseMs, canReserve } = request;
@@ -228,7 +237,10 @@ export class JobStates {
     if (begun.length === 0 || this.#store.log.newCommits.waiting > 0) await this.commit();
   }
 
-  /** How many jobs in a range of the log are unfinished, apart from running ones and copies. */
+  /**
+   * How many jobs in a range of the log are unfinished. Running jobs do not count, nor do former
+   * dead letters, which have their own copy of the record.
+   */
   unfinishedIn(from: number, to: number): number {
     const pending = this.rows.pending.values(Infinity, numberKey(from), numberKey(to));
     const first = Math.min(to, Math.max(from, this.#progress.next));
@@ -262,8 +274,8 @@ export class JobStates {
   }
 
   /**
-   * Sends both writes at once. The commit may be stored alone, which is harmless only because all jobs
-   * before it have succeeded.
+   * Sends the write of the state and the commit of the group's offset at once. The commit may be
+   * stored alone, which is harmless only because all jobs before it have succeeded.
    */
   async #writeBesideCommit(changes: Changes, { group, next }: Progress): Promise<void> {
     const { storage, log } = this.#store;
@@ -286,7 +298,10 @@ export class JobStates {
     return jobs;
   }
 
-  /** Offers due jobs and new ones in their turns, until one is refused. */
+  /**
+   * Offers due jobs and new ones to `accept`, in the order that `DueShare` decides, until one is
+   * refused or `limit` is reached.
+   */
   async #offer(
     step: Step,
     { limit, now }: { readonly limit: number; readonly now: number },
@@ -300,11 +315,11 @@ export class JobStates {
     for (let left = limit; left > 0;) {
       const job = due.at(-1);
       const hasNew = progress.next < end;
-      if (job !== undefined && !this.#turns.mustWait(job.dueAt, now, { hasNew })) {
+      if (job !== undefined && !this.#dueShare.mustWait(job.dueAt, now, { hasNew })) {
         const record = await this.#recordOf(job);
         if (record !== undefined && !accept(job, record)) return;
         this.rows.removePending(step, job);
-        this.#turns.onStart("due");
+        this.#dueShare.onStart("due");
         due.pop();
         left--;
         continue;
@@ -317,7 +332,7 @@ export class JobStates {
       const { dueAt = 0, jobId, traceparent } = labelOf(offset) ?? {};
       if (dueAt <= now) {
         if (!accept({ offset, attempt: 0 }, { offset, bytes, putAt, jobId, traceparent })) return;
-        this.#turns.onStart("new");
+        this.#dueShare.onStart("new");
         left--;
       } else if (dueAt !== NEVER) this.rows.addPending(step, { offset, attempt: 0, dueAt });
       progress.next++;

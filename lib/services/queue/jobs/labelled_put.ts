@@ -2,9 +2,9 @@
  * Stores a batch of records in a queue's bucket (partition) together with its labels: the job ids,
  * due times and traces, which are kept in the bucket's state table.
  *
- * The labels are written first, with the header of their batch in the row `p`. If the batch does not
- * follow, they are removed before anything else is stored: at once, or when the bucket is next opened.
- * Where a storage can, both writes share a commit.
+ * The labels are written first, with the header of their batch in the row `p`. If the batch does
+ * not follow, they are removed before anything else is stored: at once, or when the bucket is next
+ * opened. Where a storage can, both writes share a commit.
  *
  * @module
  */

@@ -1,7 +1,9 @@
 /**
- * The labels of the records in a queue's bucket (partition): their job ids, due times and traces.
+ * Stores the labels of the records in a queue's bucket (partition). A label is what a `put` says
+ * about its records beyond their values: the job id, the due time and the trace.
  *
- * They are kept beside the log, whose batches every version must be able to read.
+ * Labels are rows of a key-value table beside the log, since every version of this package must be
+ * able to read the batches in the log.
  *
  * ```text
  * m/<last offset>     the label of the records of one put

@@ -1,12 +1,15 @@
 /**
- * Enforces the rate limit of a queue's consumer group, at bucket 0: gives workers permits, each of
- * which allows some jobs to start. `start_log.ts` has the rule.
+ * Enforces the rate limit of a queue's consumer group. It runs at bucket 0, the queue's first
+ * partition, and gives workers permits, each of which allows some jobs to start. `start_log.ts` has
+ * the rule; this file stores the start log, the list of recent starts.
  *
- * A permit is stored before its holder gets it, so the next owner knows of it. An owner counts on
- * its monotonic clock. Only the step from one owner to the next relies on wall clocks.
+ * A permit is stored before its worker gets it, so the next node that owns the bucket knows of it.
+ * An owner counts on its monotonic clock. Only the move from one owner to the next relies on wall
+ * clocks.
  *
- * The _book_ is the list of recent starts. It has a random id, which workers send back, so that a
- * new owner notices when an earlier book was lost.
+ * In a queue in memory, the start log is lost when the owner dies. So the log has a random id,
+ * which workers send back. A new owner that began with an empty log and sees another id lets jobs
+ * wait for one window, since the lost starts may have used it up.
  *
  * @module
  */
@@ -28,8 +31,10 @@ export class StartLimiter {
   readonly #rows: GroupRows;
   readonly #host: ServiceHost;
   /** The recent starts, with times on the monotonic clock. */
-  #book: StartLog | undefined = undefined;
-  /** When this owner began with an empty book; cleared once an earlier book is taken as lost. */
+  #startLog: StartLog | undefined = undefined;
+  /**
+   * When this owner began with an empty start log; cleared once an earlier log is taken as lost.
+   */
   #emptyAt: number | undefined = undefined;
 
   constructor(store: JobStore, rows: GroupRows, host: ServiceHost) {
@@ -41,8 +46,8 @@ export class StartLimiter {
   async permit(request: PermitRequest): Promise<PermitReply> {
     const { clock } = this.#host;
     const now = clock.now();
-    this.#book ??= this.#load(request, now);
-    const { id, starts: before } = this.#book;
+    this.#startLog ??= this.#load(request, now);
+    const { id, starts: before } = this.#startLog;
     const lost = this.#lostStarts(request, id, now);
     const [starts, reply] = decidePermit(lost ? [...before, lost] : before, request, now);
     if (starts !== before) {
@@ -50,7 +55,7 @@ export class StartLimiter {
       const stored = shifted(starts, Math.ceil(clock.wallTime() - now));
       this.#rows.starts.set(changes, "", { id, starts: stored });
       await writeState(this.#store, changes);
-      this.#book = { id, starts };
+      this.#startLog = { id, starts };
     }
     return { ...reply, afterMs: Math.max(0, reply.afterMs - (clock.now() - now)), book: id };
   }
@@ -66,7 +71,8 @@ export class StartLimiter {
   }
 
   /**
-   * Returns starts that use up one window, if the book was in memory and may be lost with a node.
+   * Returns starts that use up one window, if the start log was in memory and may have been lost
+   * with a node. The request's `book` is the id of the last start log that the worker has seen.
    */
   #lostStarts(request: PermitRequest, id: string, now: number): Starts | undefined {
     const { group, count, perMs, validMs, book = id } = request;

@@ -2,7 +2,7 @@
  * Decides how many jobs of a queue's consumer group may start under a rate limit.
  *
  * A worker, called the holder here, asks bucket 0 of the queue for a permit, which allows some
- * starts for a short time. The book is the list of recent starts.
+ * starts for a short time. The bucket decides by its start log, the list of recent starts.
  *
  * The bucket cannot see when a job starts, so it records the latest possible time of each start:
  *
@@ -42,6 +42,7 @@ export interface Starts {
 
 /** The recent starts of a group. This is a stored format, with wall times. */
 export interface StartLog {
+  /** Random. It is sent to workers as `book`, so that a lost log is noticed. */
   readonly id: string;
   readonly starts: readonly Starts[];
 }

@@ -15,8 +15,8 @@
  *       43   node B                    42    stored
  * ```
  *
- * A stream may have no room for the claim. The bucket opens all the same, and its first write is the
- * claim. If the former owner writes first, the new one is refused and opens the bucket again.
+ * A stream may have no room for the claim. The bucket opens all the same, and its first write is
+ * the claim. If the former owner writes first, the new one is refused and opens the bucket again.
  *
  * A node that is not known to be gone keeps its bucket until it closes it; see `owner_presence.ts`.
  *

@@ -2,8 +2,8 @@
  * Reads the records of a queue's bucket (partition) by offset, for the backend "nats". The
  * JetStream stream that has them only knows its own sequence numbers.
  *
- * Each message is one batch of records. Its _entry_ has its sequence number, and the offset and
- * count of its records.
+ * Each message is one batch of records, and its header (`Entry`) has their offset and count. A read
+ * finds its first message by binary search, unless it continues where an earlier read has ended.
  *
  * @module
  */

@@ -15,7 +15,7 @@ export interface Entry {
   /** The writer: the id of its node, a dot, and an id for each time that the bucket is opened. */
   readonly writer: string;
   /** The number of the message among those of its writer, including lost ones. */
-  readonly turn: number;
+  readonly serial: number;
   /** The offset of its first record. */
   readonly offset: number;
   /** The number of its records. 0 if it only claims the bucket, see `claim.ts`. */
@@ -23,7 +23,7 @@ export interface Entry {
 }
 
 /** Stands for the message before the first one. */
-export const NO_ENTRY: Entry = { sequence: 0, writer: "", turn: 0, offset: 0, count: 0 };
+export const NO_ENTRY: Entry = { sequence: 0, writer: "", serial: 0, offset: 0, count: 0 };
 
 /** The name of the header. */
 export const ENTRY_HEADER = "Pulsing-Entry";
@@ -31,16 +31,16 @@ export const ENTRY_HEADER = "Pulsing-Entry";
 const FORM = /^(\S+) (\d+) (\d+) (\d+)$/;
 
 /** Formats the value of the header. */
-export function formatEntry({ writer, turn, offset, count }: Entry): string {
-  return `${writer} ${turn} ${offset} ${count}`;
+export function formatEntry({ writer, serial, offset, count }: Entry): string {
+  return `${writer} ${serial} ${offset} ${count}`;
 }
 
 /** Parses the value of the header; `undefined` if it is not valid. */
 export function parseEntry(sequence: number, text: string): Entry | undefined {
   const match = FORM.exec(text);
   if (match === null) return undefined;
-  const [, writer = "", turn, offset, count] = match;
-  return { sequence, writer, turn: Number(turn), offset: Number(offset), count: Number(count) };
+  const [, writer = "", serial, offset, count] = match;
+  return { sequence, writer, serial: Number(serial), offset: Number(offset), count: Number(count) };
 }
 
 /** The offset behind the last record of a message. */

@@ -5,8 +5,9 @@
  * This only keeps two clusters from taking a bucket from each other over and over. The safety of
  * the records depends on `claim.ts` alone.
  *
- * A _writer_ names one opening of the bucket: the id of the node, a dot, and a random id. Each
- * stored message has the name of its writer in its _entry_.
+ * The subject is named after the writer, which stands for one opening of the bucket: the id of the
+ * node, a dot, and a random id. The header of each stored message names its writer, so a node that
+ * opens the bucket knows whom to ask.
  *
  * @module
  */
@@ -38,7 +39,8 @@ export function hold(client: NatsClient, opening: BucketOpening, writer: string)
 /**
  * The name under which a writer stores that it has closed the bucket.
  *
- * Unsubscribing is not enough: the subscriptions of a frozen server stay in its cluster for minutes.
+ * Unsubscribing is not enough: the subscriptions of a frozen server stay in its cluster for
+ * minutes.
  */
 export function closedName(writer: string): string {
   return writer + CLOSED;

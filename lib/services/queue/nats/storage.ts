@@ -14,9 +14,6 @@
  * its files. It writes them to the disk within two minutes, or as its `sync_interval` says. With
  * `replicas: 3` at least two of three servers have the batch.
  *
- * The _claim_ has this node's writers for the two subjects, `log` and `groups`. A _marker_ is a
- * message without records, which keeps the end of the log known.
- *
  * @module
  */
 
@@ -107,6 +104,10 @@ class NatsStorage implements BucketStorage {
   };
   readonly #opening: BucketOpening;
   readonly #client: NatsClient;
+  /**
+   * This node's writers for the bucket's two subjects: `log` for the records, and `groups` for the
+   * commits.
+   */
   readonly #claim: Claim;
   readonly #reader: LogReader;
   #committed: ReadonlyMap<string, number> = new Map();
@@ -210,7 +211,8 @@ class NatsStorage implements BucketStorage {
     const left = await purge(log.stream, kept.sequence);
     this.#start = (left ?? kept).offset;
     if (left !== undefined || kept.count === 0 || endOf(kept) > offset) return;
-    // A marker takes the place of the last batch. The purge above has made room for it.
+    // A message without records takes the place of the last batch, to keep the end of the log
+    // known. The purge above has made room for it.
     if (!await this.#addMarker()) return;
     await purge(log.stream, kept.sequence + 1);
     this.#start = endOf(kept);
@@ -230,7 +232,10 @@ class NatsStorage implements BucketStorage {
     return await this.#addMarker();
   }
 
-  /** Appends a message without records; `false` if there was no room for it. */
+  /**
+   * Appends a marker: a message without records, which keeps the end of the log known. Returns
+   * `false` if there was no room for it.
+   */
   async #addMarker(): Promise<boolean> {
     return await unlessFull(this.#write("trim", this.#claim.log, NO_BYTES).then(() => true)) ??
       false;

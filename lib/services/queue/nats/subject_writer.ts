@@ -2,8 +2,10 @@
  * Writes to one subject on a NATS server, as its only writer. The backend "nats" of queues has one
  * subject for the records of each bucket (partition), and one for its commits.
  *
- * The _entry_ of a message has its sequence number, the offset and count of its records, its
- * writer, and its _turn_: its number among the messages of that writer.
+ * The header of each message (`Entry`) names its writer, and has a serial number among the messages
+ * of that writer. So when the server's answer is lost, the writer can look at the message that
+ * follows its last known one, and tell whether that is the new message, an earlier one of its own
+ * that came late, or one of another node.
  *
  * @module
  */
@@ -52,7 +54,8 @@ export class SubjectWriter {
   readonly #clock: Clock;
   readonly #overheadBytes: number;
   #last: Entry = NO_ENTRY;
-  #turn = 0;
+  /** The serial number of the last message that this writer has tried to add. */
+  #serial = 0;
   #catchUpDeadline: number | undefined;
 
   constructor(stream: StreamClient, writer: string, clock: Clock) {
@@ -109,7 +112,7 @@ export class SubjectWriter {
   /** Asks the server whether the last known message is still its last one. */
   async isCurrent(): Promise<boolean> {
     const last = (await this.stream.run(() => this.stream.last()))?.entry ?? NO_ENTRY;
-    return last.writer === this.#last.writer && last.turn >= this.#last.turn;
+    return last.writer === this.#last.writer && last.serial >= this.#last.serial;
   }
 
   /**
@@ -119,8 +122,8 @@ export class SubjectWriter {
    * second case the message may still arrive; the next call notices that.
    */
   publish(offset: number, count: number, bytes: Uint8Array): Promise<Outcome> {
-    this.#turn++;
-    const entry = { sequence: 0, writer: this.#writer, turn: this.#turn, offset, count };
+    this.#serial++;
+    const entry = { sequence: 0, writer: this.#writer, serial: this.#serial, offset, count };
     let tries = 0;
     return this.stream.run(async () => {
       const isRepeated = tries > 0;
@@ -146,7 +149,7 @@ export class SubjectWriter {
     const { client, plan: { subject, holds } } = this.stream;
     const kind = entry.count === 0 && holds !== "commits" ? "marker" : "content";
     const afterInStream = await this.space.take(bytes.length + this.#overheadBytes, kind);
-    const afterName = `${this.#last.writer} ${this.#last.turn}`;
+    const afterName = `${this.#last.writer} ${this.#last.serial}`;
     const condition = streamEnd === undefined
       ? { after: this.#last.sequence, afterName, afterInStream }
       : { after: undefined, afterInStream: streamEnd };
@@ -164,15 +167,15 @@ export class SubjectWriter {
    *
    * The subject's last message would not tell: a new owner may have written after this one.
    */
-  async #outcomeOf({ writer, turn, offset }: Entry): Promise<Outcome | undefined> {
+  async #outcomeOf({ writer, serial, offset }: Entry): Promise<Outcome | undefined> {
     const next = (await this.stream.next(this.#last.sequence + 1, "leader"))?.entry;
     if (next === undefined) return undefined;
     if (next.writer !== writer) return next.offset > offset ? "unknown" : "overtaken";
     // An old message at a new place: this leader numbers the stream differently than the last one.
-    if (this.isClaimed && next.turn <= this.#last.turn) return "unknown";
+    if (this.isClaimed && next.serial <= this.#last.serial) return "unknown";
     this.#last = next;
     this.space.reset();
-    return next.turn === turn ? "stored" : "late";
+    return next.serial === serial ? "stored" : "late";
   }
 
   /** Handles a refusal although no message follows the last one, which the server may have lost. */

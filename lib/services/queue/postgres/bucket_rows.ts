@@ -1,10 +1,11 @@
 /**
  * The SQL requests with which the backend "postgres" reads and changes one bucket (partition) of a
- * queue. Writing and listing batches succeed only while this node has the claim on the bucket; see
- * `claim.ts`.
+ * queue.
  *
- * The _holder_ is this node in its role as owner of buckets, and a _claim_ is the number of one of
- * its openings of a bucket. The bucket's row names both, and counts the writes.
+ * A node that opens a bucket writes its claim into the bucket's row: its id as a holder of buckets,
+ * and a number for this opening. Writing and listing batches succeed only while the row has that
+ * claim, and the expected count of writes. So once node B has opened the bucket, a late write of
+ * node A changes nothing; see `claim.ts`.
  *
  * @module
  */
@@ -40,6 +41,7 @@ export type Change = Pick<BucketWrite, "end" | "size" | "batch" | "commits">;
 
 /** Counts the writes, and makes each request depend on the claim; see `claim.ts`. */
 export class BucketRows {
+  /** What all buckets of this node share, such as the client. Its `id` is in the bucket's row. */
   readonly #holder: Holder;
   readonly #buckets: string;
   readonly #batches: string;

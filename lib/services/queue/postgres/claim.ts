@@ -3,8 +3,8 @@
  * the node that owned it before. A holder is a node in its role as owner of buckets.
  *
  * The row of a bucket names its last opening: a holder, and the number of that holder's claim. It
- * also counts the writes. Each write changes the row, on the condition that it has the writer's claim
- * and that the write is the next one, or the last one again:
+ * also counts the writes. Each write changes the row, on the condition that it has the writer's
+ * claim and that the write is the next one, or the last one again:
  *
  * ```text
  * node A opens the bucket                claim A1, writes 7

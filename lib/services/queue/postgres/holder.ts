@@ -23,7 +23,9 @@ import { QUEUE_TABLES } from "./tables.ts";
 
 /** How often the age of the row is checked in the time for which it is valid. */
 const CHECKS = 8;
-/** The share of that time after which the row is renewed without waiting for the node's heartbeat. */
+/**
+ * The share of that time after which the row is renewed without waiting for the node's heartbeat.
+ */
 const OVERDUE = 0.3;
 
 const holders = new Map<string, Holder>();

@@ -24,8 +24,8 @@ const compared = new WeakMap<Options, Map<string, Promise<boolean>>>();
 /**
  * Names both places if they differ.
  *
- * Two addresses may lead to one server, as a pooler and a direct one do, so both are asked. One that
- * does not answer counts as the same: it may be a former address, or have a former password.
+ * Two addresses may lead to one server, as a pooler and a direct one do, so both are asked. One
+ * that does not answer counts as the same: it may be a former address, or have a former password.
  */
 export async function differingPlaces(
   own: Options,

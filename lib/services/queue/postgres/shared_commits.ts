@@ -2,9 +2,9 @@
  * Group commit for the backend "postgres" of queues: stores the appends and committed offsets of
  * many buckets (partitions) with one statement, and so in one transaction.
  *
- * The _holder_ is this node in its role as owner of buckets, and a _claim_ is the number of one of
- * its openings of a bucket. The bucket's row names both, and counts the writes. The server refuses
- * a write whose holder or claim is not the one in the row; see `claim.ts`.
+ * Each write is accepted or refused by itself. It names its claim, which stands for one opening of
+ * the bucket by this node. If another node has opened one of the buckets since, the server refuses
+ * the write to that bucket and stores the others; see `claim.ts`.
  *
  * @module
  */
@@ -20,6 +20,7 @@ import type { RecordBatch } from "../storage.ts";
 export interface BucketWrite {
   /** The id of the bucket's row. */
   readonly id: number;
+  /** The number that this node gave to its opening of the bucket. */
   readonly claim: number;
   /** The number of this write among those of the bucket. */
   readonly writes: number;
@@ -44,7 +45,8 @@ export type SharedCommits = Batcher<BucketWrite, Outcome | RequestFailure>;
 const CONCURRENCY = 2;
 
 /**
- * Makes the shared commits of a holder. A row that another session locks fails only its own write.
+ * Makes the group commit for the buckets of one node, which their rows name by the id `holder`. A
+ * row that another session locks fails only its own write.
  */
 export function sharedCommits(client: PostgresClient, holder: string, clock: Clock): SharedCommits {
   return new Batcher<BucketWrite, Outcome | RequestFailure>({

@@ -6,11 +6,8 @@
  *
  * The option `durability` makes no difference: when `append` resolves, the batch is committed.
  *
- * The state of jobs is logged to a second bucket. That costs one row for each step, where a table of
- * jobs would leave several dead rows for each job.
- *
- * A _claim_ is one opening of a bucket: the server refuses the writes of all earlier ones. The
- * _holder_ is what the buckets of one node share: the client, and the list of their claims.
+ * The state of jobs is logged to a second bucket. That costs one row for each write of the state,
+ * where a table of jobs would leave several dead rows for each job.
  *
  * @module
  */
@@ -105,7 +102,12 @@ class PostgresStorage implements JoiningStorage, BulkStorage {
       this.#try("remove", async () => await this.#trim(this.#end) && await this.#rows.destroy()),
   };
   readonly #opening: BucketOpening;
+  /** What the buckets of this node share: the client, and the list of those that are open. */
   readonly #holder: Holder;
+  /**
+   * The number of this opening of the bucket. The server refuses the writes of all earlier
+   * openings.
+   */
   readonly #claim: number;
   readonly #rows: BucketRows;
   readonly #maxBytes: number;
@@ -113,7 +115,10 @@ class PostgresStorage implements JoiningStorage, BulkStorage {
   #end: number;
   #size: number;
   #commits: ReadonlyMap<string, number>;
-  /** Set when the server may have more or less than this node knows. Only a new claim settles that. */
+  /**
+   * Set when the server may have more or less than this node knows. Only opening the bucket again
+   * settles that.
+   */
   #isStale = false;
   #closing: Promise<void> | undefined = undefined;
 
@@ -272,7 +277,8 @@ class PostgresStorage implements JoiningStorage, BulkStorage {
   }
 
   /**
-   * Whether an earlier try stored a batch. Throws if unsure: after `"not-owner"` a writer resends.
+   * Whether an earlier try stored a batch. It throws if that cannot be known: a refusal with
+   * `"not-owner"` would make the writer send the batch again.
    */
   async #wasStored(end: number, batch: RecordBatch): Promise<boolean> {
     this.#isStale = true;

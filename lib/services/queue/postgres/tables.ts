@@ -9,8 +9,8 @@
  * queue_holders   one row for each node, with the claims that it still holds
  * ```
  *
- * A _holder_ is a node in its role as owner of buckets, and a _claim_ is the number of one of its
- * openings of a bucket. Only the last claim of a bucket may write; see `claim.ts`.
+ * A node claims a bucket when it opens it: it writes its id into the column `holder`, and a number
+ * for this opening into `claim`. Only the last claim of a bucket may write; see `claim.ts`.
  *
  * @module
  */
@@ -19,11 +19,11 @@ import type { Tables } from "../../../databases/postgres/tables.ts";
 
 /**
  * A name can be longer than an index allows, so `key` is its hash. Free room in the pages of
- * `queue_buckets` lets the server reuse it without a vacuum. `queue_holders` is unlogged: it changes
- * each second, and nothing is lost with it.
+ * `queue_buckets` lets the server reuse it without a vacuum. `queue_holders` is unlogged: it
+ * changes each second, and nothing is lost with it.
  *
- * `queue_write` stores writes, and returns the claims that were accepted. The server keeps the plans
- * of a function, also behind PgBouncer, which nearly halves its work for a write. Without
+ * `queue_write` stores writes, and returns the claims that were accepted. The server keeps the
+ * plans of a function, also behind PgBouncer, which nearly halves its work for a write. Without
  * `enable_seqscan` it would keep the plan for a table that was still small.
  */
 export const QUEUE_TABLES: Tables = {

@@ -2,8 +2,9 @@
  * The table in which the backend "sqlite" keeps the records of a queue's bucket (partition), one
  * row for each batch.
  *
- * The _epoch_ counts the openings of the file. A write does nothing unless it has the current one,
- * which keeps a former owner out.
+ * Adding and trimming batches is conditional on the epoch, which counts the openings of the file.
+ * So once another node has opened the bucket, the writes of its former owner do nothing; see
+ * `claim.ts`.
  *
  * @module
  */

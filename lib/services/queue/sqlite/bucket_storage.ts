@@ -2,10 +2,8 @@
  * The storage of one bucket (partition) of a queue in the backend "sqlite": appends, reads and
  * commits in the bucket's file, once this node has taken it over. `storage.ts` opens it.
  *
- * The _epoch_ counts the openings of the file. A write does nothing unless it has the current one,
- * which keeps a former owner out. The _mark_ is the offset below which all records have reached the
- * disk; it is kept in a second file. A _lone owner_ is a node without an address, whose workers and
- * readers all end with it.
+ * Each write is conditional on the epoch, which counts the openings of the file. So once another
+ * node has opened the bucket, the writes of its former owner do nothing; see `claim.ts`.
  *
  * @module
  */
@@ -54,7 +52,12 @@ interface Outline {
 
 /** One bucket in its open file. */
 export class SqliteStorage implements LockedStorage {
+  /**
+   * This node, if it has no address. Its workers and readers then all end with it; see
+   * `lone_owner.ts`.
+   */
   readonly loneOwner: string | undefined;
+  /** The owner before this one, if it had no address and has certainly ended. */
   readonly endedOwner: string | undefined;
   readonly upkeep: StorageUpkeep = {
     start: () => this.#beforeSync?.start ?? this.#batches.start,
@@ -152,7 +155,7 @@ export class SqliteStorage implements LockedStorage {
       const isGone = this.#isClosed && !this.#files.areInPlace(); // closing does not refuse that
       if (isGone || !this.#files.canSync) return this.#flushByCommit();
       return this.#sync("flush", () => {
-        // The mark of a later owner must stay.
+        // Do not overwrite the durable offset that a later owner has noted.
         if (this.#isOwner()) this.#markDurable();
         this.#isDirty = false;
       });
@@ -351,8 +354,8 @@ export class SqliteStorage implements LockedStorage {
   }
 
   /**
-   * A transaction that waits for the disk makes all earlier ones durable as well. If nothing changes
-   * here, another node has opened the bucket, and its opening was such a transaction.
+   * A transaction that waits for the disk makes all earlier ones durable as well. If nothing
+   * changes here, another node has opened the bucket, and its opening was such a transaction.
    */
   #flushByCommit(): void {
     const { database } = this.#files;
@@ -408,9 +411,10 @@ export class SqliteStorage implements LockedStorage {
   }
 
   /**
-   * Notes that everything has reached the disk. A failure is only logged.
+   * Writes the mark to a second file: the offset below which all records have reached the disk. A
+   * failure is only logged.
    *
-   * Without the note, lost records may go unnoticed after a crash, but nothing else fails.
+   * Without the mark, lost records may go unnoticed after a crash, but nothing else fails.
    */
   #markDurable(): void {
     try {

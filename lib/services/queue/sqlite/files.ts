@@ -6,7 +6,8 @@
  * bucket_0.lock      locked by the process that has the bucket open, for as long as it lives
  * bucket_0.lock1 …   take the place of a lock that could not be deleted; the last one counts
  * bucket_0.durable   the offset below which all records have reached the disk, as text; then the
- *                    id of an owner without an address, unless it has closed the bucket and lives on
+ *                    id of an owner without an address, unless it has closed the bucket and
+ *                    lives on
  * ```
  *
  * @module

@@ -6,8 +6,8 @@
  * has. For how a bucket moves to another node, see `claim.ts`.
  *
  * A bucket waits for the disk in `flush`, and with `durability: "always"` in each write; see
- * `lib/databases/sqlite/log_sync.ts`. The files must be on a local disk. Locks and shared memory do not work
- * over a network.
+ * `lib/databases/sqlite/log_sync.ts`. The files must be on a local disk. Locks and shared memory do
+ * not work over a network.
  *
  * @module
  */
@@ -37,8 +37,8 @@ const OPTIONS = { maxBytes: integer(65_536) };
  *
  * `backendOptions.maxBytes` limits the file of each bucket, rounded down to 4 KiB; without it only
  * the disk is a limit. A full bucket first deletes what all its groups have committed. If a batch
- * still does not fit, it is refused as a whole, and can be put again later. In a bucket with jobs it
- * limits the records only, and the state of the jobs comes on top.
+ * still does not fit, it is refused as a whole, and can be put again later. In a bucket with jobs
+ * it limits the records only, and the state of the jobs comes on top.
  *
  * @throws {PulsingRuntimeError} kind `"storage-in-use"`: another process has the bucket open, and
  * its node may be alive; `"storage-corrupt"`: durable records are damaged or missing;

@@ -4,8 +4,8 @@
  *
  * It is created for the first job. Versions without jobs ignore it, so the file keeps its version.
  *
- * The _epoch_ counts the openings of the file. A write does nothing unless it has the current one,
- * which keeps a former owner out.
+ * Each write is conditional on the epoch, which counts the openings of the file. So once another
+ * node has opened the bucket, the writes of its former owner do nothing; see `claim.ts`.
  *
  * @module
  */

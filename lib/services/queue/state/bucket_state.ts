@@ -30,7 +30,8 @@ export class BucketState {
 
   /**
    * @param openLog Opens the second bucket; absent if the storage is volatile.
-   * @param partBytes The largest batch for the second bucket, if it takes more than the contract says.
+   * @param partBytes The largest batch for the second bucket, if it takes more than the contract
+   * says.
    */
   constructor(
     storage: BucketStorage,

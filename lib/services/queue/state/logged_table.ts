@@ -3,9 +3,9 @@
  * memory, and logs its changes to a second bucket.
  *
  * A write is a list of changes as JSON, in one or more batches. The first byte of each batch says
- * whether it is the first and the last one, so a write that was cut off is ignored. When the log has
- * grown, all rows are written again, and what came before them is deleted. That is also the only way
- * to erase a deleted row.
+ * whether it is the first and the last one, so a write that was cut off is ignored. When the log
+ * has grown, all rows are written again, and what came before them is deleted. That is also the
+ * only way to erase a deleted row.
  *
  * @module
  */
@@ -22,7 +22,9 @@ const LAST = 2;
 
 /** The largest batch that `BucketOpening.purpose` promises to a backend. */
 const PROMISED_PART_BYTES = 32_768;
-/** For the backends of this package. Each batch costs a commit, and this holds a thousand leases. */
+/**
+ * For the backends of this package. Each batch costs a commit, and this holds a thousand leases.
+ */
 export const LARGE_PART_BYTES = 262_144;
 /** How many bytes of rows a compaction writes at a time. */
 const PAGE_BYTES = 262_144;
@@ -34,7 +36,9 @@ const REPLAY = "replay";
 const BATCH_COST = 2_048;
 /** A log below this cost is not compacted. */
 const MIN_COST = 524_288;
-/** How far the log of a large table may grow beyond its rows. It bounds the time to open a bucket. */
+/**
+ * How far the log of a large table may grow beyond its rows. It bounds the time to open a bucket.
+ */
 const MAX_SURPLUS = 64 * 2 ** 20;
 
 /** Matches the keys of the rows that contain the record of a dead letter; see `group_rows.ts`. */
@@ -103,8 +107,8 @@ export class LoggedTable implements StateTable {
   }
 
   /**
-   * @param appendLast Appends the batch that completes the write. If it fails and has certainly stored
-   * nothing, the table is unchanged and can still be used.
+   * @param appendLast Appends the batch that completes the write. If it fails and has certainly
+   * stored nothing, the table is unchanged and can still be used.
    */
   async write(changes: TableChanges, appendLast?: Append): Promise<void> {
     if (this.#cost > maxCostOf(this.#rows.bytes)) await this.compact();

@@ -1,14 +1,14 @@
 /**
- * The leases that one holder (a worker or reader that takes a queue's jobs) has at one bucket of
- * the queue: renews them, and reports how they end.
+ * Renews the job leases that one worker or reader, their holder, has at one bucket (partition) of a
+ * queue, and reports to the bucket how each job has ended.
  *
  * The holder counts a lease from when it sent its request, and the bucket from when it answered. So
- * a holder that is cut off aborts its job before the bucket gives it to another one.
+ * a holder that is cut off aborts its job before the bucket gives it to another one. For example, a
+ * lease of 30 s that is requested at 0 s and given at 1 s ends at 30 s for the holder, and not
+ * before 31 s for the bucket.
  *
- * A _report_ is one request to the bucket with renewals and _outcomes_, such as done or retry. The
- * next request for jobs may _carry_ it, which saves a write. A job that is _ahead_ was prefetched,
- * and a _reserved_ one must run alone. The attempts of both count only once a report says that they
- * have begun.
+ * Renewals and outcomes, such as done or retry, travel together in one `ReportRequest`. Where
+ * possible that goes with the next request for jobs, which saves the bucket a write.
  *
  * @module
  */
@@ -46,7 +46,7 @@ export class HeldJob {
   readonly name: LeaseName;
   /** On the holder's monotonic clock. */
   validUntil: number;
-  /** Whether the user has got it. If not, giving it back costs no attempt. */
+  /** Whether the user has got the job. If not, giving it back costs no attempt. */
   hasBegun = false;
   readonly #leases: HeldLeases;
   /**
@@ -73,14 +73,20 @@ export class HeldJob {
     return this.#controller;
   }
 
-  /** Gives it to the user; `false` if its lease has run out, and it was given back instead. */
+  /**
+   * Marks the job as handed to the user; `false` if its lease has run out, and the job was given
+   * back instead.
+   */
   begin(now: number): boolean {
     this.hasBegun = this.#controller?.signal.aborted !== true && this.validUntil > now;
     if (!this.hasBegun) void this.settle({ kind: "unused" });
     return this.hasBegun;
   }
 
-  /** Lets the bucket count the attempt of a reserved job. Resolves with whether it may begin. */
+  /**
+   * Tells the bucket that a job which must run alone is about to begin, since only then does its
+   * attempt count. Resolves with whether the job may begin.
+   */
   confirm(): Promise<boolean> {
     return this.#leases.confirm(this);
   }
@@ -94,24 +100,32 @@ export class HeldJob {
 /** Sends a report. */
 type Send = (request: ReportRequest) => Promise<Answer<ReportReply>>;
 
+/** An outcome that waits to be sent, with the callback for the bucket's answer. */
 type Report = readonly [job: HeldJob, outcome: JobOutcome, answer: (isAccepted: boolean) => void];
 
 /** Sends one report at a time; outcomes that come up meanwhile travel together. */
 export class HeldLeases {
+  /** The prefetched jobs that have not begun. */
   readonly ahead: JobsAhead;
   readonly #channel: HolderCalls;
   readonly #onChange: () => void;
   readonly #isNext: () => boolean;
   readonly #held = new Set<HeldJob>();
   readonly #reports: Report[] = [];
-  /** Prefetched jobs, until the bucket is told of their start or their end. */
+  /**
+   * Prefetched jobs, until the bucket is told of their start or their end. Their attempts do not
+   * count before that.
+   */
   readonly #uncounted = new Set<HeldJob>();
   /** The last job that was given back unused, until the bucket has answered. */
   #returning: HeldJob | undefined = undefined;
   #serial = 0;
   #isRenewalDue = false;
   #canPostpone = false;
-  /** Set while outcomes wait for the next request for jobs. */
+  /**
+   * Set while outcomes wait for the next request for jobs. Calling it sends them: with that request
+   * if `send` is given, and otherwise alone.
+   */
   #carry: ((send?: Send) => void) | undefined = undefined;
   #sending: Promise<void> | undefined = undefined;
   #timer: Timer | undefined = undefined;
@@ -244,8 +258,8 @@ export class HeldLeases {
   }
 
   /**
-   * Sends the outcomes alone if no request for jobs takes them along within two turns. A worker
-   * asks in the turn after a job's end, unless it has prefetched jobs.
+   * Sends the outcomes alone if no request for jobs takes them along within two turns of the event
+   * loop. A worker asks in the turn after a job's end, unless it has prefetched jobs.
    */
   #sendSoon(): void {
     const { clock } = this.#channel.holder.host;

@@ -2,7 +2,8 @@
  * Fetches jobs from one bucket (partition) of a queue for a holder: a worker or reader that takes
  * jobs. It also watches whether the bucket has any.
  *
- * A holder asks for jobs only when it can begin some. Until then the bucket only says that it has some.
+ * A holder asks for jobs only when it can begin some. Until then, the bucket only tells it that
+ * there are jobs, and leases none.
  *
  * @module
  */

@@ -3,9 +3,8 @@
  * (partitions) in turn, has the leases of the fetched jobs renewed, and gives unfinished jobs back
  * when it closes.
  *
- * That worker or reader is the _holder_ of the leases. To _settle_ a job is to end its lease with
- * an outcome. Jobs that are _ahead_ were prefetched. A _reserved_ job may have killed a worker, and
- * must run alone.
+ * A worker stays with one bucket for several requests, so that the outcomes of its jobs can go with
+ * its next request there and share a write.
  *
  * @module
  */
@@ -47,6 +46,7 @@ export class JobSource {
   /** Jobs are prefetched only for a caller that records here how long they take. */
   readonly pace: Pace = new Pace();
   readonly #handle: QueueHandle;
+  /** The worker or reader that holds the leases, as the buckets know it. */
   readonly #holder: Holder;
   readonly #closed = new AbortController();
   readonly #changes = new Notifier();
@@ -57,8 +57,9 @@ export class JobSource {
   /** Renews the leases from another thread while a job blocks this one. */
   #kept: KeptLeases | undefined = undefined;
   #callers = 0;
-  #turn = 0;
-  /** The bucket whose turn it is, with what is left of its turn. */
+  /** The index of the next bucket to ask, modulo the number of buckets. */
+  #nextBucket = 0;
+  /** The bucket with which a worker stays, until a time and for at most `left` more requests. */
   #stay: { readonly bucket: JobFetcher; readonly until: number; left: number } | undefined;
   #hasWarnedOfVersion = false;
 
@@ -93,7 +94,7 @@ export class JobSource {
     return this.#buckets.some(({ isReady }) => isReady);
   }
 
-  /** Whether it has jobs without an outcome. */
+  /** Whether any fetched job has no outcome yet. */
   get hasLeases(): boolean {
     return this.#buckets.some(({ leases }) => leases.size > 0);
   }
@@ -115,7 +116,8 @@ export class JobSource {
   }
 
   /**
-   * Waits for at least one job. The caller must settle each, and begin a reserved one itself.
+   * Waits for at least one job. The caller must end the lease of each with `settle`. A job that
+   * must run alone (`isReserved`) is returned before it has begun: the caller calls its `begin`.
    *
    * @param signal Ends the wait without jobs.
    * @param givesUp Asked whenever no bucket has jobs.
@@ -191,11 +193,11 @@ export class JobSource {
     const { clock } = this.#holder.host;
     if (this.#arrived.length >= limit || signal.aborted) return;
     const ahead = this.pace.ahead(limit);
-    if (this.#staying()?.isReady) this.#turn--;
+    if (this.#staying()?.isReady) this.#nextBucket--;
     else this.#stay = undefined;
     for (let step = 0; step < length && this.#arrived.length < limit && !signal.aborted; step++) {
-      const bucket = this.#buckets[this.#turn % length];
-      this.#turn++;
+      const bucket = this.#buckets[this.#nextBucket % length];
+      this.#nextBucket++;
       if (!bucket?.isReady) {
         this.#stay = undefined;
         continue;

@@ -1,10 +1,16 @@
 /**
  * Runs a handler for the jobs of a queue: the implementation of `queue.work`.
  *
- * The worker leases jobs from its _source_, and _settles_ each with an outcome; "unused" gives a
- * job back at no cost of an attempt. Under a rate limit, it needs a _permit_ to start jobs. A
- * _reserved_ job may have killed a worker, so its last attempt runs _solo_: alone on this node. An
- * operator's _hold_ keeps jobs from starting.
+ * The worker leases jobs through a `JobSource`, runs up to `concurrency` of them at once, and ends
+ * each lease with an outcome. Three more things can keep a job from starting:
+ *
+ * - Under a rate limit, the worker needs a permit (`StartPermits`).
+ * - A job that may have killed a worker runs its last attempt alone on this node (`SoloAttempts`),
+ *   and other jobs wait for it.
+ * - An operator can put the queue on hold (`NodeHolds`).
+ *
+ * A job that was fetched but may not start goes back with the outcome "unused", which costs it no
+ * attempt.
  *
  * @module
  */
@@ -44,16 +50,22 @@ export class JobWorker<T> implements QueueWorker {
   readonly #running = new Set<{ isRunning: boolean }>();
   /** Notified when a job ends, and when an operator's hold on the queue ends. */
   readonly #jobEnded = new Notifier();
-  /** The two steps of its end: it takes no more jobs, and it waits no longer for running ones. */
+  /**
+   * The two stages of the worker's end: it takes no more jobs (`#closing`), and it waits no longer
+   * for running ones (`#late`).
+   */
   readonly #closing = new AbortController();
   readonly #late = new AbortController();
   readonly #ended: Promise<void>;
   readonly #solos: SoloAttempts;
   /** Aborted while an operator's hold applies to the queue, and replaced when the hold ends. */
   #held = new AbortController();
-  /** A job that must run alone has permits of its own, since it waits beside the loop. */
+  /**
+   * The permits of a rate limit. A job that must run alone has its own, since it waits while the
+   * worker's main loop asks for others.
+   */
   readonly #permits: Readonly<Record<"loop" | "solo", StartPermits>> | undefined;
-  /** Whether a job waits to run alone. It has a place in `concurrency`. */
+  /** Whether a job waits to run alone. It counts towards `concurrency`. */
   #isSoloWaiting = false;
 
   constructor(options: JobWorkerOptions<T>) {
@@ -97,7 +109,12 @@ export class JobWorker<T> implements QueueWorker {
     return this.#options.terms.concurrency - this.running - Number(this.#isSoloWaiting);
   }
 
-  /** @returns `undefined` for one of its own jobs, which would wait for itself. */
+  /**
+   * Stops taking jobs, and waits for the running ones.
+   *
+   * @returns `undefined` if one of the worker's own jobs has called it, since that job would wait
+   * for itself.
+   */
   #end(options: QueueWaitOptions): Promise<void> | undefined {
     this.#closing.abort();
     within(this.#host.clock, this.#ended, "close", options).catch(() => this.#late.abort());
@@ -113,7 +130,7 @@ export class JobWorker<T> implements QueueWorker {
       while (this.#held.signal.aborted && !closing.aborted) await this.#jobEnded.wait(closing);
       const stop = AbortSignal.any([closing, this.#solos.closed, this.#held.signal]);
       while (!stop.aborted) {
-        // Jobs that never wait would otherwise keep timers and sockets from their turn.
+        // Jobs that never wait would otherwise keep timers and sockets from being served.
         await new Promise<void>((resolve) => this.#host.clock.defer(resolve));
         const room = this.#room;
         if (room <= 0) await this.#jobEnded.wait(stop);

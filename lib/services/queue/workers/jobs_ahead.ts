@@ -2,7 +2,8 @@
  * Prefetched jobs: those that a queue's worker has fetched before it has room for them.
  *
  * Each request for jobs is a commit. If jobs end much faster than that, the worker would spend its
- * time waiting. So it asks for a few milliseconds of work more, and gives back what it cannot begin.
+ * time waiting. So it asks for a few milliseconds of work more, and gives back what it cannot
+ * begin.
  *
  * @module
  */

@@ -1,12 +1,13 @@
 /**
  * Renews the leases of a node's queue jobs while the node's own thread is blocked. This code runs
- * in the keeper thread, a small second thread that notices the block; see `lease_keeper.ts`.
+ * in the lease keeper, a small second thread that notices the block because the node's heartbeats
+ * to it stop; see `lease_keeper.ts`.
  *
  * The thread connects to the cluster without being a member, so it never owns a bucket of a queue.
  *
- * A _holder_ is a worker or reader that has leased jobs. The node's _heartbeats_ to this thread
- * list its holders, each with shared memory for the time of its last renewal at each bucket
- * (partition).
+ * Each heartbeat lists the node's workers and readers that lease jobs. For each of them it has
+ * shared memory, into which this thread writes the time of its last renewal at each bucket
+ * (partition). From that, a worker knows after the block that its leases are still valid.
  *
  * @module
  */
@@ -19,7 +20,7 @@ import { keepAtOwners } from "../bucket/node_query_actor.ts";
 import { hostOf } from "../../../actors/system/services/service_host.ts";
 
 /**
- * Renews the leases of the holders in the last heartbeat, until the signal aborts.
+ * Renews the leases of the workers and readers in the last heartbeat, until the signal aborts.
  *
  * @throws {PulsingRuntimeError} It cannot reach the cluster.
  */

@@ -1,13 +1,13 @@
 /**
  * Keeps the leases of a queue's jobs alive while a job blocks the event loop, so that no other
- * worker gets those jobs. The _holder_ is the worker or reader that has leased them.
+ * worker gets those jobs. The holder is the worker or reader that has leased them.
  *
  * To other nodes a blocked process looks like a frozen one. Only a second thread can tell the two
  * apart:
  *
  * - For a holder in a worker thread, that is the thread of its node.
- * - For a holder on the node's own thread, it is a small keeper thread. When the heartbeats of the
- *   node stop, it connects to the cluster by itself; see `keeper_renewals.ts`.
+ * - For a holder on the node's own thread, it is a small extra thread, the lease keeper. When the
+ *   heartbeats of the node stop, it connects to the cluster by itself; see `keeper_renewals.ts`.
  *
  * A node that is alone needs neither: its buckets pause with it, see `jobs/group_jobs.ts`.
  *
@@ -32,7 +32,7 @@ const MAX_SEEDS = 5;
 
 /** Keeps leases until it is disposed. */
 export interface KeptLeases extends AsyncDisposable {
-  /** How long ago the keeper thread last renewed those at a bucket. */
+  /** How long ago the keeper thread last renewed the leases at a bucket. */
   msAgo(bucketId: number): number;
 }
 
@@ -51,7 +51,10 @@ export async function keepLeases(
 
 const NOT_KEPT = "leases cannot be renewed while a job blocks the event loop";
 
-/** Shares one keeper thread among the holders of a node. It starts when there is another node. */
+/**
+ * Shares one keeper thread among the holders of a node. The thread starts when there is another
+ * node.
+ */
 class LeaseKeeper {
   readonly #host: ServiceHost;
   readonly #options: SystemOptions;

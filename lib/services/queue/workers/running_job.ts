@@ -1,6 +1,16 @@
 /**
- * Describes a queue's job whose handler is running, for the node's reports of running work. The
- * description also lets an operator cancel the attempt.
+ * Makes a running job of a queue visible to the node's monitoring, and lets an operator cancel it.
+ *
+ * `job_attempt.ts` makes a `RunningJob` for each call of a worker's handler, and gives it to two
+ * parts of the node:
+ *
+ * - The list of running work (`ServiceHost.running`), which calls `describe` when an operator asks
+ *   what the node is doing.
+ * - The detector of a blocked event loop (`LoopWatch`), which reads `cell` and `method` to name the
+ *   code that blocks.
+ *
+ * Both describe work as an actor and a method, and a job has neither. So a job of the queue "mail"
+ * in the consumer group "senders" appears as the actor "queue mail" with the method "senders".
  *
  * @module
  */
@@ -8,18 +18,19 @@
 import type { RunningWork, ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { HeldJob } from "./held_leases.ts";
 
-/** The worker of a job. */
+/** What is needed of the worker that runs the job. */
 interface Worker {
   readonly host: ServiceHost;
   readonly queue: string;
   readonly terms: { readonly group: string };
 }
 
-/** Reports show its queue in the place of an actor, and its group in that of a method. */
+/** One attempt at a job, for as long as the worker waits for its handler. */
 export class RunningJob {
   readonly #worker: Worker;
   readonly #job: HeldJob;
   readonly #beganAt: number;
+  /** The error with which an operator has first cancelled the attempt. */
   #cancelledWith: Error | undefined = undefined;
 
   constructor(worker: Worker, job: HeldJob) {
@@ -28,19 +39,29 @@ export class RunningJob {
     this.#beganAt = worker.host.clock.now();
   }
 
+  /** Names the queue, where `LoopWatch` expects an actor (its "cell"). */
   get cell(): { readonly label: string } {
     return { label: `queue ${this.#worker.queue}` };
   }
 
+  /** Names the consumer group, where reports expect the method of an actor. */
   get method(): string {
     return this.#worker.terms.group;
   }
 
-  /** A handler may return as soon as its signal aborts, with its work half done. */
+  /**
+   * Throws if an operator has cancelled the attempt. Call it after the handler has returned: a
+   * handler may return as soon as its signal aborts, with its work half done, and that must not
+   * count as success.
+   */
   throwIfCancelled(): void {
     if (this.#cancelledWith !== undefined) throw this.#cancelledWith;
   }
 
+  /**
+   * Describes the attempt for the list of running work. Its `cancel` aborts the signal that the
+   * handler has as `job.signal`, and so cannot stop a handler that ignores that signal.
+   */
   describe(): RunningWork {
     const { jobId, leased: { attempt }, lost } = this.#job;
     return {

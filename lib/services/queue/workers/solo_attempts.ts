@@ -15,17 +15,20 @@ import { Mutex } from "../../../base/platform/mutex.ts";
 import { Notifier } from "../notifier.ts";
 
 /**
- * How long such a job waits for the running ones, and how long it then keeps new ones waiting.
- * Without a bound, one job that hangs would stop all workers of the node.
+ * How long a job that must run alone waits for the running ones, and how long it then keeps new
+ * ones waiting. Without a bound, one job that hangs would stop all workers of the node.
  */
 const PATIENCE_MS = 60_000;
 
-/** Gives jobs their turns to run alone. All workers of a system share it. */
+/**
+ * Runs solo attempts one at a time, and keeps other jobs from starting meanwhile. All workers of a
+ * system share it.
+ */
 export class SoloAttempts {
   readonly #clock: Clock;
-  readonly #turns = new Mutex();
+  readonly #mutex = new Mutex();
   readonly #changes = new Notifier();
-  /** The jobs that a turn waits for. */
+  /** The running jobs, for whose end a solo attempt waits. */
   readonly #running = new Set<object>();
   #open = new AbortController();
 
@@ -33,7 +36,7 @@ export class SoloAttempts {
     this.#clock = clock;
   }
 
-  /** Aborted while no other job may begin. It is a new signal after each turn. */
+  /** Aborted while no other job may begin. It is a new signal after each solo attempt. */
   get closed(): AbortSignal {
     return this.#open.signal;
   }
@@ -54,22 +57,26 @@ export class SoloAttempts {
     while (this.closed.aborted && !signal.aborted) await this.#changes.wait(signal);
   }
 
-  /** Runs work when it is alone. If the signal aborts first, the work does not run. */
+  /**
+   * Runs `work` once no other job is running, or `PATIENCE_MS` is over. If the signal aborts first,
+   * `work` does not run.
+   */
   async run(work: () => Promise<void>, signal: AbortSignal): Promise<void> {
-    let hasTurn = false;
-    const turn = Promise.resolve(this.#turns.run(async () => {
-      hasTurn = true;
+    let hasLock = false;
+    const attempt = Promise.resolve(this.#mutex.run(async () => {
+      hasLock = true;
       this.#open.abort();
       using patience = abortAfter(this.#clock, PATIENCE_MS, [signal]);
       const { signal: late } = patience;
       while (this.#running.size > 0 && !late.aborted) await this.#changes.wait(late);
-      if (!signal.aborted) this.#running.clear(); // the next turn does not wait for them again
+      // The next solo attempt does not wait again for jobs that hang.
+      if (!signal.aborted) this.#running.clear();
       const timer = this.#clock.setTimer(() => this.#reopen(), PATIENCE_MS);
       if (!signal.aborted) await work();
       timer.cancel();
       this.#reopen();
     }));
-    await untilAborted(turn, signal).catch(() => hasTurn ? turn : undefined);
+    await untilAborted(attempt, signal).catch(() => hasLock ? attempt : undefined);
   }
 
   #reopen(): void {

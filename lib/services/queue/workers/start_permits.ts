@@ -41,10 +41,10 @@ export class StartPermits {
   /** How many starts the last permit was used for, until that is reported to the bucket. */
   #used: number | undefined = undefined;
   /**
-   * The id of the bucket's list of recent starts, from its last answer. Each request has it, so
-   * that a new owner of the bucket notices when that list was lost.
+   * The id of the bucket's start log (its list of recent starts), from its last answer. Each
+   * request has it as `book`, so that a new owner of the bucket notices when that log was lost.
    */
-  #book: string | undefined = undefined;
+  #startLogId: string | undefined = undefined;
 
   constructor(channel: HolderCalls, limit: RateLimit) {
     this.#channel = channel;
@@ -90,7 +90,8 @@ export class StartPermits {
       },
       [Symbol.dispose]: () => {
         this.#used = used;
-        // A worker with room asks again in the next turn, and that request carries the number.
+        // A worker with room asks again in the next turn of the event loop, and that request
+        // carries the number.
         const report = () => {
           void this.report();
         };
@@ -106,13 +107,13 @@ export class StartPermits {
     const { id: holder, group } = this.#channel.holder;
     const terms = { ...this.#limit, group, holder, validMs: this.#validMs };
     return await this.#requests.run(async (): Promise<Answer<PermitReply>> => {
-      const request = { ...terms, serial: this.#serial, wanted, used, book: this.#book };
+      const request = { ...terms, serial: this.#serial, wanted, used, book: this.#startLogId };
       this.#serial++;
       const [reply, sentAt] = await this.#channel.call(
         (actor) => actor.permitStarts(request),
         "rateLimit",
       );
-      this.#book = reply?.book;
+      this.#startLogId = reply?.book;
       return [reply, sentAt];
     });
   }

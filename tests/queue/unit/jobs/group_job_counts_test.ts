@@ -29,23 +29,23 @@ test("the counts of a group show a step only when it is stored", async () => {
     labels: new Labels(table),
     now: () => 10,
   } as unknown as JobStore;
-  const ledger = new JobStates(store, "g");
+  const states = new JobStates(store, "g");
   const counts = () => {
-    const { waiting, delayed } = backlogOf(log, 1, [store, ledger]);
+    const { waiting, delayed } = backlogOf(log, 1, [store, states]);
     return { waiting, delayed };
   };
   const check = async (change: (step: Step) => void, expected: object) => {
     const before = counts();
-    const step = await ledger.begin();
+    const step = await states.begin();
     change(step);
     synced = Promise.withResolvers();
-    const finished = ledger.finish(step);
+    const finished = states.finish(step);
     assert.deepEqual(counts(), before);
     synced.resolve();
     await finished;
     assert.deepEqual(counts(), expected);
   };
   const job = { offset: 0, attempt: 1, dueAt: 5 };
-  await check((step) => ledger.rows.addPending(step, job), { waiting: 1, delayed: 0 });
-  await check((step) => ledger.rows.removePending(step, job), { waiting: 0, delayed: 0 });
+  await check((step) => states.rows.addPending(step, job), { waiting: 1, delayed: 0 });
+  await check((step) => states.rows.removePending(step, job), { waiting: 0, delayed: 0 });
 });

@@ -32,7 +32,7 @@ test("no window has too many starts, whichever holder is late, dies or repeats a
           busyUntil: 0,
         }));
         const [sent, times]: [PermitRequest[], number[]] = [[], []];
-        let [book, now]: [readonly Starts[], number] = [[], 0];
+        let [starts, now]: [readonly Starts[], number] = [[], 0];
         for (const { who, passedMs, wanted, lateMs, used, fault, old } of steps) {
           now += passedMs;
           const own = holders[who]!;
@@ -43,7 +43,7 @@ test("no window has too many starts, whichever holder is late, dies or repeats a
             });
           }
           if (fault === "an old request arrives again" && sent.length > 0) {
-            [book] = decidePermit(book, sent[old % sent.length]!, now);
+            [starts] = decidePermit(starts, sent[old % sent.length]!, now);
           }
           if (now < own.busyUntil) continue;
           sent.push({
@@ -54,8 +54,8 @@ test("no window has too many starts, whichever holder is late, dies or repeats a
             used: own.used,
             wanted,
           });
-          const [next, permit] = decidePermit(book, sent.at(-1)!, now);
-          book = next;
+          const [next, permit] = decidePermit(starts, sent.at(-1)!, now);
+          starts = next;
           own.used = Math.min(used, permit.count);
           own.busyUntil = permit.count > 0 ? now + permit.afterMs + lateMs : now;
           times.push(...Array(own.used).fill(own.busyUntil));
@@ -67,10 +67,10 @@ test("no window has too many starts, whichever holder is late, dies or repeats a
 });
 
 test("the notes of a large limit stay few", () => {
-  let book: readonly Starts[] = [];
+  let starts: readonly Starts[] = [];
   for (let now = 0; now < 2 * perMs; now++) {
     const request = { ...TERMS, count: 1e6, holder: "a", serial: now, used: 1, wanted: 1 };
-    [book] = decidePermit(book, request, now);
-    assert.ok(book.length <= 131, `${book.length} notes`);
+    [starts] = decidePermit(starts, request, now);
+    assert.ok(starts.length <= 131, `${starts.length} notes`);
   }
 });

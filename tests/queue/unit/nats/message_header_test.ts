@@ -11,7 +11,7 @@ import {
 import { test } from "../../../harness.ts";
 
 test("an entry is parsed as it was formatted, and nothing else is parsed", () => {
-  const entry = { sequence: 7, writer: "ab.cd", turn: 3, offset: 2 ** 53 - 1, count: 100 };
+  const entry = { sequence: 7, writer: "ab.cd", serial: 3, offset: 2 ** 53 - 1, count: 100 };
   assert.deepEqual(parseEntry(7, formatEntry(entry)), entry);
   assert.equal(nodeOf(entry), "ab");
   for (const text of ["", "a 1 2", "a 1 2 3 4", "a 1 2 -3", "a b 2 3"]) {
@@ -31,7 +31,7 @@ test("sequenceOf finds the first batch behind an offset, in a stream shared with
     for (const { gap, count } of steps) {
       const last = entries.at(-1);
       const sequence = (last?.sequence ?? 0) + 1 + gap;
-      entries.push({ sequence, writer: "", turn: 0, offset: last ? endOf(last) : 0, count });
+      entries.push({ sequence, writer: "", serial: 0, offset: last ? endOf(last) : 0, count });
     }
     const last = entries.at(-1)!.sequence;
     const kept = entries.slice(gone);
