@@ -24,7 +24,8 @@ export interface Action<Found> {
  * Takes the action that a flag names; otherwise `show` for two words, and `list` for fewer.
  *
  * @param nouns What the two words are, such as `["a class", "key"]`.
- * @throws {CommandError} A flag does not apply. If it were ignored, more could be changed than meant.
+ * @throws {CommandError} A flag does not apply. If it were ignored, more could be changed than
+ * meant.
  */
 export function chooseAction<Found>(
   actions: Readonly<Record<string, Action<Found>> & Record<"show" | "list", Action<Found>>>,

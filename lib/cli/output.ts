@@ -85,7 +85,9 @@ export class Output {
     );
   }
 
-  /** Prints why the command has failed to the standard error: with a hint, or in JSON with facts. */
+  /**
+   * Prints why the command has failed to the standard error: with a hint, or in JSON with facts.
+   */
   error(thrown: unknown, hint: string | undefined, facts: object = {}): void {
     const error = {
       ...errorOf(thrown),

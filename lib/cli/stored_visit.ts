@@ -1,7 +1,7 @@
 /**
- * The flag `--storage`, with which a `pulsing` command works on a database directly, as when the
- * app is down. Instead of connecting to a cluster, the command gets a system of its own on that
- * storage, which is read-only for commands that only read.
+ * Runs a `pulsing` command with `--storage` on a database directly, as when the app is down.
+ * Instead of connecting to a cluster, the command gets an actor system of its own on that storage,
+ * which is read-only for commands that only read.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
- * Caches the rendered HTML of the dashboard for each place (a view with its URL parameters) that
- * somebody has open. All viewers of one place share that HTML, and the survey that asks the nodes
- * for its data.
+ * Caches the rendered HTML of the dashboard for each `ViewLocation` (a view with its URL
+ * parameters) that somebody has open. All viewers of one location share that HTML, and the
+ * `ClusterPoller` that asks the nodes for its data. So ten browsers on the overview cause no more
+ * polling than one.
  *
  * @module
  */
@@ -18,10 +19,13 @@ import { linkTo, type ViewLocation } from "./view_location.ts";
 import type { Scene, View } from "./view.ts";
 import { VIEWS } from "./views/all_views.ts";
 
-/** Above this, the place that was used least recently is forgotten. */
-const MAX_PLACES = 32;
+/** With more locations in the cache, the one that was used least recently is forgotten. */
+const MAX_LOCATIONS = 32;
 
-/** Nodes stop measuring after this time without a request for a report, so a survey has to start again. */
+/**
+ * A location that nobody has looked at for this time is forgotten. Nodes stop measuring after so
+ * long without a request for a report, so its poller would have to start again anyway.
+ */
 const FORGET_AFTER_MS = 60_000;
 
 /** The refresh button does not ask again for reports that are younger. */
@@ -29,14 +33,14 @@ const FRESH_MS = 500;
 
 const TIMEOUT_MS = 3_000;
 
-/** The HTML of a place at one time. */
+/** The HTML of a location at one time. */
 export interface Content {
   readonly version: string;
   readonly text: Promise<string>;
 }
 
 interface Entry {
-  readonly survey: ClusterPoller;
+  readonly poller: ClusterPoller;
   usedAt: number;
   isOutdated?: boolean;
   last?: Content & { readonly snapshot: Snapshot; readonly failure: string | undefined };
@@ -49,7 +53,7 @@ export interface ContentCacheOptions {
   readonly failure: (() => Error | undefined) | undefined;
 }
 
-/** Renders a place again only when its snapshot has changed. */
+/** Renders a location again only when its snapshot has changed. */
 export class ContentCache {
   readonly #system: ActorSystem;
   readonly #options: ContentCacheOptions;
@@ -60,16 +64,16 @@ export class ContentCache {
     this.#options = options;
   }
 
-  async of(place: ViewLocation, age: "fresh" | "paced"): Promise<Content> {
-    const entry = this.#entryOf(place);
-    const { survey } = entry;
+  async of(location: ViewLocation, age: "fresh" | "paced"): Promise<Content> {
+    const entry = this.#entryOf(location);
+    const { poller } = entry;
     const maxAgeMs = entry.isOutdated ? 0 : age === "fresh" ? FRESH_MS : undefined;
     entry.isOutdated = false;
-    const snapshot = await survey.latest(maxAgeMs);
+    const snapshot = await poller.latest(maxAgeMs);
     const failure = this.#options.failure?.()?.message;
     if (entry.last?.snapshot === snapshot && entry.last.failure === failure) return entry.last;
-    const text = render(VIEWS[place.view], {
-      ...{ place, snapshot, survey, failure },
+    const text = render(VIEWS[location.view], {
+      ...{ location, snapshot, poller, failure },
       system: this.#system,
       canCall: this.#options.canCall,
       canSteer: this.#options.canSteer,
@@ -79,7 +83,7 @@ export class ContentCache {
     return entry.last;
   }
 
-  /** Makes the next look at each place ask the nodes, since a viewer has changed something. */
+  /** Makes the next look at each location ask the nodes, since a viewer has changed something. */
   outdate(): void {
     for (const entry of this.#entries.values()) {
       entry.isOutdated = true;
@@ -87,16 +91,16 @@ export class ContentCache {
     }
   }
 
-  #entryOf(place: ViewLocation): Entry {
-    const key = linkTo(place);
+  #entryOf(location: ViewLocation): Entry {
+    const key = linkTo(location);
     const now = hostOf(this.#system).clock.now();
     for (const [oldest, { usedAt }] of this.#entries) {
-      if (this.#entries.size < MAX_PLACES && now - usedAt < FORGET_AFTER_MS) break;
+      if (this.#entries.size < MAX_LOCATIONS && now - usedAt < FORGET_AFTER_MS) break;
       this.#entries.delete(oldest);
     }
-    const options = { ...VIEWS[place.view].survey(place), timeoutMs: TIMEOUT_MS };
+    const options = { ...VIEWS[location.view].pollerOptions(location), timeoutMs: TIMEOUT_MS };
     const entry = this.#entries.get(key) ??
-      { survey: new ClusterPoller(this.#system, options), usedAt: now };
+      { poller: new ClusterPoller(this.#system, options), usedAt: now };
     entry.usedAt = now;
     this.#entries.delete(key);
     this.#entries.set(key, entry);

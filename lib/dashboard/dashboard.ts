@@ -1,9 +1,9 @@
 /**
  * The dashboard, a live web page about a cluster, as a Hono app.
  *
- * It has one path, so it works wherever it is mounted. `GET` answers with an empty shell. Its script
- * asks for the content each second, with `?known=<version>`, and gets HTML or 204. `POST` calls an
- * actor, and `POST ?steer` does what a button says.
+ * It has one path, so it works wherever it is mounted. `GET` answers with an empty shell. Its
+ * script asks for the content each second, with `?known=<version>`, and gets HTML or 204. `POST`
+ * calls an actor, and `POST ?steer` does what a button says.
  *
  * @module
  */

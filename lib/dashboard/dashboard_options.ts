@@ -29,7 +29,9 @@ export interface DashboardOptions<User = unknown> {
   readonly identify: (
     request: Request,
   ) => User | undefined | null | false | Promise<User | undefined | null | false>;
-  /** Decides about each call from the page; only `true` allows it. Without it, there are no calls. */
+  /**
+   * Decides about each call from the page; only `true` allows it. Without it, there are no calls.
+   */
   readonly allow?: (call: DashboardCall<User>) => boolean | Promise<boolean>;
   /**
    * The system that asks the cluster. On the port of a node, that node is used instead.
@@ -52,8 +54,9 @@ export interface ServeDashboardOptions<User = unknown> extends Partial<Dashboard
    */
   readonly port?: number;
   /**
-   * Gives the page its buttons, which call actors and control calls, runs, holds and failed jobs. They need
-   * the token in the server's `url`. If `allow` is set, it still decides about calls of actors.
+   * Gives the page its buttons, which call actors and control calls, runs, holds and failed jobs.
+   * They need the token in the server's `url`. If `allow` is set, it still decides about calls of
+   * actors.
    *
    * @default false
    */

@@ -56,8 +56,8 @@ export function serveDashboard<User = undefined>(
 }
 
 /**
- * Serves the page for `PULSING_DASHBOARD`. A failure is only printed, because child processes inherit
- * the variable and find its port taken.
+ * Serves the page for `PULSING_DASHBOARD`. A failure is only printed, because child processes
+ * inherit the variable and find its port taken.
  */
 export async function serveInBackground(system: ActorSystem, port: number): Promise<void> {
   try {

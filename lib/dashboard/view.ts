@@ -13,24 +13,25 @@ import type { ViewLocation } from "./view_location.ts";
 
 /** What a view is rendered from. */
 export interface Scene {
-  readonly place: ViewLocation;
+  readonly location: ViewLocation;
   readonly snapshot: Snapshot;
-  readonly survey: Pick<ClusterPoller, "history" | "intervalMs">;
+  readonly poller: Pick<ClusterPoller, "history" | "intervalMs">;
   /** Why there is no contact with the cluster. */
   readonly failure: string | undefined;
   /** Whether the page has the option `allow`. */
   readonly canCall: boolean;
-  /** Whether it has buttons that change jobs and calls. */
+  /** Whether the page has buttons that change jobs and calls. */
   readonly canSteer: boolean;
   /** For what reports do not contain, such as the state of an entity. */
   readonly system: ActorSystem;
-  /** The deadline of such a question. */
+  /** The timeout of calls through `system`. */
   readonly timeoutMs: number;
 }
 
 /** One screen. The nodes are asked only for what an open view shows. */
 export interface View {
-  survey(place: ViewLocation): ClusterPollerOptions;
-  /** What it throws is shown in its place. */
+  /** What to ask the nodes for this location, and how often. */
+  pollerOptions(location: ViewLocation): ClusterPollerOptions;
+  /** Renders the view. If this throws, the error's message is shown instead. */
   render(scene: Scene): Html | Promise<Html>;
 }

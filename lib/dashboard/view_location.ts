@@ -1,6 +1,9 @@
 /**
- * A place is what a viewer of the dashboard looks at: a view, and what is selected in it. It is all
- * in the URL, so links, bookmarks and the back button work.
+ * `ViewLocation`: what a viewer of the dashboard looks at, which is a view and what is selected in
+ * it. This file reads a location from a URL's query, and makes the link to one.
+ *
+ * The whole location is in the URL, as in `?view=workflows&name=order&key=17`, so links, bookmarks
+ * and the back button work. The names of its fields are the URL's parameters.
  *
  * @module
  */
@@ -65,13 +68,13 @@ export function locationOf(query: URLSearchParams): ViewLocation {
   };
 }
 
-/** The timeline of the run that has a label; `undefined` for other labels. */
+/** The location of a run's timeline, from the label of its actor; `undefined` for other actors. */
 export function locationOfRun(label: string): Partial<ViewLocation> | undefined {
   const [, name, id] = RUN_LABEL.exec(label) ?? [];
   return name && id ? { view: "workflows", name, key: shownKey(parseKey(id)) } : undefined;
 }
 
-/** The whole values of a step of the run that a place shows. */
+/** The location of the page with a step's whole values, from the location of the step's run. */
 export function locationOfStep(
   { view, name, key }: ViewLocation,
   step: string,
@@ -79,8 +82,8 @@ export function locationOfStep(
   return { view, name, key, step };
 }
 
-/** The relative URL of a place. */
-export function linkTo(place: Partial<ViewLocation>): string {
-  const chosen = Object.entries(place).filter((entry): entry is [string, string] => !!entry[1]);
+/** The relative URL of a location. */
+export function linkTo(location: Partial<ViewLocation>): string {
+  const chosen = Object.entries(location).filter((entry): entry is [string, string] => !!entry[1]);
   return `?${new URLSearchParams(chosen)}`;
 }

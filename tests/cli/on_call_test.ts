@@ -126,7 +126,7 @@ test("pulsing log has the warnings of a node's options, storage and authenticati
 
 test("status counts a death for five minutes, whether or not the dialled member lists it", () => {
   const row = (addr: string, state: "alive" | "dead") => (
-    { nodeId: `${state} ${addr}`, addr, state, problem: undefined, findings: undefined }
+    { nodeId: `${state} ${addr}`, addr, state, problem: undefined, report: undefined }
   );
   const [living, dead] = [row("a:1", "alive"), row("b:1", "dead")];
   const deaths = [{ nodeId: dead.nodeId, addr: dead.addr, at: 0, lost: "" }];

@@ -283,9 +283,9 @@ test("a timeline shortens a long wait, but not the time in which a step runs", (
     Object({ startedAt, endedAt, history: kind === "step" ? [{ startedAt, endedAt }] : [] });
   const DAY = 86_400_000;
   const apart = axisOf([span("step", 0, 5), span("wait", 5, DAY), span("step", DAY, DAY + 5)], 0);
-  assert.deepEqual([...apart.places.values()], [0, 5 / 13, 8 / 13, 1]);
+  assert.deepEqual([...apart.positions.values()], [0, 5 / 13, 8 / 13, 1]);
   const beside = axisOf([span("step", 0, 100), span("wait", 10, 90)], 0);
-  assert.deepEqual([...beside.places.values()], [0, 0.1, 0.9, 1]);
+  assert.deepEqual([...beside.positions.values()], [0, 0.1, 0.9, 1]);
   assert.deepEqual([apart.isShortened, beside.isShortened], [true, false]);
-  assert.deepEqual([...axisOf([span("step", 7, 7)], 7).places.values()], [0]);
+  assert.deepEqual([...axisOf([span("step", 7, 7)], 7).positions.values()], [0]);
 });

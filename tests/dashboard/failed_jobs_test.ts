@@ -119,8 +119,8 @@ test("a late or missing count of failed jobs neither hides the buttons nor contr
   await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
   const shown = async (key: string, groups: readonly object[]) => {
     const snapshot = { queues: [{ name: "q", groups }] };
-    const place = { name: "q", key, after: "" };
-    return (await failedJobs(Object({ system, snapshot, place, canSteer: true }))).text;
+    const location = { name: "q", key, after: "" };
+    return (await failedJobs(Object({ system, snapshot, location, canSteer: true }))).text;
   };
   for (const groups of [[], [{ name: "workers", failed: 0 }]]) {
     assert.match(await shown("workers", groups), /Retry all.*>1 job, the newest first/s);

@@ -58,7 +58,7 @@ test("a report lists the exact name, failed and lagging queues first, and counts
 
 test("a list of an older node that is as long as it can be counts as cut", () => {
   for (const [length, isCut] of [[199, false], [200, true]] as const) {
-    const snapshot = Object({ queues: [], nodes: [{ state: "alive", findings: tenants(length) }] });
+    const snapshot = Object({ queues: [], nodes: [{ state: "alive", report: tenants(length) }] });
     assert.equal(omittedIn(snapshot) !== undefined, isCut);
     assert.equal(mayHaveQueue(snapshot, "other"), isCut);
   }
@@ -69,7 +69,7 @@ test("a queue that no report lists is known by the failure of its storage", () =
     subject,
     error: subject,
   }));
-  const snapshot = Object({ nodes: [{}, { findings: { storageTroubles } }] });
+  const snapshot = Object({ nodes: [{}, { report: { storageTroubles } }] });
   const found = [undefined, "mails", "mail"].map((name) => queueFailure(snapshot, name));
   assert.deepEqual(found, ["queue mails", "queue mails", undefined]);
 });
@@ -127,15 +127,15 @@ test("the page claims that nothing runs or no queue matches only when it knows",
   const { system } = cluster.at(0);
   const whole = await cluster.run(new ClusterPoller(system, {}).complete());
   const [node] = whole.nodes;
-  const old = { ...node!.findings, ...tenants(200), running: undefined, omitted: undefined };
+  const old = { ...node!.report, ...tenants(200), running: undefined, omitted: undefined };
   const cases = [
     [node, /Nothing that runs matches.*No queue matches.*No topic matches/s],
-    [{ ...node, findings: old }, /(?:Nothing is listed.*){3}/s],
-    [{ ...node, findings: undefined, problem: "timeout" }, /(?:Nothing is listed.*){3}/s],
+    [{ ...node, report: old }, /(?:Nothing is listed.*){3}/s],
+    [{ ...node, report: undefined, problem: "timeout" }, /(?:Nothing is listed.*){3}/s],
   ] as const;
   for (const [one, expected] of cases) {
-    const place = locationOf(new URLSearchParams("name=tenant-200"));
-    const scene = Object({ place, snapshot: { ...whole, nodes: [one] } });
+    const location = locationOf(new URLSearchParams("name=tenant-200"));
+    const scene = Object({ location, snapshot: { ...whole, nodes: [one] } });
     assert.match(markup`${await calls.render(scene)}${await queues.render(scene)}`.text, expected);
   }
 });
@@ -172,13 +172,13 @@ test("the first screen says when more actors may have problems than it has read"
 test("a node that does not answer is not waited for twice, and the others get their rates", async () => {
   await using cluster = await TestCluster.start(2, { logger: pul.silentLogger });
   const desk = await Desk.spawn({ name: "desk", system: cluster.at(0).system });
-  const survey = new ClusterPoller(cluster.at(0).system, { query: ALERT_QUERY, timeoutMs: 500 });
+  const poller = new ClusterPoller(cluster.at(0).system, { query: ALERT_QUERY, timeoutMs: 500 });
   cluster.partition([0], [1]);
-  await cluster.run(survey.complete());
+  await cluster.run(poller.complete());
   for (let n = 0; n < 5; n++) await assert.rejects(cluster.run(desk.crash()));
   const { clock } = hostOf(cluster.at(0).system);
   const before = clock.now();
-  const snapshot = await cluster.run(survey.complete("answering"));
+  const snapshot = await cluster.run(poller.complete("answering"));
   assert.ok(clock.now() - before < 500);
   assert.deepEqual(alertsIn(snapshot, 0).map(({ title }) => title), [
     "Silent node",

@@ -36,7 +36,7 @@ test("troubles are named with their actor and method or their node, and usual wo
   const node = (loopDelayMs: number) => ({
     addr: "a:1",
     state: "alive",
-    findings: { process: { loopDelayMs } },
+    report: { process: { loopDelayMs } },
   });
   const death = { at: NOW - 600_000, nodeId: "n", addr: "b:1", lost: "actors/cart" };
   const cases: [object, string[]][] = [
@@ -81,7 +81,7 @@ test("troubles are named with their actor and method or their node, and usual wo
 
 test("the node with the longest delay comes first on the first screen", () => {
   const nodes = [600, 700, 4_000].map((loopDelayMs, at) => (
-    { addr: `a:${at}`, state: "alive", findings: { process: { loopDelayMs } } }
+    { addr: `a:${at}`, state: "alive", report: { process: { loopDelayMs } } }
   ));
   const troubles = alertsIn(Object({ ...CALM, nodes }), NOW);
   assert.deepEqual(troubles.map(({ subject }) => subject), ["a:2", "a:1", "a:0"]);

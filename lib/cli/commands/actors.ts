@@ -132,15 +132,15 @@ async function measured(
   const nodeId = node && findNode(system, node);
   const actors = Math.min(args.integer("limit", Infinity), MOST_MEASURED);
   const query = { sort, match, actors, runtime: args.has("all") };
-  const survey = new ClusterPoller(system, { query, nodeId, timeoutMs, signal });
-  await survey.complete(); // the nodes start to measure
+  const poller = new ClusterPoller(system, { query, nodeId, timeoutMs, signal });
+  await poller.complete(); // the nodes start to measure
   await sleep(clock, MEASURE_MS, signal);
-  const snapshot = await survey.complete();
+  const snapshot = await poller.complete();
   const nodes = snapshot.nodes.filter((one) => !nodeId || one.nodeId === nodeId);
   output.note(gapIn({ ...snapshot, nodes }) ?? runningGap({ ...snapshot, nodes }));
   return {
     rows: snapshot.actors,
-    matched: sum(nodes, ({ findings }) => findings?.matched),
+    matched: sum(nodes, ({ report }) => report?.matched),
     isComplete: nodes.every(({ problem }) => problem === undefined),
   };
 }

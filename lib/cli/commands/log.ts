@@ -41,14 +41,14 @@ export const log: Command = {
     const { args, output, terminal: { signal }, timeoutMs, visit } = invocation;
     const intervalMs = args.durationMs("interval", 0) || undefined;
     await using visitor = await visit();
-    const survey = new ClusterPoller(visitor.system, { intervalMs, timeoutMs, signal });
-    const snapshot = await survey.complete();
+    const poller = new ClusterPoller(visitor.system, { intervalMs, timeoutMs, signal });
+    const snapshot = await poller.complete();
     const printed = await print(snapshot.warnings, invocation);
     if (printed === 0 && !output.isJson) output.note("No warnings.");
     if (snapshot.hiddenWarnings > 0) output.note(missing(snapshot.hiddenWarnings, "older line"));
     output.note(gapIn(snapshot));
     if (!args.has("follow")) return gapIn(snapshot) === undefined ? "ok" : "failed";
-    await follow({ visitor, survey, snapshot }, invocation).catch((error) => {
+    await follow({ visitor, poller, snapshot }, invocation).catch((error) => {
       if (!signal.aborted) throw error;
     });
     return "ok";
@@ -56,23 +56,23 @@ export const log: Command = {
 };
 
 async function follow(
-  { visitor, survey, snapshot }: { visitor: Visitor; survey: ClusterPoller; snapshot: Snapshot },
+  { visitor, poller, snapshot }: { visitor: Visitor; poller: ClusterPoller; snapshot: Snapshot },
   invocation: Invocation,
 ): Promise<void> {
   const { output, terminal: { clock, signal } } = invocation;
   const seen = new Set<string>();
   unseen(snapshot.warnings, seen);
-  for (let alert = gapIn(snapshot);;) {
-    await sleep(clock, survey.intervalMs, signal);
+  for (let caveat = gapIn(snapshot);;) {
+    await sleep(clock, poller.intervalMs, signal);
     const before = snapshot;
-    const alertBefore = alert;
-    snapshot = await survey.complete();
+    const caveatBefore = caveat;
+    snapshot = await poller.complete();
     const fresh = unseen(snapshot.warnings, seen);
     await print(fresh, invocation);
     const missed = totalOf(snapshot) - totalOf(before) - fresh.length;
     if (missed > 0) output.note(missing(missed, "line"));
-    alert = visitor.failure()?.message ?? gapIn(snapshot);
-    if (alert !== alertBefore) output.note(alert);
+    caveat = visitor.failure()?.message ?? gapIn(snapshot);
+    if (caveat !== caveatBefore) output.note(caveat);
   }
 }
 

@@ -27,8 +27,8 @@ const DEATH_MS = 300_000;
 
 const COLUMNS: readonly Column<NodeRow>[] = [
   ...NODE_COLUMNS,
-  alarm("RESTARTS", 4, ({ findings }) => findings?.metrics?.restarts, "warn"),
-  alarm("DEAD LETTERS", 7, ({ findings }) => findings?.metrics?.deadLetters, "warn"),
+  alarm("RESTARTS", 4, ({ report }) => report?.metrics?.restarts, "warn"),
+  alarm("DEAD LETTERS", 7, ({ report }) => report?.metrics?.deadLetters, "warn"),
 ];
 
 const LABELS: Column<NodeRow> = {
@@ -59,26 +59,33 @@ export const status: Command = {
     const expected = args.integer("expect", 0);
     await using visitor = await visit();
     const query = expected > 0 ? {} : ALERT_QUERY;
-    const survey = new ClusterPoller(visitor.system, { query, timeoutMs, signal });
-    let snapshot = await survey.complete();
+    const poller = new ClusterPoller(visitor.system, { query, timeoutMs, signal });
+    let snapshot = await poller.complete();
     if (expected === 0) {
       // Rates need a second round. A node that has not answered would double the wait.
       await sleep(clock, MEASURE_MS, signal);
-      snapshot = await survey.complete("answering");
+      snapshot = await poller.complete("answering");
     }
     const { nodes, deaths, blocks } = snapshot;
     const now = clock.wallTime();
-    const troubles = [...heldWork(snapshot, now), ...alertsIn(snapshot, now)];
+    const alerts = [...heldWork(snapshot, now), ...alertsIn(snapshot, now)];
     const problems = problemsOf(snapshot, expected, now);
     const isHealthy = problems.length === 0;
-    const json = { isHealthy, problems, nodes: nodes.map(nodeJson), troubles, deaths, blocks };
+    const json = {
+      isHealthy,
+      problems,
+      nodes: nodes.map(nodeJson),
+      troubles: alerts,
+      deaths,
+      blocks,
+    };
     const columns = nodes.some(({ labels }) => labels) ? [...COLUMNS, LABELS] : COLUMNS;
     await output.result(json, (width) => [
       cut(headline(snapshot), width),
       [],
       ...table(columns, nodes, width),
-      ...isHealthy && troubles.length === 0 ? [] : [[]],
-      ...attentionLines(troubles),
+      ...isHealthy && alerts.length === 0 ? [] : [[]],
+      ...attentionLines(alerts),
       ...problems.flatMap((text) => wrap(text, Math.min(width, text.length))).map((
         line,
       ) => [toned("bad", line)]),
@@ -90,8 +97,8 @@ export const status: Command = {
 };
 
 /** A node as programs get it. */
-export function nodeJson({ findings, ...node }: NodeRow): object {
-  return { ...node, ...findings?.metrics, ...findings?.process, actors: findings?.matched };
+export function nodeJson({ report, ...node }: NodeRow): object {
+  return { ...node, ...report?.metrics, ...report?.process, actors: report?.matched };
 }
 
 /**

@@ -7,7 +7,7 @@
 
 import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import { entityClasses } from "../../operations/queries/entity_queries.ts";
-import { troubleOfHold, UNFINISHED_RESTORE } from "../../operations/queries/holds.ts";
+import { alertOfHold, UNFINISHED_RESTORE } from "../../operations/queries/holds.ts";
 import { counted, sum } from "../../operations/queries/number_formats.ts";
 import { allNames } from "../../operations/queries/queue_queries.ts";
 import { RUN_STATES, type RunTally, tallyRuns } from "../../operations/queries/run_lists.ts";
@@ -53,14 +53,14 @@ export async function storedStatus(invocation: Invocation): Promise<void> {
     .complete();
   const { queues } = snapshot;
   const held = await heldIn(visitor, clock.wallTime());
-  const troubles = [...held, ...failedJobs(snapshot), ...workflows.flatMap(troublesOf)];
+  const alerts = [...held, ...failedJobs(snapshot), ...workflows.flatMap(alertsOfWorkflow)];
   const backend = stored?.storage.backend;
   const keys = sum(entities, ({ keys }) => keys);
-  await output.result({ backend, entities, workflows, queues, troubles }, (width) => [
+  await output.result({ backend, entities, workflows, queues, troubles: alerts }, (width) => [
     [`Stored in ${backend}, no node was asked. Entities: ${counted(keys, "key")}.`],
     ...workflows.length > 0 ? [[], ...table(WORKFLOW_COLUMNS, workflows, width)] : [],
     ...queues.length > 0 ? [[], ...queueTable(queues, width)] : [],
-    ...troubles.length > 0 ? [[], ...attentionLines(troubles)] : [],
+    ...alerts.length > 0 ? [[], ...attentionLines(alerts)] : [],
   ]);
   output.note(hashedQueuesNote(visitor));
 }
@@ -77,10 +77,10 @@ export async function storedHolds({ system, stored }: CommandVisitor): Promise<H
 async function heldIn(visitor: CommandVisitor, now: number): Promise<Alert[]> {
   const { holds, restore } = await storedHolds(visitor);
   if (restore !== undefined) return [UNFINISHED_RESTORE];
-  return holds.map((hold) => troubleOfHold(hold, now));
+  return holds.map((hold) => alertOfHold(hold, now));
 }
 
-function troublesOf({ name, counts: { failed }, paused }: WorkflowRow): Alert[] {
+function alertsOfWorkflow({ name, counts: { failed }, paused }: WorkflowRow): Alert[] {
   const kinds = [
     { title: "Failed runs", kind: "failed", runs: failed },
     { title: "Paused runs", kind: "paused", runs: paused },

@@ -17,7 +17,9 @@ import { topScreen } from "../text/top_screen.ts";
 import type { Visitor } from "../../actors/system/visitor.ts";
 import { nodeJson } from "./status.ts";
 
-/** How often the screen looks for changes of the members, and the shortest time to measure rates. */
+/**
+ * How often the screen looks for changes of the members, and the shortest time to measure rates.
+ */
 const FRAME_MS = 1_000;
 
 export const top: Command = {
@@ -60,18 +62,18 @@ export const top: Command = {
 
 async function redraw(visitor: Visitor, sort: ActorSort, invocation: Invocation): Promise<void> {
   const { terminal, output } = invocation;
-  let survey = surveyOf(visitor, sort, invocation);
+  let poller = pollerOf(visitor, sort, invocation);
   await using screen = new Screen(terminal, output);
   for (
     let key: string | undefined;
     key !== "q";
-    key = await screen.nextInput(Math.min(FRAME_MS, survey.intervalMs))
+    key = await screen.nextInput(Math.min(FRAME_MS, poller.intervalMs))
   ) {
     if (key === "s") {
       sort = ACTOR_SORTS[ACTOR_SORTS.indexOf(sort) + 1] ?? "load";
-      survey = surveyOf(visitor, sort, invocation);
+      poller = pollerOf(visitor, sort, invocation);
     }
-    const snapshot = await survey.latest(key === "r" ? 0 : undefined);
+    const snapshot = await poller.latest(key === "r" ? 0 : undefined);
     const alert = alertOf(visitor, snapshot);
     const now = terminal.clock.wallTime();
     await screen.draw((size) => topScreen({ snapshot, sort, alert, now }, size));
@@ -80,22 +82,22 @@ async function redraw(visitor: Visitor, sort: ActorSort, invocation: Invocation)
 
 async function sample(visitor: Visitor, sort: ActorSort, invocation: Invocation): Promise<void> {
   const { args, output, terminal: { clock, signal } } = invocation;
-  const survey = surveyOf(visitor, sort, invocation);
-  await survey.complete(); // the nodes start to measure
+  const poller = pollerOf(visitor, sort, invocation);
+  await poller.complete(); // the nodes start to measure
   for (let taken = 0; taken < args.integer("count", Infinity); taken++) {
     await sleep(
       clock,
-      taken === 0 ? args.durationMs("interval", FRAME_MS) : survey.intervalMs,
+      taken === 0 ? args.durationMs("interval", FRAME_MS) : poller.intervalMs,
       signal,
     );
-    const snapshot = await survey.complete();
+    const snapshot = await poller.complete();
     const { totals, actors, queues, deaths, blocks } = snapshot;
     const now = clock.wallTime();
     const alert = alertOf(visitor, snapshot);
     const nodes = snapshot.nodes.map((node) => ({
       ...nodeJson(node),
-      ...node.findings?.total,
-      cpu: node.findings?.cpu,
+      ...node.report?.total,
+      cpu: node.report?.cpu,
     }));
     await output.result(
       { at: now, alert, totals, nodes, actors, queues, deaths, blocks },
@@ -104,12 +106,13 @@ async function sample(visitor: Visitor, sort: ActorSort, invocation: Invocation)
   }
 }
 
+/** Says why the figures cannot be trusted, if so. `--json` prints this text as `alert`. */
 function alertOf(visitor: Visitor, snapshot: Snapshot): string | undefined {
   const gaps = [gapIn(snapshot) ?? runningGap(snapshot), omittedIn(snapshot, ["queues", "groups"])];
   return visitor.failure()?.message ?? (gaps.filter(Boolean).join(" ") || undefined);
 }
 
-function surveyOf(
+function pollerOf(
   { system }: Visitor,
   sort: ActorSort,
   { args, words: [match = ""], terminal, timeoutMs }: Invocation,

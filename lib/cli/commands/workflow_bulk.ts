@@ -59,7 +59,9 @@ export function filterOf({ args, terminal: { clock, signal } }: Invocation): Bul
   return { state, prefix: args.text("prefix"), paused, endedBefore, signal };
 }
 
-/** @throws {CommandError} The flags may select other runs than were meant, or nobody can confirm. */
+/**
+ * @throws {CommandError} The flags may select other runs than were meant, or nobody can confirm.
+ */
 export function bulkRequest(verb: Verb, invocation: Invocation): BulkRequest {
   const { args, terminal } = invocation;
   const misused = (why: string) => new CommandError("usage", `Cannot use --${verb}: ${why}`);
@@ -133,7 +135,9 @@ async function confirm(bulk: Bulk, rows: readonly RunRow[]): Promise<void> {
   throw new CommandError("failed", `Cannot ${verb} ${runs}: it was not confirmed`);
 }
 
-/** Ctrl+C lets the calls in flight finish, since a delete may have only cancelled its run so far. */
+/**
+ * Ctrl+C lets the calls in flight finish, since a delete may have only cancelled its run so far.
+ */
 async function changeAll(bulk: Bulk, rows: readonly RunRow[], tally: Tally): Promise<void> {
   const { system, name, verb, filter, args, output, timeoutMs, terminal: { signal } } = bulk;
   const change = { workflow: name, verb, filter, force: args.has("force"), timeoutMs };

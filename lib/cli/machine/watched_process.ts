@@ -30,7 +30,9 @@ export function isWatched(): boolean {
   return systemEnvironment.get(WATCHER) === String(process.ppid);
 }
 
-/** Calls `stop` when the watcher closes this process's input, which also happens if it is killed. */
+/**
+ * Calls `stop` when the watcher closes this process's input, which also happens if it is killed.
+ */
 export function onWatcherRequest(stop: () => void): void {
   if (isWatched()) process.stdin.on("end", stop).resume();
 }

@@ -13,12 +13,12 @@ import type { Alert } from "../../operations/queries/alerts.ts";
 import type { WarningReport } from "../../actors/system/node_report.ts";
 import { type Line, toned } from "./style.ts";
 
-/** The most problems of one kind that are shown, so that the others stay on the screen. */
+/** The most alerts of one kind that are shown, so that the others stay on the screen. */
 const SHOWN_OF_A_KIND = 5;
 
-/** What needs attention: the worst of each kind, and the number of the others. */
-export function attentionLines(troubles: readonly Alert[]): Line[] {
-  return [...Map.groupBy(troubles, ({ title }) => title)].flatMap(([title, all]) => {
+/** Formats alerts: the worst of each kind, and the number of the others. */
+export function attentionLines(alerts: readonly Alert[]): Line[] {
+  return [...Map.groupBy(alerts, ({ title }) => title)].flatMap(([title, all]) => {
     const lines = all.slice(0, SHOWN_OF_A_KIND).flatMap(({ tone, subject, addr, text }): Line[] => [
       [toned(tone, `${title}: `), toned("bold", subject), addr === undefined ? "" : ` on ${addr}`],
       [`  ${text}`],
@@ -31,7 +31,7 @@ export function attentionLines(troubles: readonly Alert[]): Line[] {
 }
 
 /** One line for each node that died within a day, then one for each cause of blocks. */
-export function troubleLines({ deaths, blocks }: Snapshot, now: number): Line[] {
+export function deathAndBlockLines({ deaths, blocks }: Snapshot, now: number): Line[] {
   return [
     ...deaths.map(({ at, addr, lost }) => [
       toned("bad", `${addr} died ${ago(at, now)}`),

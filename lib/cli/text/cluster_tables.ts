@@ -27,25 +27,25 @@ export const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   { title: "NODE", rank: 0, cell: ({ addr }) => addr },
   { title: "STATE", rank: 0, cell: ({ state }) => toned(STATE_TONES[state], state) },
   { title: "ID", rank: 5, cell: ({ nodeId }) => toned("dim", shortId(nodeId)) },
-  { title: "RUNTIME", rank: 6, cell: ({ findings }) => findings?.process?.runtime ?? "–" },
-  figure("UP", 4, ({ findings }) => findings?.metrics?.uptimeMs, age),
-  figure("ACTORS", 1, ({ findings }) => findings?.matched),
-  figure("MEMORY", 3, ({ findings }) => findings?.process?.residentBytes, bytes),
+  { title: "RUNTIME", rank: 6, cell: ({ report }) => report?.process?.runtime ?? "–" },
+  figure("UP", 4, ({ report }) => report?.metrics?.uptimeMs, age),
+  figure("ACTORS", 1, ({ report }) => report?.matched),
+  figure("MEMORY", 3, ({ report }) => report?.process?.residentBytes, bytes),
   {
     title: "LOOP",
     rank: 1,
     isNumber: true,
-    cell: ({ findings }) => {
-      const delayMs = findings?.process?.loopDelayMs;
+    cell: ({ report }) => {
+      const delayMs = report?.process?.loopDelayMs;
       return toned(delayTone(delayMs) ?? "dim", duration(delayMs && Math.round(delayMs)));
     },
   },
 ];
 
 export const NODE_RATES: readonly Column<NodeRow>[] = [
-  figure("CPU", 2, ({ findings }) => findings?.cpu, percent),
-  figure("CALLS/S", 1, ({ findings }) => findings?.total?.callsPerSecond),
-  alarm("ERRORS/S", 2, ({ findings }) => findings?.total?.errorsPerSecond, "bad"),
+  figure("CPU", 2, ({ report }) => report?.cpu, percent),
+  figure("CALLS/S", 1, ({ report }) => report?.total?.callsPerSecond),
+  alarm("ERRORS/S", 2, ({ report }) => report?.total?.errorsPerSecond, "bad"),
 ];
 
 export const ACTOR_COLUMNS: readonly Column<ActorRow>[] = [

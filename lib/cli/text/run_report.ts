@@ -52,7 +52,7 @@ export interface ReportOptions {
   readonly held?: string | undefined;
 }
 
-/** Errors and the inputs of open approvals are never cut. */
+/** The lines of a run's report. Errors and the inputs of open approvals are never cut. */
 export function runReport(status: InspectedRun, options: ReportOptions): Line[] {
   const { paused, steps, stepCount, round, error, endedAt } = status;
   const { tree, now } = options;
@@ -76,7 +76,7 @@ export function runReport(status: InspectedRun, options: ReportOptions): Line[] 
     ...error === undefined ? [] : [errorLine(error)],
     ...paused === undefined ? [] : [[toned("bad", pauseText(paused, now))]],
     ...remarks.flatMap((remark) => remark ? [[toned("warn", remark)]] : []),
-    ...textsOfRun(status).flatMap((passage) => passageLines(passage, options)),
+    ...textsOfRun(status).flatMap((text) => textLines(text, options)),
     ...total === undefined ? [] : [[`Tokens: ${total}`]],
     ...spenders.length === 0 ? [] : [[`Most tokens: ${spenders.join(", ")}`]],
     ...steps.length === 0 ? [] : [[], ...stepLines(status, options)],
@@ -110,7 +110,7 @@ function stepLines(status: InspectedRun, options: ReportOptions): Line[] {
   });
   const [titles = [], ...rows] = table(columns, cells, width);
   const isNew = ({ kind, value }: RunText) => kind !== "stack" || value !== status.stack;
-  const passages = textsOfSteps(status).map((all) => all.filter(isNew));
+  const texts = textsOfSteps(status).map((all) => all.filter(isNew));
   const lines = status.steps.flatMap((step, at): Line[] => {
     const branch = branchAt(tree, step.step);
     const outlook = outlookOf(status, step, now);
@@ -118,7 +118,7 @@ function stepLines(status: InspectedRun, options: ReportOptions): Line[] {
       ...step.model ? [[`Model: ${step.model}`]] : [],
       ...step.tokens ? [[`Tokens: ${tokensText(step.tokens)}`]] : [],
       ...failuresOf(step).map(errorLine),
-      ...passages[at]?.flatMap((passage) => passageLines(passage, options)) ?? [],
+      ...texts[at]?.flatMap((text) => textLines(text, options)) ?? [],
       ...branch ? descendantLines(branch, now) : [],
       ...outlook ? [[toned("warn", outlook)]] : [],
     ];
@@ -132,13 +132,13 @@ function errorLine(message: string): Line {
 }
 
 /** A bar marks the further lines of a text, so that none can pass for a line of the report. */
-function passageLines(passage: RunText, options: ReportOptions): Line[] {
-  const tone = passage.kind === "data" || passage.kind === "reasoning" ? "dim" : undefined;
-  const lines = textOf(passage, options).replaceAll("\t", INDENT).split(/\r?\n/);
+function textLines(text: RunText, options: ReportOptions): Line[] {
+  const tone = text.kind === "data" || text.kind === "reasoning" ? "dim" : undefined;
+  const lines = textOf(text, options).replaceAll("\t", INDENT).split(/\r?\n/);
   return lines.map((
     line,
     at,
-  ) => [at === 0 ? `${passage.title}: ` : toned("dim", "│ "), toned(tone, line)]);
+  ) => [at === 0 ? `${text.title}: ` : toned("dim", "│ "), toned(tone, line)]);
 }
 
 function textOf({ kind, title, value, unreadBytes }: RunText, options: ReportOptions): string {

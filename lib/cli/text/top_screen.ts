@@ -15,7 +15,7 @@ import {
 } from "./cluster_tables.ts";
 import { cut, type Line, toned } from "./style.ts";
 import { table } from "./table.ts";
-import { errorLines, troubleLines } from "./alert_lines.ts";
+import { deathAndBlockLines, errorLines } from "./alert_lines.ts";
 
 /** What a frame shows. */
 export interface TopState {
@@ -38,12 +38,12 @@ export function topScreen(
     `${count(errorsPerSecond)} errors/s`,
   );
   const failing = actors.filter(({ errorsPerSecond }) => errorsPerSecond);
-  const troubles = [...troubleLines(snapshot, now), ...errorLines(failing, now)];
+  const problems = [...deathAndBlockLines(snapshot, now), ...errorLines(failing, now)];
   const above = [
     [...headline(snapshot), ` · ${count(callsPerSecond)} calls/s · `, errors],
     [toned("warn", alert ?? "")],
     ...section(table([...NODE_COLUMNS, ...NODE_RATES], unhealthyFirst(nodes), columns), rows / 3),
-    ...troubles.length === 0 ? [] : shortened(troubles, Math.max(1, rows / 8)),
+    ...problems.length === 0 ? [] : shortened(problems, Math.max(1, rows / 8)),
     ...section(queueTable(failingFirst(queues, ({ groups }) => groups), columns), rows / 6),
   ];
   const listed = actors.slice(0, Math.max(1, rows - above.length - 3));

@@ -90,8 +90,8 @@ export function button(text: string, command: SteeringCommand, question?: string
     data-question="${question}" class="${question !== undefined && "danger"}">${text}</button>`;
 }
 
-export function link(place: Partial<ViewLocation>, text: Part): Html {
-  return markup`<a href="${linkTo(place)}">${text}</a>`;
+export function link(location: Partial<ViewLocation>, text: Part): Html {
+  return markup`<a href="${linkTo(location)}">${text}</a>`;
 }
 
 /** A time that the page's script formats in the viewer's time zone. */
@@ -99,8 +99,14 @@ export function time(at: number): Html {
   return markup`<time data-at="${at}"></time>`;
 }
 
-/** An input that changes one field of the place while the viewer types. */
-export function search(place: ViewLocation, field: "name" | "key" | "prefix", label: string): Html {
-  return markup`<input type="search" name="${field}" value="${place[field]}" placeholder="${label}"
+/** An input that changes one field of the location while the viewer types. */
+export function search(
+  location: ViewLocation,
+  field: "name" | "key" | "prefix",
+  label: string,
+): Html {
+  return markup`<input type="search" name="${field}" value="${
+    location[field]
+  }" placeholder="${label}"
     aria-label="${label}" autocomplete="off" autocapitalize="off" spellcheck="false">`;
 }

@@ -14,8 +14,8 @@ import { type Html, markup } from "./html.ts";
 import { link, toned } from "./parts.ts";
 
 export function frame(scene: Scene, content: Html): Html {
-  const { place, snapshot, survey, failure } = scene;
-  const current = place.view === "actor" ? "actors" : place.view;
+  const { location, snapshot, poller, failure } = scene;
+  const current = location.view === "actor" ? "actors" : location.view;
   const { failedJobs } = snapshot.totals;
   const tabs = TABS.map((view) => {
     const badge = view === "queues" && failedJobs > 0 && toned("badge bad", count(failedJobs));
@@ -39,7 +39,7 @@ export function frame(scene: Scene, content: Html): Html {
     <div>${holdBanner(scene)}</div>
     <p class="alert ${failure === undefined ? "warn" : "bad"}">${failure ?? gapIn(snapshot)}</p>
     <main>${content}</main>
-    <footer>Figures are updated every ${Math.ceil(survey.intervalMs / 1_000)} s.
+    <footer>Figures are updated every ${Math.ceil(poller.intervalMs / 1_000)} s.
       <button data-action="refresh">Refresh</button>
     </footer>`;
 }

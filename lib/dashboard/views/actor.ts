@@ -21,7 +21,7 @@ import { runningTable } from "./calls.ts";
 const MAX_STEPS = 40;
 
 export const actor: View = {
-  survey: ({ name }) => ({
+  pollerOptions: ({ name }) => ({
     query: {
       actors: 100,
       match: name,
@@ -33,7 +33,7 @@ export const actor: View = {
     },
   }),
   render(scene) {
-    const { place: { name }, snapshot } = scene;
+    const { location: { name }, snapshot } = scene;
     const instances = snapshot.actors.filter((one) =>
       labelOf(one) === name || one.actorId === name
     );
@@ -97,7 +97,7 @@ function lastError({ at, method = "receive", text, addr }: Located<ErrorReport>)
 }
 
 function callForm(
-  { place: { name }, snapshot, canCall }: Scene,
+  { location: { name }, snapshot, canCall }: Scene,
   instances: readonly ActorRow[],
 ): Html {
   if (!canCall) {

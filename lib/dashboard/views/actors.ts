@@ -21,35 +21,35 @@ import type { ViewLocation } from "../view_location.ts";
 import type { View } from "../view.ts";
 
 export const actors: View = {
-  survey: ({ name, node, sort = "load" }) => ({
+  pollerOptions: ({ name, node, sort = "load" }) => ({
     query: { actors: 50, match: name, sort },
     nodeId: node || undefined,
   }),
-  render({ place, snapshot }) {
-    const node = snapshot.nodes.find(({ nodeId }) => nodeId === place.node);
-    const matched = place.node ? node?.findings?.matched ?? 0 : snapshot.totals.actors;
+  render({ location, snapshot }) {
+    const node = snapshot.nodes.find(({ nodeId }) => nodeId === location.node);
+    const matched = location.node ? node?.report?.matched ?? 0 : snapshot.totals.actors;
     const shown = snapshot.actors.length;
     const title = [
-      place.node ? `Actors on ${node?.addr ?? shortId(place.node)}` : "Actors",
+      location.node ? `Actors on ${node?.addr ?? shortId(location.node)}` : "Actors",
       toned("badge dim", shown < matched ? `first ${shown} of ${count(matched)}` : shown),
     ];
     const list = table(
-      actorColumns(place),
+      actorColumns(location),
       snapshot.actors,
-      place.name ? "No actor matches." : "No actors.",
+      location.name ? "No actor matches." : "No actors.",
     );
     return card(title, list, [
-      place.node && link({ ...place, node: "" }, "All nodes"),
-      search(place, "name", "Search by name, key, class, pool or id"),
+      location.node && link({ ...location, node: "" }, "All nodes"),
+      search(location, "name", "Search by name, key, class, pool or id"),
     ]);
   },
 };
 
-/** @param place If it is given, the titles are links that sort. */
-export function actorColumns(place?: ViewLocation): readonly Column<ActorRow>[] {
+/** @param location If it is given, the titles are links that sort. */
+export function actorColumns(location?: ViewLocation): readonly Column<ActorRow>[] {
   const title = (text: string, sort: ActorSort) =>
-    place
-      ? link({ ...place, sort }, place.sort === sort ? toned("accent", `${text} ↓`) : text)
+    location
+      ? link({ ...location, sort }, location.sort === sort ? toned("accent", `${text} ↓`) : text)
       : text;
   return [
     {

@@ -13,22 +13,22 @@ import { card, link, note, toned } from "../page/parts.ts";
 import { linkTo, locationOfRun, type ViewLocation } from "../view_location.ts";
 import type { Scene } from "../view.ts";
 
-/** The most problems of one kind that are shown, so that the others stay on the screen. */
+/** The most alerts of one kind that are shown, so that the others stay on the screen. */
 const SHOWN_OF_A_KIND = 2;
 
-/** The list of problems, or `false` if there are none and everything was checked. */
-export function attention({ snapshot, system, place }: Scene): Part {
-  const troubles = alertsIn(snapshot, hostOf(system).clock.wallTime());
+/** The list of alerts, or `false` if there are none and everything was checked. */
+export function attention({ snapshot, system, location }: Scene): Part {
+  const alerts = alertsIn(snapshot, hostOf(system).clock.wallTime());
   const unchecked = uncheckedIn(snapshot);
-  if (troubles.length === 0 && unchecked === undefined) return false;
-  const shown = [...Map.groupBy(troubles, ({ title }) => title).values()]
-    .flatMap((all) => place.state === "all" ? all : all.slice(0, SHOWN_OF_A_KIND));
+  if (alerts.length === 0 && unchecked === undefined) return false;
+  const shown = [...Map.groupBy(alerts, ({ title }) => title).values()]
+    .flatMap((all) => location.state === "all" ? all : all.slice(0, SHOWN_OF_A_KIND));
   const rows = shown.map(({ title, tone, subject, text, addr, lead }) =>
-    markup`<a class="trouble" href="${linkTo(locationOf(lead))}">
+    markup`<a class="trouble" href="${linkTo(locationOfLead(lead))}">
       <span>${toned(`pill ${tone}`, title)}</span><b>${subject}</b>
       <span class="prose">${text}</span><span class="dim">${addr}</span></a>`
   );
-  const rest = troubles.length - shown.length;
+  const rest = alerts.length - shown.length;
   return card("Needs attention", [
     rows,
     note(rest > 0 && link({ view: "overview", state: "all" }, `Show ${count(rest)} more`)),
@@ -36,7 +36,7 @@ export function attention({ snapshot, system, place }: Scene): Part {
   ]);
 }
 
-function locationOf(lead: Alert["lead"]): Partial<ViewLocation> {
+function locationOfLead(lead: Alert["lead"]): Partial<ViewLocation> {
   if (lead.kind === "log") return { view: "log" };
   if (lead.kind === "jobs") return { view: "queues", name: lead.queue, key: lead.group };
   if (lead.kind === "limited") return { view: "workflows", name: lead.workflow, state: "running" };

@@ -18,36 +18,38 @@ import type { Scene, View } from "../view.ts";
 type Running = Snapshot["running"][number];
 
 export const calls: View = {
-  survey: ({ name, state }) => ({ query: { running: 100, match: name, folded: state !== "all" } }),
+  pollerOptions: ({ name, state }) => ({
+    query: { running: 100, match: name, folded: state !== "all" },
+  }),
   render(scene) {
-    const { place, snapshot } = scene;
+    const { location, snapshot } = scene;
     const { running, runningCount } = snapshot;
-    const isFolded = place.state !== "all";
+    const isFolded = location.state !== "all";
     const rest = runningCount > running.length &&
       `These are the oldest ${running.length} of ${count(runningCount)}. Search for the others.`;
     const gap = runningGap(snapshot);
-    const none = place.name ? "Nothing that runs matches." : "Nothing is running.";
+    const none = location.name ? "Nothing that runs matches." : "Nothing is running.";
     return card("Running now, the oldest first", [
       runningTable(scene, running, gap || gapIn(snapshot) ? "Nothing is listed." : none),
       note(rest),
       note(gap),
     ], [
       link(
-        { ...place, state: isFolded ? "all" : "" },
+        { ...location, state: isFolded ? "all" : "" },
         isFolded ? "Show each one" : "Group by method",
       ),
-      search(place, "name", "Search by actor, run or queue"),
+      search(location, "name", "Search by actor, run or queue"),
     ]);
   },
 };
 
 export function runningTable(
-  { place, canSteer }: Scene,
+  { location, canSteer }: Scene,
   rows: readonly Running[],
   none: string,
 ): Part {
   const columns: Column<Running>[] = [
-    { title: "Actor and method", kind: "prose", cell: (one) => subject(one, place) },
+    { title: "Actor and method", kind: "prose", cell: (one) => subject(one, location) },
     { title: "Kind", kind: "minor", cell: ({ kind }) => kind },
     {
       title: "Age",
@@ -68,13 +70,13 @@ export function runningTable(
     columns.push({
       title: "",
       kind: "number",
-      cell: (one) => cancelButton(one, place),
+      cell: (one) => cancelButton(one, location),
     });
   }
   return table(columns, rows, none, ({ id }) => `running ${id}`);
 }
 
-function subject(one: Running, place: ViewLocation): Part {
+function subject(one: Running, location: ViewLocation): Part {
   const { kind, actor, method, alike, detail, isCancelled, waitsFor, caller, user, addr } = one;
   const hidden = [
     `${kind} on ${addr}`,
@@ -83,9 +85,9 @@ function subject(one: Running, place: ViewLocation): Part {
     user && `user ${user}`,
   ];
   return [
-    link(homeOf(one), runnerName(actor)),
+    link(locationOfRunner(one), runnerName(actor)),
     `.${method}`,
-    alike > 1 && place.state !== "all" &&
+    alike > 1 && location.state !== "all" &&
     link({ view: "calls", name: actor, state: "all" }, toned("badge", `oldest of ${count(alike)}`)),
     isCancelled &&
     toned(`badge ${one.ageMs < LONG_MS ? "dim" : "bad"}`, "cancelled, still running"),
@@ -96,16 +98,16 @@ function subject(one: Running, place: ViewLocation): Part {
 }
 
 /** The view of a running call's actor, queue or run. */
-function homeOf({ kind, actor }: Running): Partial<ViewLocation> {
+function locationOfRunner({ kind, actor }: Running): Partial<ViewLocation> {
   if (kind === "job") return { view: "queues", name: actor.slice("queue ".length) };
   return locationOfRun(actor) ?? { view: "actor", name: actor };
 }
 
 function cancelButton(
   { id, kind, actor, method, alike, isCancelled }: Running,
-  place: ViewLocation,
+  location: ViewLocation,
 ): Part {
-  const isFolded = alike > 1 && place.state !== "all";
+  const isFolded = alike > 1 && location.state !== "all";
   const which = isFolded ? `the oldest of the ${counted(alike, kind)}` : `this ${kind}`;
   const question = `Cancel ${which} of ${runnerName(actor)}.${method}?`;
   return !isCancelled && button("Cancel", { kind: "cancel", id }, question);

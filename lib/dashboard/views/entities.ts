@@ -60,23 +60,23 @@ const TIMER_COLUMNS: readonly Column<InspectedEntity["timers"][number]>[] = [
 ];
 
 export const entities: View = {
-  survey: () => ({ minIntervalMs: 10_000 }), // each node counts the keys in its storage
+  pollerOptions: () => ({ minIntervalMs: 10_000 }), // each node counts the keys in its storage
   async render(scene) {
-    const { system, place, timeoutMs } = scene;
-    if (place.items) return await storedCards(scene, place.name);
+    const { system, location, timeoutMs } = scene;
+    if (location.items) return await storedCards(scene, location.name);
     const unreadable: Error[] = [];
     const classes = await entityClasses(system, { timeoutMs, unreadable });
     const none = unreadable.length > 0 ? "" : "No node hosts entities.";
     const errors = unreadable.map(({ message }) => note(message));
     const list = card("Entities", [table(CLASS_COLUMNS, classes, none), errors]);
-    const chosen = place.name ? classes.find((one) => one.name === place.name) : classes[0];
+    const chosen = location.name ? classes.find((one) => one.name === location.name) : classes[0];
     if (chosen === undefined) return list;
     const details = await Promise.all([
       keyCard(scene, chosen),
-      !place.key && chosen.asleep > 0 && storedKeyCard(scene, chosen),
-      place.key &&
+      !location.key && chosen.asleep > 0 && storedKeyCard(scene, chosen),
+      location.key &&
       storedCards(scene, chosen.name).catch((error) =>
-        card(place.key, empty(asError(error).message))
+        card(location.key, empty(asError(error).message))
       ),
     ]);
     return markup`${list}${details}`;
@@ -84,14 +84,14 @@ export const entities: View = {
 };
 
 async function keyCard(
-  { system, place, timeoutMs }: Scene,
+  { system, location, timeoutMs }: Scene,
   { name, awake }: EntityClass,
 ): Promise<Html> {
   const keys = await awakeKeys(system, name, { timeoutMs });
   const body = keys.length > 0 ? keyLinks(name, keys) : empty("All are asleep.");
   const rest = awake > keys.length &&
     `${keys.length} of ${count(awake)} are shown. The tab Actors searches all that are awake.`;
-  return card(`Awake in ${name}`, [body, note(rest)], search(place, "key", "Look up any key"));
+  return card(`Awake in ${name}`, [body, note(rest)], search(location, "key", "Look up any key"));
 }
 
 async function storedKeyCard(
@@ -114,16 +114,16 @@ function keyLinks(name: string, keys: readonly string[]): Html {
 }
 
 async function storedCards(
-  { system, place, snapshot, timeoutMs }: Scene,
+  { system, location, snapshot, timeoutMs }: Scene,
   name: string,
 ): Promise<Html> {
-  const { key, items, after } = place;
+  const { key, items, after } = location;
   const entity = await storedEntity(system, name, key, { timeoutMs });
   if (entity === undefined) return card(key, empty("Nothing is stored for this key."));
   const paged = items && { name: items, after: after || undefined };
   const collections = await collectionsOf(system, name, entity, { ...paged, timeoutMs });
   collections.sort((one, other) => one.name.localeCompare(other.name)); // each write reorders them
-  const cards = collections.map((one) => collectionCard({ ...place, name }, one));
+  const cards = collections.map((one) => collectionCard({ ...location, name }, one));
   const json = JSON.stringify(plainValue(entity.state), null, 2);
   const body = [
     (entity.state !== undefined || cards.length === 0) && verbatim(json, MAX_STATE_LENGTH),
@@ -137,7 +137,7 @@ async function storedCards(
   return markup`${state}${cards}`;
 }
 
-function collectionCard(place: ViewLocation, collection: ShownCollection): Html {
+function collectionCard(location: ViewLocation, collection: ShownCollection): Html {
   const { name, kind, first, items, next, error } = collection;
   const isList = kind === "list";
   const idOf = ({ key }: Item) => encodeURIComponent(JSON.stringify([name, key]));
@@ -150,9 +150,9 @@ function collectionCard(place: ViewLocation, collection: ShownCollection): Html 
     { title: "Value", kind: "item", cell: (item) => foldedValue(`item-${idOf(item)}`, item.value) },
   ];
   const pages = [
-    place.after && link({ ...place, after: "" }, isList ? "Newest" : "First"),
-    next && link({ ...place, items: name, after: next }, isList ? "Older" : "Next"),
-    next && isList && link({ ...place, items: name, after: `${first + PAGE_ITEMS}` }, "Oldest"),
+    location.after && link({ ...location, after: "" }, isList ? "Newest" : "First"),
+    next && link({ ...location, items: name, after: next }, isList ? "Older" : "Next"),
+    next && isList && link({ ...location, items: name, after: `${first + PAGE_ITEMS}` }, "Oldest"),
   ];
   return card(name, [
     collection.size !== 0 && table(columns, items, error ?? "No more items.", idOf),

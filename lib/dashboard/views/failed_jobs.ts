@@ -25,8 +25,8 @@ const PAGE_JOBS = 20;
 const TIMEOUT_MS = 12_000;
 
 export async function failedJobs(scene: Scene): Promise<Html> {
-  const { snapshot, place, canSteer } = scene;
-  const { name: queue, key: group } = place;
+  const { snapshot, location, canSteer } = scene;
+  const { name: queue, key: group } = location;
   const title = [
     link({ view: "queues" }, "Queues"),
     toned("dim", " / "),
@@ -52,14 +52,14 @@ export async function failedJobs(scene: Scene): Promise<Html> {
 
 /** @param total As the reports have it, which can be late or incomplete. */
 function jobList(scene: Scene, next: readonly DeadJob<unknown>[], total = 0): Part {
-  const { place } = scene;
+  const { location } = scene;
   const jobs = next.slice(0, PAGE_JOBS);
   const last = next.length > PAGE_JOBS ? jobs.at(-1) : undefined;
   const share = total >= next.length
     ? `${jobs.length} of ${count(total)}`
     : counted(jobs.length, "job");
   const after = last && `${last.failedAt}.${last.bucketId}.${last.offset}`;
-  const newest = place.after && link({ ...place, after: "" }, "← Newest");
+  const newest = location.after && link({ ...location, after: "" }, "← Newest");
   if (jobs.length === 0) {
     return empty(newest ? ["No older failed jobs. ", newest] : "No failed jobs.");
   }
@@ -70,21 +70,26 @@ function jobList(scene: Scene, next: readonly DeadJob<unknown>[], total = 0): Pa
     note([
       markup`<span>${share}, the newest first</span>`,
       newest,
-      after && link({ ...place, after }, "Older →"),
+      after && link({ ...location, after }, "Older →"),
     ]),
   ];
 }
 
 /** Reads one job more than a page holds, to find out whether another page follows. */
-async function nextJobs({ system, place }: Scene): Promise<DeadJob<unknown>[]> {
+async function nextJobs({ system, location }: Scene): Promise<DeadJob<unknown>[]> {
   const { clock, ended } = hostOf(system);
   using limit = timeLimit(clock, "list the failed jobs", { timeoutMs: TIMEOUT_MS, signal: ended });
   const { signal } = limit;
   const dead = await untilAborted(
-    system.queue.deadLetters(place.name, { group: place.key }),
+    system.queue.deadLetters(location.name, { group: location.key }),
     signal,
   );
-  return await dead.list({ limit: PAGE_JOBS + 1, order: "newest", after: lastSeen(place), signal });
+  return await dead.list({
+    limit: PAGE_JOBS + 1,
+    order: "newest",
+    after: lastSeen(location),
+    signal,
+  });
 }
 
 function lastSeen({ after, key: group }: ViewLocation): DeadJobPlace | undefined {
@@ -94,7 +99,7 @@ function lastSeen({ after, key: group }: ViewLocation): DeadJobPlace | undefined
     : undefined;
 }
 
-function jobRow({ place: { name: queue }, canSteer }: Scene, job: DeadJob<unknown>): Html {
+function jobRow({ location: { name: queue }, canSteer }: Scene, job: DeadJob<unknown>): Html {
   const { jobId, group, error, attempts, failedAt, bucketId, offset } = job;
   const buttons = canSteer && [
     button("Retry", { kind: "retry", queue, group, jobId }),

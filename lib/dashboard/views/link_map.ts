@@ -51,8 +51,8 @@ export function linkMap(nodes: readonly NodeRow[]): Html {
   });
   const map = markup`<svg class="map ${isCrowded && "crowded"}" aria-label="Members and their links"
     viewBox="${-WIDTH / 2} ${-HEIGHT / 2} ${WIDTH} ${HEIGHT}">${lines(spots)}${dots}</svg>`;
-  const isSample = nodes.some(({ findings }) =>
-    (findings?.links?.length ?? 0) * nodes.length > MAX_LINES
+  const isSample = nodes.some(({ report }) =>
+    (report?.links?.length ?? 0) * nodes.length > MAX_LINES
   );
   return card("Links", map, isSample ? "a sample" : !isCrowded && "numbers are actor counts");
 }
@@ -61,9 +61,9 @@ function hostOf(addr: string): string {
   return addr.replace(/:\d+$/, "");
 }
 
-function labelled({ node: { findings, state }, y }: Spot, label: string): Html {
+function labelled({ node: { report, state }, y }: Spot, label: string): Html {
   return markup`<circle r="19"/>
-    <text>${state === "dead" ? "×" : count(findings?.matched)}</text>
+    <text>${state === "dead" ? "×" : count(report?.matched)}</text>
     <text class="label" y="${y < 0 ? -30 : 31}">${
     label.length > 18 ? `${label.slice(0, 17)}…` : label
   }</text>`;
@@ -71,14 +71,14 @@ function labelled({ node: { findings, state }, y }: Spot, label: string): Html {
 
 function lines(spots: readonly Spot[]): readonly Html[] {
   const answering = new Map(
-    spots.filter(({ node }) => node.findings).map((spot) => [spot.node.nodeId, spot]),
+    spots.filter(({ node }) => node.report).map((spot) => [spot.node.nodeId, spot]),
   );
   const paths = { idle: "", busy: "", congested: "" };
-  for (const [place, from] of spots.entries()) {
-    const links = from.node.findings?.links ?? [];
+  for (const [index, from] of spots.entries()) {
+    const links = from.node.report?.links ?? [];
     const stride = Math.ceil(links.length * spots.length / MAX_LINES);
     links.forEach(({ nodeId, isCongested, pending }, at) => {
-      const to = (isCongested || (at + 7 * place) % stride === 0) && answering.get(nodeId);
+      const to = (isCongested || (at + 7 * index) % stride === 0) && answering.get(nodeId);
       if (!to) return;
       const bend = `${Math.round(0.36 * (from.x + to.x))} ${Math.round(0.36 * (from.y + to.y))}`;
       paths[isCongested ? "congested" : pending > 0 ? "busy" : "idle"] +=

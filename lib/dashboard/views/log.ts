@@ -35,9 +35,9 @@ const LETTER_COLUMNS: readonly Column<Snapshot["deadLetters"][number]>[] = [
 ];
 
 export const log: View = {
-  survey: () => ({}),
+  pollerOptions: () => ({}),
   render({ snapshot: { nodes, deaths, blocks, warnings, hiddenWarnings, deadLetters } }) {
-    const hiddenLetters = sum(nodes, ({ findings }) => findings?.metrics?.deadLetters) -
+    const hiddenLetters = sum(nodes, ({ report }) => report?.metrics?.deadLetters) -
       deadLetters.length;
     const causes = recentBlocks(blocks);
     const cards = [

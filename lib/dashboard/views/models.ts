@@ -55,12 +55,12 @@ const DOWN_COLUMNS: readonly Column<Located<DownServer>>[] = [
 ];
 
 export const models: View = {
-  survey: ({ name }) => ({ query: name === "" ? {} : { service: name.slice(0, 256) } }),
-  render({ snapshot: { nodes }, place }) {
-    const routers = nodes.filter(({ findings }) => findings?.models ?? findings?.downServers);
-    const filter = search(place, "name", "Search models");
+  pollerOptions: ({ name }) => ({ query: name === "" ? {} : { service: name.slice(0, 256) } }),
+  render({ snapshot: { nodes }, location }) {
+    const routers = nodes.filter(({ report }) => report?.models ?? report?.downServers);
+    const filter = search(location, "name", "Search models");
     if (routers.length === 0) {
-      const why = place.name ? "No model matches." : "No router reports a model or a server.";
+      const why = location.name ? "No model matches." : "No router reports a model or a server.";
       return card("Models", empty(why), filter);
     }
     const cards = routers.map((router, at) =>
@@ -71,8 +71,8 @@ export const models: View = {
 };
 
 /** The servers that are down come first, where a long list does not hide them. */
-function tablesOf({ findings }: NodeRow, nodes: readonly NodeRow[]): Part {
-  const { models = [], downServers = [] } = findings ?? {};
+function tablesOf({ report }: NodeRow, nodes: readonly NodeRow[]): Part {
+  const { models = [], downServers = [] } = report ?? {};
   const down = downServers.map((one) => ({ ...one, addr: addressOf(one.nodeId, nodes) }));
   const rows = rowsOf(models, nodes);
   return [

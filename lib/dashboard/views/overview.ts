@@ -44,24 +44,24 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   {
     title: "Runtime",
     kind: "extra",
-    cell: ({ findings }) => toned("dim", findings?.process?.runtime),
+    cell: ({ report }) => toned("dim", report?.process?.runtime),
   },
-  figure("Actors", ({ findings }) => findings?.matched, { kind: "minor" }),
-  figure("Calls/s", ({ findings }) => findings?.total?.callsPerSecond, { kind: "minor" }),
-  figure("CPU", ({ findings }) => findings?.cpu, { format: percent }),
-  figure("Memory", ({ findings }) => findings?.process?.residentBytes, {
+  figure("Actors", ({ report }) => report?.matched, { kind: "minor" }),
+  figure("Calls/s", ({ report }) => report?.total?.callsPerSecond, { kind: "minor" }),
+  figure("CPU", ({ report }) => report?.cpu, { format: percent }),
+  figure("Memory", ({ report }) => report?.process?.residentBytes, {
     format: bytes,
     kind: "minor",
   }),
   {
     title: "Loop delay",
     kind: "number",
-    cell: ({ findings }) => {
-      const delayMs = findings?.process?.loopDelayMs;
+    cell: ({ report }) => {
+      const delayMs = report?.process?.loopDelayMs;
       return toned(delayTone(delayMs) ?? (delayMs ? "" : "dim"), duration(delayMs));
     },
   },
-  figure("Up", ({ findings }) => findings?.metrics?.uptimeMs, { format: age, kind: "minor" }),
+  figure("Up", ({ report }) => report?.metrics?.uptimeMs, { format: age, kind: "minor" }),
 ];
 
 const LABELS: Column<NodeRow> = {
@@ -71,7 +71,7 @@ const LABELS: Column<NodeRow> = {
 };
 
 export const overview: View = {
-  survey: () => ({ query: { ...ALERT_QUERY, links: true } }),
+  pollerOptions: () => ({ query: { ...ALERT_QUERY, links: true } }),
   render(scene) {
     const { nodes, actors, warnings } = scene.snapshot;
     const different = [...Map.groupBy(warnings, ({ message }) => message).values()].flatMap((
@@ -101,9 +101,9 @@ export const overview: View = {
   },
 };
 
-function tiles({ snapshot: { totals, nodes }, survey: { history } }: Scene): readonly Html[] {
+function tiles({ snapshot: { totals, nodes }, poller: { history } }: Scene): readonly Html[] {
   const { callsPerSecond, errorsPerSecond, failedJobs } = totals;
-  const measured = nodes.flatMap(({ findings }) => findings?.total ?? []);
+  const measured = nodes.flatMap(({ report }) => report?.total ?? []);
   const busyMs = sum(measured, (total) => total.callsPerSecond * total.handleMs);
   const shown = (name: keyof Totals) =>
     count(measured.length > 0 || name === "actors" ? totals[name] : undefined);
@@ -130,7 +130,7 @@ function tiles({ snapshot: { totals, nodes }, survey: { history } }: Scene): rea
       "Actors",
       "actors",
       "info",
-      `on ${counted(nodes.filter((node) => node.findings).length, "node")}`,
+      `on ${counted(nodes.filter((node) => node.report).length, "node")}`,
     ),
     tile("Queue lag", "lag", failedJobs > 0 ? "warn" : "info", counted(failedJobs, "failed job")),
   ];

@@ -51,14 +51,14 @@ const TOPIC_COLUMNS: readonly Column<Snapshot["topics"][number]>[] = [
 ];
 
 export const queues: View = {
-  survey: ({ name, key }) =>
+  pollerOptions: ({ name, key }) =>
     name && key
       ? { query: allNames(name), minIntervalMs: 5_000 } // the list reads all dead letters
       : { query: { ...allNames(name), names: MAX_NAMES } },
   render(scene) {
-    const { snapshot, place } = scene;
-    if (place.name && place.key) return failedJobs(scene);
-    const isWanted = ({ name }: { readonly name: string }) => name.includes(place.name); // older nodes do not search
+    const { snapshot, location } = scene;
+    if (location.name && location.key) return failedJobs(scene);
+    const isWanted = ({ name }: { readonly name: string }) => name.includes(location.name); // older nodes do not search
     const rows = groupRows(snapshot.queues.filter(isWanted)).toSorted((
       { group: one },
       { group: other },
@@ -67,7 +67,7 @@ export const queues: View = {
     const cards = [
       card("Queues", list(scene, [...QUEUE_COLUMNS, ...holds], rows, "queue", idOf), [
         toned("minor", "lag: records that a group has not finished"),
-        search(place, "name", "Search queues and topics"),
+        search(location, "name", "Search queues and topics"),
       ]),
       card("Topics", list(scene, TOPIC_COLUMNS, snapshot.topics.filter(isWanted), "topic")),
     ];
@@ -81,14 +81,14 @@ function idOf({ queue, group }: GroupRow): string {
 
 /** A table with a note if the reports were cut. In that case it calls no name missing. */
 function list<Row>(
-  { snapshot, place }: Scene,
+  { snapshot, location }: Scene,
   columns: readonly Column<Row>[],
   rows: readonly Row[],
   noun: "queue" | "topic",
   idOf?: (row: Row) => string,
 ): Part {
   const omitted = omittedIn(snapshot, noun === "queue" ? ["queues", "groups"] : ["topics"]);
-  const none = place.name ? `No ${noun} matches.` : `No ${noun}s.`;
+  const none = location.name ? `No ${noun} matches.` : `No ${noun}s.`;
   const isWhole = omitted === undefined && gapIn(snapshot) === undefined;
   return [table(columns, rows, isWhole ? none : "Nothing is listed.", idOf), note(omitted)];
 }

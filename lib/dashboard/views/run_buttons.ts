@@ -14,9 +14,9 @@ import { button } from "../page/parts.ts";
 import type { SteeringCommand } from "../steering.ts";
 import type { Scene } from "../view.ts";
 
-export function retryButtons({ place }: Scene, { state, paused, forcedRetry }: Outline): Html[] {
+export function retryButtons({ location }: Scene, { state, paused, forcedRetry }: Outline): Html[] {
   if (state !== "failed" && !paused) return [];
-  const run = { workflow: place.name, id: place.key };
+  const run = { workflow: location.name, id: location.key };
   const question = paused
     ? "Continue without the recorded steps that the code does not ask for? A renamed step runs again, and code that throws fails the run."
     : `Retry, and forget the steps that ran after the failure? ${
@@ -32,12 +32,18 @@ export function retryButtons({ place }: Scene, { state, paused, forcedRetry }: O
  * The button that retries a run from a step. It forces the retry only if its confirmation has named
  * the finished steps that would run again.
  */
-export function retryFromButton({ place }: Scene, step: InspectedStep): Part {
+export function retryFromButton({ location }: Scene, step: InspectedStep): Part {
   const { step: from, retryFrom } = step;
   if (retryFrom === undefined) return false;
   const force = retryFrom.count > 0;
   const more = force ? ` That would also run ${retryFrom.text}.` : "";
-  const command = { kind: "retryRun", workflow: place.name, id: place.key, from, force } as const;
+  const command = {
+    kind: "retryRun",
+    workflow: location.name,
+    id: location.key,
+    from,
+    force,
+  } as const;
   return button(
     "Retry from here",
     command,
@@ -48,8 +54,8 @@ export function retryFromButton({ place }: Scene, step: InspectedStep): Part {
 }
 
 /** A forced cancel is offered only when the usual one has not ended the run. */
-export function cancelButtons({ place }: Scene, { cancelledAt, endedAt }: RunStatus): Html[] {
-  const run = { workflow: place.name, id: place.key };
+export function cancelButtons({ location }: Scene, { cancelledAt, endedAt }: RunStatus): Html[] {
+  const run = { workflow: location.name, id: location.key };
   if (endedAt !== undefined) return [];
   if (cancelledAt === undefined) {
     return [button("Cancel", { kind: "cancelRun", ...run, force: false }, "Cancel this run?")];
@@ -60,10 +66,15 @@ export function cancelButtons({ place }: Scene, { cancelledAt, endedAt }: RunSta
 
 /** What answers an open wait. An approval has its buttons only where its whole input is shown. */
 export function stepAction(scene: Scene, status: RunStatus, step: InspectedStep): Part {
-  const { place, canSteer } = scene;
+  const { location, canSteer } = scene;
   if (!canSteer || !isOpenWait(status, step)) return false;
-  const command = { kind: "send", workflow: place.name, id: place.key, event: step.name } as const;
-  const id = `send ${place.name} ${place.key} ${step.step}`;
+  const command = {
+    kind: "send",
+    workflow: location.name,
+    id: location.key,
+    event: step.name,
+  } as const;
+  const id = `send ${location.name} ${location.key} ${step.step}`;
   if (step.names !== undefined) {
     return step.names.map((event) => eventForm(`${id} ${event}`, { ...command, event }, event));
   }

@@ -35,17 +35,20 @@ import type { Scene } from "../view.ts";
 import { cancelButtons, retryButtons, stepAction } from "./run_buttons.ts";
 import { linkToRun, relatives } from "./run_family.ts";
 import { statePill } from "./run_list.ts";
-import { foldedPassages, titled, wholePassages } from "./run_texts.ts";
+import { foldedTexts, titled, wholeTexts } from "./run_texts.ts";
 import { timeline } from "./run_timeline.ts";
 
 const PAGE_STEPS = 100;
 
-/** The `step` of the place that has the run's own values. The id of a real step has a `#`. */
+/**
+ * As a location's `step`, selects the run's own values. It cannot be the id of a real step, which
+ * has a `#`.
+ */
 const OWN_VALUES = "values";
 
 export async function runCard(scene: Scene): Promise<Html> {
-  const { system, place, timeoutMs, canSteer } = scene;
-  const { view, name, key, step } = place;
+  const { system, location, timeoutMs, canSteer } = scene;
+  const { view, name, key, step } = location;
   const slash = toned("dim", " / ");
   const title = [
     link({ view, name }, name),
@@ -67,23 +70,23 @@ export async function runCard(scene: Scene): Promise<Html> {
   return card(title, await overview(scene, run, outline), aside);
 }
 
-/** Shows the last steps, unless `place.after` says how many steps come before the page. */
+/** Shows the last steps, unless `location.after` says how many steps come before the page. */
 async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promise<Part> {
-  const { system, place, timeoutMs } = scene;
+  const { system, location, timeoutMs } = scene;
   const { error, paused, stepCount } = outline;
-  const chosen = Number.parseInt(place.after);
+  const chosen = Number.parseInt(location.after);
   const from = Math.max(0, chosen < stepCount ? chosen : stepCount - PAGE_STEPS);
   const tree = await readTree(system, outline, { timeoutMs });
   const steps = outline.steps.slice(from, from + PAGE_STEPS);
   const shown = { outline: { ...outline, steps: tree.steps }, steps, retries: scene.canSteer };
   const status = await inspectRun(run, shown);
   const now = hostOf(system).clock.wallTime();
-  const own = foldedPassages(textsOfRun(status), locationOfStep(place, OWN_VALUES));
+  const own = foldedTexts(textsOfRun(status), locationOfStep(location, OWN_VALUES));
   const blocked = blockedElsewhere(status, tree).map((one) =>
-    link({ ...place, after: String(tree.steps.indexOf(one)) }, stepLabel(one))
+    link({ ...location, after: String(tree.steps.indexOf(one)) }, stepLabel(one))
   );
-  const held = outline.state === "running" && holdOfRuns(place.name, knownHolds(scene.snapshot));
-  const pages = stepCount > PAGE_STEPS && pageLinks(place, from, stepCount);
+  const held = outline.state === "running" && holdOfRuns(location.name, knownHolds(scene.snapshot));
+  const pages = stepCount > PAGE_STEPS && pageLinks(location, from, stepCount);
   return [
     markup`<div>${[
       error !== undefined && markup`<p class="alert bad">${error}</p>`,
@@ -91,7 +94,7 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
       held && markup`<p class="alert warn">${held}</p>`,
       relatives(status, tree),
     ]}</div>`,
-    markup`<div class="passages">${own}${tokenLines(place, tree)}</div>`,
+    markup`<div class="passages">${own}${tokenLines(location, tree)}</div>`,
     note(blocked.length > 0 && ["Waiting or paused on other pages:", blocked]),
     pages,
     stepCount > 0 ? timeline(status, { scene, tree, now }) : empty("No step has begun."),
@@ -102,25 +105,25 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
 }
 
 async function wholeStep(scene: Scene, run: WorkflowRun, outline: Outline): Promise<Part> {
-  const { place } = scene;
-  if (place.step === OWN_VALUES) {
+  const { location } = scene;
+  if (location.step === OWN_VALUES) {
     const status = await inspectRun(run, { outline, steps: [], whole: ["run"] });
-    return wholePassages(textsOfRun(status), place);
+    return wholeTexts(textsOfRun(status), location);
   }
-  const steps = outline.steps.filter(({ step }) => step === place.step);
+  const steps = outline.steps.filter(({ step }) => step === location.step);
   if (steps.length === 0) return empty("The run has no such step.");
   const status = await inspectRun(run, { outline, steps, whole: ["steps"] });
-  const passages = wholePassages(textsOfSteps(status).flat(), place);
+  const texts = wholeTexts(textsOfSteps(status).flat(), location);
   const actions = status.steps.map((step) => stepAction(scene, status, step));
-  return markup`${passages}<div class="passages">${actions}</div>`;
+  return markup`${texts}<div class="passages">${actions}</div>`;
 }
 
-function tokenLines(place: ViewLocation, tree: RunTree): Part {
+function tokenLines(location: ViewLocation, tree: RunTree): Part {
   const total = totalText(tree);
   const spenders = topSpenders(tree).map((one) => {
     const name = isChild(one)
       ? linkToRun(one, one.step)
-      : link(locationOfStep(place, one.step), one.step);
+      : link(locationOfStep(location, one.step), one.step);
     return markup`<span class="spender">${name} ${count(spentBy(one))}</span>`;
   });
   return [
@@ -129,9 +132,10 @@ function tokenLines(place: ViewLocation, tree: RunTree): Part {
   ];
 }
 
-function pageLinks(place: ViewLocation, from: number, stepCount: number): Part {
+function pageLinks(location: ViewLocation, from: number, stepCount: number): Part {
   const to = Math.min(from + PAGE_STEPS, stepCount);
-  const pageAt = (at: number | "", label: string) => link({ ...place, after: String(at) }, label);
+  const pageAt = (at: number | "", label: string) =>
+    link({ ...location, after: String(at) }, label);
   return note([
     markup`<span>Steps ${from + 1} to ${to} of ${stepCount}</span>`,
     from > 0 && [pageAt(0, "First"), pageAt(Math.max(0, from - PAGE_STEPS), "Earlier")],

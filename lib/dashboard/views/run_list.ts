@@ -31,27 +31,27 @@ const REASON: Column<RunRow> = {
 };
 
 export async function runsCard(
-  { system, place: given, timeoutMs }: Scene,
+  { system, location: given, timeoutMs }: Scene,
   name: string,
 ): Promise<Html> {
-  const place = { ...given, name };
-  const state = RUN_STATES.find((one) => one === place.state);
-  const after = positionIn(place.after);
-  const paused = place.state === "paused" || undefined;
-  const filter = { prefix: place.prefix, state, paused, after, limit: PAGE_ROWS + 1, timeoutMs };
+  const location = { ...given, name };
+  const state = RUN_STATES.find((one) => one === location.state);
+  const after = positionIn(location.after);
+  const paused = location.state === "paused" || undefined;
+  const filter = { prefix: location.prefix, state, paused, after, limit: PAGE_ROWS + 1, timeoutMs };
   const { rows, counts, scanned, isCutShort } = await runOverview(system, name, filter);
   const shown = rows.slice(0, PAGE_ROWS);
   const last = rows.length > PAGE_ROWS ? shown.at(-1) : undefined;
   const pages = [
-    after && link({ ...place, after: "" }, "Newest"),
-    last && link({ ...place, after: `${last.startedAt} ${shownKey(last.id)}` }, "Older"),
+    after && link({ ...location, after: "" }, "Newest"),
+    last && link({ ...location, after: `${last.startedAt} ${shownKey(last.id)}` }, "Older"),
   ];
   const columns = columnsOf(name, hostOf(system).clock.wallTime());
   if (shown.some((row) => row.paused)) columns.splice(2, 0, REASON);
   const flags = paused ? "--paused" : `--state ${state ?? "failed"}`;
   const command = markup`<code>pulsing workflow ${name} ${flags}</code>`;
   const body = [
-    markup`<p class="keys">${stateLinks(place, counts)}</p>`,
+    markup`<p class="keys">${stateLinks(location, counts)}</p>`,
     table(columns, shown, isCutShort ? "None found so far." : "No such runs."),
     (after || last) && markup`<p class="keys pages">${pages}</p>`,
     scanned !== undefined && note([
@@ -62,7 +62,7 @@ export async function runsCard(
     isCutShort &&
     note(["There was no time to check all waiting runs. For the rest, use ", command]),
   ];
-  return card(`Runs of ${name}`, body, search(place, "prefix", "Tenant, or start of an id"));
+  return card(`Runs of ${name}`, body, search(location, "prefix", "Tenant, or start of an id"));
 }
 
 /** The state of a run, in its colour. */
@@ -72,15 +72,15 @@ export function statePill(run: Stateful): Part {
 }
 
 /** Paused runs are among the waiting ones, and the index has no number for them. */
-function stateLinks(place: ViewLocation, counts: RunCounts | undefined): Html[] {
+function stateLinks(location: ViewLocation, counts: RunCounts | undefined): Html[] {
   return (["", ...RUN_STATES, "paused"] as const).map((state) => {
     const runs = state === "paused"
       ? undefined
       : counts && (state ? counts[state] : sum(RUN_STATES, (one) => counts[one]));
     const tone = state === "" || state === "paused" ? "" : RUN_TONES[state];
     return markup`<a class="${runs === 0 ? "dim" : tone}"
-      href="${linkTo({ ...place, state, after: "" })}" aria-current="${
-      String(state === place.state)
+      href="${linkTo({ ...location, state, after: "" })}" aria-current="${
+      String(state === location.state)
     }">
       <span>${state || "all"} ${runs !== undefined && count(runs)}</span></a>`;
   });

@@ -19,23 +19,23 @@ const PAGE_LENGTH = 200_000;
 /** The characters of a text in its closed fold. */
 const SUMMARY_LENGTH = 300;
 
-/** @param own The place that shows these passages whole. */
-export function foldedPassages(passages: readonly RunText[], own: Partial<ViewLocation>): Html[] {
-  const byTitle = Map.groupBy(passages, ({ title }) => title);
-  return passages.map((passage) => {
-    const id = `${linkTo(own)} ${passage.title} ${byTitle.get(passage.title)?.indexOf(passage)}`;
-    return titled(passage, folded(passage, id, own));
+/** @param own The location of the page that shows these texts whole. */
+export function foldedTexts(texts: readonly RunText[], own: Partial<ViewLocation>): Html[] {
+  const byTitle = Map.groupBy(texts, ({ title }) => title);
+  return texts.map((one) => {
+    const id = `${linkTo(own)} ${one.title} ${byTitle.get(one.title)?.indexOf(one)}`;
+    return titled(one, folded(one, id, own));
   });
 }
 
-/** One page of each passage, from the character `place.after` on. An open approval has no pages. */
-export function wholePassages(passages: readonly RunText[], place: ViewLocation): Part {
-  const isPaged = passages.every(({ kind }) => kind !== "request");
-  const from = isPaged ? Math.max(0, Number.parseInt(place.after) || 0) : 0;
+/** One page of each text, from the character `location.after` on. An open approval has no pages. */
+export function wholeTexts(texts: readonly RunText[], location: ViewLocation): Part {
+  const isPaged = texts.every(({ kind }) => kind !== "request");
+  const from = isPaged ? Math.max(0, Number.parseInt(location.after) || 0) : 0;
   const to = isPaged ? from + PAGE_LENGTH : Infinity;
-  const texts = passages.map((passage) => ({ ...passage, text: wholeText(passage.value) }));
-  const length = Math.max(0, ...texts.map(({ text }) => text.length));
-  const pageAt = (at: number, label: string) => link({ ...place, after: String(at) }, label);
+  const printed = texts.map((one) => ({ ...one, text: wholeText(one.value) }));
+  const length = Math.max(0, ...printed.map(({ text }) => text.length));
+  const pageAt = (at: number, label: string) => link({ ...location, after: String(at) }, label);
   const pages = isPaged && length > PAGE_LENGTH && note([
     markup`<span>Characters ${count(from)} to ${count(Math.min(to, length))} of ${
       count(length)
@@ -43,8 +43,8 @@ export function wholePassages(passages: readonly RunText[], place: ViewLocation)
     from > 0 && pageAt(from - PAGE_LENGTH, "Previous"),
     to < length && [pageAt(to, "Next"), pageAt(length - PAGE_LENGTH, "End")],
   ]);
-  const shown = texts.filter(({ text }) => text.length >= from).map((passage) =>
-    titled(passage, markup`<pre class="state whole">${passage.text.slice(from, to)}</pre>`)
+  const shown = printed.filter(({ text }) => text.length >= from).map((one) =>
+    titled(one, markup`<pre class="state whole">${one.text.slice(from, to)}</pre>`)
   );
   return [pages, markup`<div class="passages">${shown}</div>`, pages];
 }

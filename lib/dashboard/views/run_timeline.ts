@@ -25,7 +25,7 @@ import type { Scene } from "../view.ts";
 import { retryFromButton, stepAction } from "./run_buttons.ts";
 import { descendants, linkToRun } from "./run_family.ts";
 import { statePill } from "./run_list.ts";
-import { foldedPassages } from "./run_texts.ts";
+import { foldedTexts } from "./run_texts.ts";
 
 /** The most that one pause takes of the axis, relative to all the time in which steps ran. */
 const PAUSE_SHARE = 0.3;
@@ -34,7 +34,7 @@ const MIN_BAR = 0.8;
 
 /** The position on the axis, from 0 to 1, of each start and end time. */
 export interface Axis {
-  readonly places: ReadonlyMap<number, number>;
+  readonly positions: ReadonlyMap<number, number>;
   readonly isShortened: boolean;
 }
 
@@ -43,14 +43,14 @@ export function timeline(
   { scene, tree, now }: { readonly scene: Scene; readonly tree: RunTree; readonly now: number },
 ): Html {
   const axis = axisOf(status.steps, now);
-  const passages = textsOfSteps(status);
+  const texts = textsOfSteps(status);
   const requests = new Set(status.steps.map(({ request }) => request?.step));
   const rows = status.steps.map((step, at) => {
     if (requests.has(step.step) && step.state === "done") return false; // it would look approved
     const branch = branchAt(tree, step.step);
     const outlook = outlookOf(status, step, now);
     const content = [
-      foldedPassages(passages[at] ?? [], locationOfStep(scene.place, step.step)),
+      foldedTexts(texts[at] ?? [], locationOfStep(scene.location, step.step)),
       failuresOf(step).map((text) => markup`<p class="bad">${text}</p>`),
       branch && descendants(branch, now),
       outlook && markup`<p class="warn">${outlook}</p>`,
@@ -88,12 +88,12 @@ export function axisOf(steps: readonly StepStatus[], now: number): Axis {
   const busyMs = stretches.reduce((total, { ms, isBusy }) => total + (isBusy ? ms : 0), 0);
   const pauseMs = busyMs > 0 ? PAUSE_SHARE * busyMs : Infinity;
   let length = 0;
-  const places = stretches.map(({ to, ms, isBusy }) => {
+  const positions = stretches.map(({ to, ms, isBusy }) => {
     length += isBusy ? ms : Math.min(ms, pauseMs);
     return [to, length] as const;
   });
   return {
-    places: new Map(places.map(([time, place]) => [time, place / (length || 1)])),
+    positions: new Map(positions.map(([time, offset]) => [time, offset / (length || 1)])),
     isShortened: stretches.some(({ ms, isBusy }) => !isBusy && ms > pauseMs),
   };
 }
@@ -109,10 +109,10 @@ function heading(step: InspectedStep): Part {
   ];
 }
 
-function bars(step: StepStatus, { places }: Axis, now: number): Part {
+function bars(step: StepStatus, { positions }: Axis, now: number): Part {
   const { kind, state, history } = step;
   const bar = (tone: string, span: Pick<StepStatus, "startedAt" | "endedAt">, label: string) => {
-    const [from = 0, to = 0] = [span.startedAt, span.endedAt ?? now].map((at) => places.get(at));
+    const [from = 0, to = 0] = [span.startedAt, span.endedAt ?? now].map((at) => positions.get(at));
     const [x, width] = [from, Math.max(0, to - from)].map((share) => share * (100 - MIN_BAR));
     return markup`<rect class="${tone}" height="10" rx="2" x="${x?.toFixed(1)}%"
       width="${((width ?? 0) + MIN_BAR).toFixed(1)}%">

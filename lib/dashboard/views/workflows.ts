@@ -26,14 +26,14 @@ const NEXT_RUN: Column<WorkflowRow> = { title: "Next run", cell: nextRunText };
 
 export const workflows: View = {
   // A list reads storages, and the values of a step may be large.
-  survey: ({ name, key, step }) => name && key && !step ? {} : { minIntervalMs: 10_000 },
+  pollerOptions: ({ name, key, step }) => name && key && !step ? {} : { minIntervalMs: 10_000 },
   async render(scene) {
-    const { system, place, timeoutMs } = scene;
-    if (place.name && place.key) return await runCard(scene);
+    const { system, location, timeoutMs } = scene;
+    if (location.name && location.key) return await runCard(scene);
     const unreadable: Error[] = [];
     const found = await workflowRows(system, { timeoutMs, unreadable });
     const rows = withPausedCounts(found, scene.snapshot);
-    const name = (place.name ? rows.find((one) => one.name === place.name) : rows[0])?.name;
+    const name = (location.name ? rows.find((one) => one.name === location.name) : rows[0])?.name;
     const hasSchedule = rows.some(({ nextRunAt }) => nextRunAt !== undefined);
     const columns = [
       ...COLUMNS,

@@ -3,7 +3,7 @@
  * workers and readers of the original cluster lose their leases and claims.
  *
  * A bucket's _commits_ are the named numbers that it stores beside its records: the offsets of its
- * groups, and metadata. One such is a group's _grant_, which says whether a reader has the bucket.
+ * consumer groups, and metadata.
  *
  * @module
  */
@@ -66,7 +66,8 @@ export class BucketWriter implements AsyncDisposable {
     if (nameKey !== undefined) await this.#storage.commit(nameKey, 1);
     for (const [name, value] of this.#head.commits) {
       if (NOT_COPIED.includes(name)) continue;
-      // An odd grant makes the group wait for its previous reader, which the copy does not have.
+      // A group's grant is the commit that says whether a reader has the bucket. An odd one makes
+      // the group wait for its previous reader, which the copy does not have.
       const isGrant = name.startsWith(grantKeyOf(""));
       await this.#storage.commit(name, isGrant ? value - value % 2 : value);
     }
@@ -141,7 +142,10 @@ function withoutLease([key, value]: TableRow): TableRow {
   return [key, JSON.stringify({ ...JSON.parse(value), leaseMs: 0 })];
 }
 
-/** Splits a batch that is too large for the target. Each part has its header, with the time of the put. */
+/**
+ * Splits a batch that is too large for the target. Each part has its header, with the time of the
+ * put.
+ */
 function split(bytes: Uint8Array, maxBytes: number): RecordBatch[] {
   const parts = [];
   let last = { from: HEADER_BYTES, to: HEADER_BYTES, count: 0 };

@@ -38,8 +38,8 @@ interface Entity extends EntityRecord {
 }
 
 /**
- * A large entity takes several commits, and lacks items between them. That is safe, since the storage
- * of an unfinished restore is never resumed.
+ * A large entity takes several commits, and lacks items between them. That is safe, since the
+ * storage of an unfinished restore is never resumed.
  */
 export class ClassWriter implements AsyncDisposable {
   readonly #name: string;

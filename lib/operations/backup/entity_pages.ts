@@ -20,8 +20,8 @@ import { PAGE_BYTES, PAGE_ROWS } from "./snapshot.ts";
 /** How often an entity that keeps changing is read again. */
 const MAX_TRIES = 100;
 /**
- * How many records are decoded at once. They live until their items are read. If that takes long, V8
- * allocates later decoded values in its old generation, where they stay until a full GC.
+ * How many records are decoded at once. They live until their items are read. If that takes long,
+ * V8 allocates later decoded values in its old generation, where they stay until a full GC.
  */
 const GROUP_RECORDS = 32;
 

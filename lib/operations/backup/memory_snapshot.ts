@@ -2,7 +2,8 @@
  * The snapshot from which a backup reads the storage `"memory"`: what the nodes of a cluster have
  * in memory. Each entity and each queue bucket is read as of its own moment.
  *
- * A system without the option `storage` keeps its workflows in SQLite. They are read in the same way.
+ * A system without the option `storage` keeps its workflows in SQLite. They are read in the same
+ * way.
  *
  * @module
  */

@@ -125,10 +125,10 @@ function begin(
     await connection.send([["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"], ...settings]);
     return connection;
   }, "read");
-  let turn: Promise<unknown> = opened;
+  let previous: Promise<unknown> = opened;
   const read = <R>(statement: Statement): Promise<readonly R[]> => {
-    const sent = turn.then(async () => await (await opened).send([statement]));
-    turn = sent; // after a failure, the transaction is over
+    const sent = previous.then(async () => await (await opened).send([statement]));
+    previous = sent; // after a failure, the transaction is over
     return sent.then(
       ([result]) => result?.rows as readonly R[], // the caller knows its columns
       (error) => Promise.reject(postgresError("read the storage", options.address, error)),

@@ -71,8 +71,8 @@ export class RestoreTarget {
   }
 
   /**
-   * Deletes what is listed. If it is interrupted, the rest can still be listed. Of a storage without
-   * data it deletes only schedules and empty queues, since an app may write at any time.
+   * Deletes what is listed. If it is interrupted, the rest can still be listed. Of a storage
+   * without data it deletes only schedules and empty queues, since an app may write at any time.
    */
   async clear({ classes, buckets, data }: Contents): Promise<void> {
     const only = data === undefined ? keyText(SCHEDULE_KEY) : undefined;
@@ -81,7 +81,9 @@ export class RestoreTarget {
     if (data !== undefined) await this.#clearRequests();
   }
 
-  /** Deletes the classes, queues and requests that this restore has begun to fill, and no others. */
+  /**
+   * Deletes the classes, queues and requests that this restore has begun to fill, and no others.
+   */
   async clearFilled(): Promise<void> {
     const { classes, queues, requests } = this.#filled;
     for (const name of classes) await this.#clearClass(name);

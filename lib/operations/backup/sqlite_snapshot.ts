@@ -1,9 +1,9 @@
 /**
  * The snapshot from which a backup reads a folder with SQLite files.
  *
- * It takes the write lock of every file, begins a read transaction on each with a second connection,
- * and gives the locks back. So all files are read as of one moment, and writers wait for about a
- * millisecond. Each file keeps its write-ahead log until it has been read.
+ * It takes the write lock of every file, begins a read transaction on each with a second
+ * connection, and gives the locks back. So all files are read as of one moment, and writers wait
+ * for about a millisecond. Each file keeps its write-ahead log until it has been read.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Sorts, filters and labels the actors of several nodes as one list, for the command line and the
- * live page.
+ * Sorts, filters and labels the actors of several nodes as one list, for the `pulsing` command and
+ * the dashboard.
  *
  * @module
  */

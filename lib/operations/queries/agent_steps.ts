@@ -1,7 +1,7 @@
 /**
  * Decodes the workflow steps that an AI agent stores through `durable`, such as a model's answers
- * and approvals, for the command line and the live page. Their form is a stored format, so this
- * needs no AI SDK.
+ * and approvals, for the `pulsing` command and the dashboard. Their form is a stored format, so
+ * this needs no AI SDK.
  *
  * @module
  */

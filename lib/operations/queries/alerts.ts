@@ -1,6 +1,7 @@
 /**
- * Finds what needs an operator's attention in a snapshot of a cluster, for the command line and the
- * live page. Each finding names its subject, such as an actor's method, a queue or a node.
+ * Finds the alerts in a snapshot of a cluster: the problems that need an operator's attention, such
+ * as a dead node, a failing actor or failed jobs. `pulsing status` and the dashboard list them.
+ * Each alert names its subject, such as an actor's method, a queue or a node.
  *
  * @module
  */
@@ -22,16 +23,22 @@ import { groupRows, type Located, runsIn, type Snapshot } from "./snapshot.ts";
 /** What the nodes have to be asked for {@link alertsIn}. */
 export const ALERT_QUERY: ReportQuery = { actors: 30, running: 200, folded: true };
 
-/** An actor is also hot with half of all calls, this rate, and this many times the rate of the next one. */
+/**
+ * An actor that is not overloaded still counts as hot if it gets at least half of all calls, at
+ * least this rate, and this many times the rate of the second busiest actor.
+ */
 const OUTLIER = { callsPerSecond: 25, times: 5 };
 
 /** A call, job or step that runs longer than this is reported. */
 export const LONG_MS = 30_000;
 
-/** A few old streams are usual, as long as they are read. */
+/**
+ * From this many open streams of one method on, old ones are an alert. Fewer are usual, as long as
+ * they are read.
+ */
 const MANY_STREAMS = 10;
 
-/** Older blocks are only in the log. */
+/** An actor that has blocked the event loop is an alert for this long. Later it is only logged. */
 const BLOCK_SHOWN_MS = 300_000;
 
 /** One problem, as `pulsing status --json` lists it under `troubles`. */
@@ -44,7 +51,7 @@ export interface Alert {
    * of a node.
    */
   readonly subject: string;
-  /** The figures that show it. */
+  /** The figures that show the problem. */
   readonly text: string;
   /** The node, unless that is the subject. */
   readonly addr?: string;
@@ -57,7 +64,8 @@ export interface Alert {
 }
 
 /**
- * Nodes come first, since their problems cause others. Within a kind, the worst comes first.
+ * Lists the alerts of a snapshot. Those about nodes come first, since they cause others. Within a
+ * kind, the worst comes first.
  *
  * @param now Milliseconds since 1970.
  */
@@ -82,11 +90,11 @@ export function alertsIn(snapshot: Snapshot, now: number): Alert[] {
 /** Says where {@link alertsIn} may have missed something, because a list was cut. */
 export function uncheckedIn(snapshot: Snapshot): string | undefined {
   const { actors, totals, running, runningCount } = snapshot;
-  const mayHideTroubled = totals.actors > actors.length && actors.length > 0 &&
+  const mayHideActors = totals.actors > actors.length && actors.length > 0 &&
     actors.every((one) => needsAttention(one, one.mailboxDepth));
   const mayHideLong = runningCount > running.length && running.every((one) => one.ageMs >= LONG_MS);
   return [
-    mayHideTroubled &&
+    mayHideActors &&
     `More actors may be hot or failing: only the first ${actors.length} of ${totals.actors} were checked.`,
     mayHideLong &&
     `Only the oldest ${running.length} of ${runningCount} running methods were checked.`,
@@ -117,10 +125,10 @@ function lostNodes({ nodes, deaths }: Snapshot, now: number): Alert[] {
   ];
 }
 
-/** One entry for each node, since a full disk or a lost server fails all that is stored there. */
+/** One alert for each node, since a full disk or a lost server fails all that is stored there. */
 function failingStorages({ nodes }: Snapshot, now: number): Alert[] {
-  return nodes.flatMap(({ addr, findings }): Alert[] => {
-    const [latest, ...others] = findings?.storageTroubles ?? [];
+  return nodes.flatMap(({ addr, report }): Alert[] => {
+    const [latest, ...others] = report?.storageTroubles ?? [];
     if (latest === undefined) return [];
     const more = others.length > 0 ? ` and ${count(others.length)} more` : "";
     return [{
@@ -137,7 +145,8 @@ function failingStorages({ nodes }: Snapshot, now: number): Alert[] {
 function blockedLoops({ nodes, blocks }: Snapshot, now: number): Alert[] {
   const title = "Blocked loop";
   const lead = { kind: "log" } as const;
-  // A start or a busy machine causes blocks in no actor. Only long and fresh ones count.
+  // A node's start or a busy machine causes blocks that belong to no actor. Of those, only long and
+  // recent ones count.
   const recent = recentBlocks(
     blocks.filter(({ at, actor, ms }) =>
       actor !== undefined
@@ -152,12 +161,12 @@ function blockedLoops({ nodes, blocks }: Snapshot, now: number): Alert[] {
     const text = `held the thread for ${length} ${ago(at, now)}${cpu}`;
     return { title, tone: delayTone(ms) ?? "warn", subject: blockCause(block), text, addr, lead };
   });
-  const worstFirst = nodes.toSorted(({ findings: one }, { findings: other }) =>
+  const worstFirst = nodes.toSorted(({ report: one }, { report: other }) =>
     (other?.process?.loopDelayMs ?? 0) - (one?.process?.loopDelayMs ?? 0)
   );
   // A shorter delay is only coloured in the list of members.
-  const others = worstFirst.flatMap(({ addr, findings }): Alert[] => {
-    const delayMs = findings?.process?.loopDelayMs ?? 0;
+  const others = worstFirst.flatMap(({ addr, report }): Alert[] => {
+    const delayMs = report?.process?.loopDelayMs ?? 0;
     const tone = delayTone(delayMs);
     if (tone !== "bad" || recent.some((block) => block.addr === addr)) return [];
     return [{ title, tone, subject: addr, text: `was ${duration(delayMs)} late`, lead }];
@@ -206,7 +215,7 @@ function about(row: ActorRow, method?: string): Pick<Alert, "subject" | "addr" |
   return { subject, addr: row.addr, lead: { kind: "actor", actor } };
 }
 
-/** The groups that have dead letters. */
+/** One alert for each consumer group that has dead letters. */
 export function failedJobs({ queues, warnings }: Snapshot): Alert[] {
   const rows = groupRows(queues)
     .flatMap(({ queue, group }) =>
@@ -243,7 +252,7 @@ function pausedRuns(snapshot: Snapshot): Alert[] {
 }
 
 function limitedSteps({ nodes }: Snapshot, now: number): Alert[] {
-  const limits = nodes.flatMap(({ findings }) => findings?.rateLimits ?? []);
+  const limits = nodes.flatMap(({ report }) => report?.rateLimits ?? []);
   return limits.sort((one, other) => other.waiting - one.waiting).map((limit) => {
     const { name, waiting, workflow, tokens, perMs, heldUntil = now } = limit;
     const andTokens = tokens === undefined ? "" : ` and ${counted(tokens, "token")}`;
@@ -262,7 +271,7 @@ function limitedSteps({ nodes }: Snapshot, now: number): Alert[] {
   });
 }
 
-/** Lists long-running work. The same work on several nodes is one entry, for its oldest case. */
+/** Lists long-running work. The same work on several nodes is one alert, for its oldest case. */
 function longRunning({ running }: Snapshot): Alert[] {
   const kinds = Map.groupBy(
     running,

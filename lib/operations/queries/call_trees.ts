@@ -1,6 +1,6 @@
 /**
  * Joins the calls that several nodes have recorded into one tree for each call of an actor, for the
- * live page.
+ * dashboard.
  *
  * @module
  */

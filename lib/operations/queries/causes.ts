@@ -1,7 +1,9 @@
 /**
- * What the `pulsing` command and the dashboard say about running calls, delays of a node's event
- * loop, and _blocks_, the times in which some code kept a node's thread from doing anything else.
- * It also cancels a running call for them.
+ * Describes what keeps a node busy, for the `pulsing` command and the dashboard: its running calls,
+ * the delay of its event loop, and the causes of blocks. A _block_ is a time in which some code
+ * kept the node's thread from doing anything else.
+ *
+ * The file also has `cancelRunning`, with which an operator cancels one of those calls.
  *
  * @module
  */
@@ -63,7 +65,7 @@ export function recentBlocks(blocks: readonly Located<BlockReport>[]): RepeatedB
 
 /** Names the nodes that answer but list no calls, so that they are not taken for idle. */
 export function runningGap({ nodes }: Snapshot): string | undefined {
-  const old = nodes.filter(({ findings }) => findings && findings.running === undefined);
+  const old = nodes.filter(({ report }) => report && report.running === undefined);
   if (old.length === 0) return undefined;
   const addresses = old.map(({ addr }) => addr).join(", ");
   return `Running calls, busy times, blocks and deaths are not reported by ${addresses}, whose version is too old.`;

@@ -1,8 +1,9 @@
 /**
  * Polls all nodes for their reports, at a pace that the cluster does not notice, and combines the
- * answers into snapshots for the command line and the live page.
+ * answers into snapshots for the `pulsing` command and the dashboard.
  *
- * A survey has no timer of its own: when nobody looks, nothing is asked.
+ * A `ClusterPoller` has no timer of its own. It starts a round, in which it asks the nodes, only
+ * when its caller wants a snapshot. So when nobody looks, nothing is asked.
  *
  * @module
  */
@@ -21,7 +22,10 @@ import { type Snapshot, snapshotOf, type Totals } from "./snapshot.ts";
 /** The time between two rounds grows with their cost; see `bench/dashboard_bench.ts`. */
 const PACE = { minMs: 2_000, perNodeMs: 250, perActorMs: 0.5, maxMs: 30_000 };
 
-/** Nodes follow an actor for twenty seconds after they were asked. */
+/**
+ * The longest time between two rounds of a query that follows an actor's calls. Nodes record those
+ * calls for only twenty seconds after they were asked.
+ */
 const FOLLOWING_INTERVAL_MS = 18_000;
 
 /** A node starts to measure at its first report, so the second one comes early. */
@@ -33,10 +37,13 @@ const PATIENCE_MS = 400;
 /** How many nodes list their links in one round. The links of all nodes grow quadratically. */
 const LINK_REPORTS = 10;
 
-/** A node lists this many times its even share of the actors. */
+/**
+ * Keeps reports short. Each node is asked for twice as many actors as it has in the current list,
+ * plus this many times its even share of the list.
+ */
 const SHARES = 3;
 
-/** How many times its even share of the actors a node lists until the busy nodes are known. */
+/** Replaces `SHARES` in the first two rounds, when the busy nodes are not yet known. */
 const FIRST_SHARES = 10;
 
 const HISTORY_LENGTH = 60;
@@ -49,11 +56,11 @@ export interface ClusterPollerOptions extends Pick<CallOptions, "timeoutMs" | "s
   readonly nodeId?: NodeId | undefined;
   /** The time between two rounds; by default it grows with the cluster. */
   readonly intervalMs?: number | undefined;
-  /** The least that this default can be. */
+  /** The lower bound of the default `intervalMs`. */
   readonly minIntervalMs?: number;
 }
 
-/** The reports of all nodes for one query. */
+/** Polls all nodes with one query, and keeps their latest reports. */
 export class ClusterPoller {
   /** The totals of the earlier rounds, the oldest first. */
   readonly history: Totals[] = [];
@@ -77,7 +84,7 @@ export class ClusterPoller {
   get intervalMs(): number {
     const { query, intervalMs, minIntervalMs = PACE.minMs } = this.#options;
     const { nodes } = this.#current();
-    const actors = sum(nodes, ({ findings }) => findings?.metrics?.actors);
+    const actors = sum(nodes, ({ report }) => report?.metrics?.actors);
     const pacedMs = nodes.length * PACE.perNodeMs + actors * PACE.perActorMs;
     const maxMs = query?.follow === undefined ? PACE.maxMs : FOLLOWING_INTERVAL_MS;
     return intervalMs ?? Math.min(maxMs, Math.max(minIntervalMs, pacedMs));
@@ -135,32 +142,37 @@ export class ClusterPoller {
     );
     const { actors: wanted = 0, links = false } = this.#options.query ?? {};
     const shown = Map.groupBy(actors, ({ nodeId }) => nodeId);
-    const turns = Math.ceil(members.length / LINK_REPORTS);
+    // Each node lists its links once in this many rounds.
+    const linkPeriod = Math.ceil(members.length / LINK_REPORTS);
     const spare = Math.ceil((round < 2 ? FIRST_SHARES : SHARES) * wanted / members.length);
     await Promise.all(members.map((member, at) =>
       this.#ask(member, {
         actors: Math.min(wanted, 2 * (shown.get(member.nodeId)?.length ?? 0) + spare),
-        links: links && (round === 0 || (at + round) % turns === 0),
+        links: links && (round === 0 || (at + round) % linkPeriod === 0),
       })
     ));
     await this.#completeList(wanted);
   }
 
-  /** A node whose actors have all made it into the list may have more that belong there. */
+  /**
+   * Asks again each node whose reported actors have all made it into the list, since it may have
+   * more that belong there.
+   */
   async #completeList(wanted: number): Promise<void> {
     const shown = Map.groupBy(this.#current().actors, ({ nodeId }) => nodeId);
     await Promise.all(this.#members.map(async (member) => {
       const poller = this.#pollers.get(member.nodeId);
       const listed = shown.get(member.nodeId)?.length;
-      if (poller?.findings === undefined || poller.problem !== undefined) return;
-      const { actors, matched = 0, cpu } = poller.findings;
+      if (poller?.lastReport === undefined || poller.problem !== undefined) return;
+      const { actors, matched = 0, cpu } = poller.lastReport;
       if (listed !== actors.length || listed >= Math.min(wanted, matched)) return;
       await this.#ask(member, { links: false });
-      poller.findings = { ...poller.findings, cpu }; // the two reports are too close to measure it
+      // The two reports are too close together to measure the use of the CPU.
+      poller.lastReport = { ...poller.lastReport, cpu };
     }));
   }
 
-  /** Members that have joined since the last round do not have to wait for the next one. */
+  /** Asks the members that have joined since the last round, without waiting for the next one. */
   #askMissing(): Promise<unknown> | undefined {
     const missing = this.#system.members().filter((one) =>
       isReachable(one) && !this.#pollers.has(one.nodeId)

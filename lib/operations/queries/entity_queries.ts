@@ -1,6 +1,6 @@
 /**
- * Finds entity classes, keys and stored state for the command line and the live page, by asking the
- * nodes that host them. No entity is woken.
+ * Finds entity classes, keys and stored state for the `pulsing` command and the dashboard, by
+ * asking the nodes that host them. No entity is woken.
  *
  * @module
  */

@@ -1,5 +1,5 @@
 /**
- * The operator's holds in a cluster, as the command line and the live page show them. A _hold_
+ * The operator's holds in a cluster, as the `pulsing` command and the dashboard show them. A _hold_
  * keeps steps, jobs, timers and schedules from starting until `pulsing resume`.
  *
  * @module
@@ -13,7 +13,7 @@ import type { Alert } from "./alerts.ts";
 
 const HELD = { title: "Held", tone: "warn", lead: { kind: "log" } } as const;
 
-/** The entry that replaces the stored holds during a restore, when `resume` cannot lift them. */
+/** The alert that replaces the stored holds during a restore, when `resume` cannot lift them. */
 export const UNFINISHED_RESTORE: Alert = {
   title: "Unfinished restore",
   tone: "bad",
@@ -30,29 +30,29 @@ export function distinctHolds(holds: readonly Hold[]): Hold[] {
 
 /** The stored holds that any node knows. */
 export function holdsIn({ nodes }: Snapshot): Hold[] {
-  return distinctHolds(nodes.flatMap(({ findings }) => findings?.holds ?? []));
+  return distinctHolds(nodes.flatMap(({ report }) => report?.holds ?? []));
 }
 
 /** Whether any node knows of a restore that still runs or was killed. */
 export function hasUnfinishedRestore({ nodes }: Snapshot): boolean {
-  return nodes.some(({ findings }) => findings?.hasUnfinishedRestore);
+  return nodes.some(({ report }) => report?.hasUnfinishedRestore);
 }
 
 /** The addresses of the nodes that have `PULSING_HOLD`. */
 export function heldProcessesIn({ nodes }: Snapshot): string[] {
-  return nodes.filter(({ findings }) => findings?.isProcessHeld).map(({ addr }) => addr);
+  return nodes.filter(({ report }) => report?.isProcessHeld).map(({ addr }) => addr);
 }
 
-/** The holds as entries for the list of what needs attention. */
+/** The holds of a cluster as alerts. */
 export function heldWork(snapshot: Snapshot, now: number): Alert[] {
   const text = "has PULSING_HOLD, and starts nothing until it is restarted without it";
   const ofProcesses = heldProcessesIn(snapshot).map((subject) => ({ ...HELD, subject, text }));
   if (hasUnfinishedRestore(snapshot)) return [UNFINISHED_RESTORE, ...ofProcesses];
-  return [...holdsIn(snapshot).map((hold) => troubleOfHold(hold, now)), ...ofProcesses];
+  return [...holdsIn(snapshot).map((hold) => alertOfHold(hold, now)), ...ofProcesses];
 }
 
 /** @param now Milliseconds since 1970. */
-export function troubleOfHold(hold: Hold, now: number): Alert {
+export function alertOfHold(hold: Hold, now: number): Alert {
   const began = ago(hold.since, now);
   const text = `The hold began ${began}. Nothing of it starts until "pulsing resume".`;
   return { ...HELD, subject: subjectOf(hold), text };
@@ -69,7 +69,9 @@ export function knownHolds(snapshot: Snapshot): KnownHolds {
   return { holds: holdsIn(snapshot), processes: heldProcessesIn(snapshot) };
 }
 
-/** Says why the runs of a workflow start no step although they are `"running"`, if they are held. */
+/**
+ * Says why the runs of a workflow start no step although they are `"running"`, if they are held.
+ */
 export function holdOfRuns(workflow: string, { holds, processes }: KnownHolds): string | undefined {
   const hold = holds.find((one) => covers(one, { workflow }));
   if (hold) return `Held: ${subjectOf(hold)}. No step starts until "pulsing resume".`;

@@ -1,4 +1,4 @@
-/** Finds a node or an actor by what a person has typed on the command line or the live page. */
+/** Finds a node or an actor by what a person has typed on the command line or the dashboard. */
 
 import type { ActorRef } from "../../actors/actor/actor_ref.ts";
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";

@@ -1,6 +1,10 @@
 /**
  * Polls one node for its diagnostic report, and merges each answer with the earlier ones. A
- * `ClusterPoller`, which feeds the command line and the live page, has one poller for each node.
+ * `ClusterPoller`, which feeds the `pulsing` command and the dashboard, has one `NodePoller` for
+ * each node.
+ *
+ * The node may run an older release. If it has no method `report`, its metrics and its list of
+ * actors are read instead. If its reports have no field `running`, it knows fewer sort orders.
  *
  * @module
  */
@@ -19,15 +23,18 @@ import { coreOf } from "./node_lookup.ts";
 
 const MAX_LOGGED = 50;
 const MAX_FOLLOWED = 200;
-/** A node whose reports have no running calls refuses these orders. */
+/** The sort orders that an older node, whose reports have no running calls, refuses. */
 const LATER_SORTS: readonly ReportQuery["sort"][] = ["busy", "streams"];
 /**
  * The sort orders that find failing and overloaded actors on a node whose reports have no running
  * calls. Such a node does not put them first.
  */
-const TROUBLE_SORTS = ["errors", "mailbox"] as const;
+const ATTENTION_SORTS = ["errors", "mailbox"] as const;
 
-/** A report whose lists continue those before it. A node of version 0.1 fills only a few fields. */
+/**
+ * A node's report, whose warnings, dead letters and followed calls include those of its earlier
+ * reports. A node of version 0.1 fills only a few fields.
+ */
 export interface PolledReport extends Partial<Omit<NodeReport, "actors">> {
   readonly actors: readonly ActorRow[];
   /** The cores that the process has used since the report before. */
@@ -37,11 +44,12 @@ export interface PolledReport extends Partial<Omit<NodeReport, "actors">> {
 /** Asks one node for reports, one at a time. */
 export class NodePoller {
   /** The last answer. It stays when the node dies: its last warnings may say why. */
-  findings: PolledReport | undefined = undefined;
-  /** Why the last question got no answer. */
+  lastReport: PolledReport | undefined = undefined;
+  /** Why the last request got no answer. */
   problem: string | undefined = undefined;
   isAsking = false;
   readonly #system: ActorSystem;
+  /** `false` once the node has turned out to have no method `report`. */
   #canReport = true;
 
   constructor(system: ActorSystem) {
@@ -53,10 +61,10 @@ export class NodePoller {
     this.isAsking = true;
     try {
       const core = await coreOf(this.#system, member.nodeId, options);
-      const report = this.#canReport ? await this.#report(core, query) : undefined;
-      this.findings = report
-        ? continued(this.findings, await withTroubled(core, report, query), member, query)
-        : await listed(core, member, query);
+      const report = this.#canReport ? await this.#requestReport(core, query) : undefined;
+      this.lastReport = report
+        ? mergedReport(this.lastReport, await withLoadOrder(core, report, query), member, query)
+        : await reportOfOldNode(core, member, query);
       this.problem = undefined;
     } catch (error) {
       this.problem = asError(error).message;
@@ -64,15 +72,15 @@ export class NodePoller {
     this.isAsking = false;
   }
 
-  async #report(
+  async #requestReport(
     core: ActorProxy<SystemActor>,
     query: ReportQuery,
   ): Promise<NodeReport | undefined> {
-    const after = this.findings?.cursor;
+    const after = this.lastReport?.cursor;
     const asked = { ...query, ...(after !== undefined && { after }) };
     try {
       if (!LATER_SORTS.includes(query.sort)) return await core.report(asked);
-      if (this.findings?.running !== undefined) return await core.report(asked);
+      if (this.lastReport?.running !== undefined) return await core.report(asked);
       const report = await core.report({ ...asked, sort: "inFlight" });
       return report.running === undefined ? report : await core.report(asked);
     } catch (error) {
@@ -84,7 +92,7 @@ export class NodePoller {
 }
 
 /** Gives the list of an older node the order by load that newer ones have. */
-async function withTroubled(
+async function withLoadOrder(
   core: ActorProxy<SystemActor>,
   report: NodeReport,
   query: ReportQuery,
@@ -93,7 +101,7 @@ async function withTroubled(
   const isCut = actors.length > 0 && actors.length < matched;
   if (running !== undefined || !isCut || (query.sort ?? "load") !== "load") return report;
   const others = await Promise.all(
-    TROUBLE_SORTS.map((sort) => core.report({ ...query, sort, after, links: false })),
+    ATTENTION_SORTS.map((sort) => core.report({ ...query, sort, after, links: false })),
   );
   const all = [report, ...others].flatMap((one) => one.actors);
   const distinct = [...new Map(all.map((actor) => [actor.actorId, actor])).values()];
@@ -102,7 +110,7 @@ async function withTroubled(
   return { ...report, actors: distinct.slice(0, actors.length) };
 }
 
-function continued(
+function mergedReport(
   before: PolledReport | undefined,
   report: NodeReport,
   { nodeId, addr }: Member,
@@ -122,7 +130,8 @@ function continued(
   };
 }
 
-async function listed(
+/** Makes a report for a node that has no method `report`, from its metrics and its actors. */
+async function reportOfOldNode(
   core: ActorProxy<SystemActor>,
   { nodeId, addr }: Member,
   query: ReportQuery,

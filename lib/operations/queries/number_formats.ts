@@ -1,5 +1,5 @@
 /**
- * Formats counts, sizes and times for the command line and the live page. A figure that is not
+ * Formats counts, sizes and times for the `pulsing` command and the dashboard. A figure that is not
  * known is a dash, never a zero.
  *
  * @module

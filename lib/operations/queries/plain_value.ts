@@ -1,6 +1,6 @@
 /**
- * Turns whatever an actor can return into JSON data or short text, for the command line and the
- * live page.
+ * Turns whatever an actor can return into JSON data or short text, for the `pulsing` command and
+ * the dashboard.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * A node's report lists only so many queues and topics. These functions let the command line and
- * the live page ask for all names, and find out whether a list is incomplete.
+ * Looks up queues and topics in the reports of a cluster's nodes, for the `pulsing` command and the
+ * dashboard. A report lists only a limited number of names, so these functions ask for as many as
+ * fit, and tell whether a list is incomplete.
  *
  * @module
  */
@@ -10,7 +11,10 @@ import { counted } from "./number_formats.ts";
 import type { PolledReport } from "./node_poller.ts";
 import type { Snapshot } from "./snapshot.ts";
 
-/** Nodes that do not count what they leave out list this many names. */
+/**
+ * An older node lists at most this many names and does not count the rest. So a list of this length
+ * is taken as cut.
+ */
 const OLD_NAMES = 200;
 
 /** The longest text that a node searches for. */
@@ -27,9 +31,9 @@ export function allNames(service = ""): ReportQuery {
 
 /** Says that lists are cut; `undefined` if the nodes that answer have listed everything. */
 export function omittedIn({ nodes }: Snapshot, kinds: readonly Kind[] = KINDS): string | undefined {
-  const cut = kinds.filter((kind) => nodes.some(({ findings }) => isCut(findings, kind)));
+  const cut = kinds.filter((kind) => nodes.some(({ report }) => isCut(report, kind)));
   if (cut.length === 0) return undefined;
-  const full = nodes.filter(({ findings }) => cut.some((kind) => isCut(findings, kind)));
+  const full = nodes.filter(({ report }) => cut.some((kind) => isCut(report, kind)));
   return `Not all ${cut.join(" and ")} are listed, and sums may be too low: there are too many ` +
     `for the report of ${counted(full.length, "node")}.`;
 }
@@ -37,20 +41,22 @@ export function omittedIn({ nodes }: Snapshot, kinds: readonly Kind[] = KINDS): 
 /** `false` only if every node has answered with all of its queues, and none has this one. */
 export function mayHaveQueue({ nodes, queues }: Snapshot, name: string): boolean {
   return queues.some((queue) => queue.name === name) ||
-    nodes.some(({ state, findings }) =>
-      state !== "dead" && (findings?.queues === undefined || isCut(findings, "queues"))
+    nodes.some(({ state, report }) =>
+      state !== "dead" && (report?.queues === undefined || isCut(report, "queues"))
     );
 }
 
-/** The latest storage error of a queue, or of any. Reports lack the queues that cannot be opened. */
+/**
+ * The latest storage error of a queue, or of any. Reports lack the queues that cannot be opened.
+ */
 export function queueFailure({ nodes }: Snapshot, name?: string): string | undefined {
-  return nodes.flatMap(({ findings }) => findings?.storageTroubles ?? [])
+  return nodes.flatMap(({ report }) => report?.storageTroubles ?? [])
     .find(({ subject }) => name ? subject === `queue ${name}` : subject.startsWith("queue "))
     ?.error;
 }
 
-function isCut(findings: PolledReport | undefined, kind: Kind): boolean {
-  const { omitted, queues = [], topics = [] } = findings ?? {};
+function isCut(report: PolledReport | undefined, kind: Kind): boolean {
+  const { omitted, queues = [], topics = [] } = report ?? {};
   if (omitted !== undefined) return omitted[kind] > 0;
   const lists = { queues: [queues], topics: [topics], groups: queues.map(({ groups }) => groups) };
   return lists[kind].some(({ length }) => length === OLD_NAMES);

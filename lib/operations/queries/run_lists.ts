@@ -3,7 +3,7 @@
  * that a person has typed. No run is woken.
  *
  * A plain word as the prefix matches two kinds of ids: texts that begin with the word, and lists
- * whose first part (the tenant) is the word.
+ * whose first part (the tenant) is the word. So `acme` finds both `"acme-17"` and `["acme", 17]`.
  *
  * @module
  */
@@ -39,7 +39,10 @@ export interface TypedFilter extends Omit<RunFilter, "prefix"> {
   readonly paused?: true | undefined;
   /** For {@link runRows}: only the runs that have ended before this time. */
   readonly endedBefore?: number | undefined;
-  /** Whether paused runs have their `paused` without that filter too. It reads each waiting run. */
+  /**
+   * Whether the rows of paused runs get their field `paused` even without the filter `paused`. That
+   * costs a read of each waiting run.
+   */
   readonly showsPauses?: boolean;
   readonly signal: AbortSignal;
 }

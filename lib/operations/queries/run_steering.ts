@@ -59,7 +59,8 @@ export interface BulkChange extends Omit<SteeredRun, "id" | "from" | "signal"> {
 /**
  * Retries a run, and returns a sentence about the outcome.
  *
- * @throws {PulsingRuntimeError} kind `"wrong-state"`: it cannot be retried, or is paused afterwards.
+ * @throws {PulsingRuntimeError} kind `"wrong-state"`: it cannot be retried, or is paused
+ * afterwards.
  */
 export async function retryRun(system: ActorSystem, run: SteeredRun): Promise<string> {
   const before = await handleOf(system, run).status({ lastSteps: 0 });
@@ -104,7 +105,9 @@ export async function changeListedRun(
   return pauseOf(await afterReplay(system, run)) ? "paused" : "changed";
 }
 
-/** Repeats a change while its run moves or has messages to deliver. The condition makes that safe. */
+/**
+ * Repeats a change while its run moves or has messages to deliver. The condition makes that safe.
+ */
 async function changeRepeatedly(
   system: ActorSystem,
   run: SteeredRun,
@@ -148,7 +151,10 @@ async function changeIf(
   return true;
 }
 
-/** Calls a run, and waits for the replay that the call has caused, which may pause it or end a pause. */
+/**
+ * Calls a run, and waits for the replay that the call has caused, which may pause it or end a
+ * pause.
+ */
 async function steer(
   system: ActorSystem,
   run: SteeredRun,

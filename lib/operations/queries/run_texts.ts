@@ -1,6 +1,6 @@
 /**
  * Selects the texts and values of a workflow run and its steps, such as arguments, results and a
- * model's answers, in the order in which the command line and the live page show them.
+ * model's answers, in the order in which the `pulsing` command and the dashboard show them.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { type AnswerPart, modelAnswerIn, questionIn } from "./agent_steps.ts";
 import type { InspectedRun, InspectedStep } from "./run_values.ts";
 
 /**
- * One text or value.
+ * One titled text or value of a run or a step. Its `kind` decides how it is shown:
  *
  * - `"speech"`: what a model or a user has written.
  * - `"data"`: an input or a result.
@@ -34,10 +34,10 @@ export function textsOfRun({ args, user, result, stack, unread }: InspectedRun):
   ]);
 }
 
-/** The passages of each step of a run. */
+/** The texts of each step of a run. */
 export function textsOfSteps({ steps }: InspectedRun): RunText[][] {
   const shownAtWaits = new Set(steps.map(({ request }) => request?.step));
-  return steps.map((step) => shownAtWaits.has(step.step) ? [] : present(passagesOf(step)));
+  return steps.map((step) => shownAtWaits.has(step.step) ? [] : present(textsOfStep(step)));
 }
 
 /** What a wait asks to approve, if that was read. A forced retry may have replaced the request. */
@@ -46,14 +46,14 @@ export function requestOf({ name, request }: InspectedStep): Record<string, unkn
   return name === `approval:${stored["approvalId"]}` ? stored : undefined;
 }
 
-function passagesOf(step: InspectedStep): RunText[] {
+function textsOfStep(step: InspectedStep): RunText[] {
   const { kind, input, value, stack, unread, request } = step;
-  if (request !== undefined) return approvalPassages(step, request);
+  if (request !== undefined) return textsOfApproval(step, request);
   const answer = modelAnswerIn(value);
   if (answer !== undefined) {
     const isWhole = ["stop", "tool-calls"].includes(answer.finishReason);
     const ending = data("Finish reason", isWhole ? undefined : answer.finishReason);
-    return [...answer.content.map(passageOfPart), ending];
+    return [...answer.content.map(textOfPart), ending];
   }
   const hasArguments = Array.isArray(input) && input.length > 0;
   return [
@@ -69,7 +69,7 @@ function eventTitle({ taken }: InspectedStep): string {
   return taken === undefined ? "Event" : `Event "${taken}"`;
 }
 
-function approvalPassages(wait: InspectedStep, request: InspectedStep): RunText[] {
+function textsOfApproval(wait: InspectedStep, request: InspectedStep): RunText[] {
   const { input, reason } = requestOf(wait) ?? {};
   const kind = wait.state === "waiting" ? "request" : "data";
   return [
@@ -79,7 +79,7 @@ function approvalPassages(wait: InspectedStep, request: InspectedStep): RunText[
   ];
 }
 
-function passageOfPart({ type, providerMetadata: _, ...part }: AnswerPart): RunText {
+function textOfPart({ type, providerMetadata: _, ...part }: AnswerPart): RunText {
   if (type === "text") return { kind: "speech", title: "Text", value: part.text };
   if (type === "reasoning") return { kind: "reasoning", title: "Reasoning", value: part.text };
   if (type === "tool-call") return data(`Calls ${part.toolName}`, parsed(String(part.input)));
@@ -100,8 +100,8 @@ function data(title: string, value: unknown, unreadBytes?: number): RunText {
   return { kind: "data", title, value, unreadBytes };
 }
 
-function present(passages: readonly RunText[]): RunText[] {
-  return passages.filter(({ kind, value, unreadBytes }) => {
+function present(texts: readonly RunText[]): RunText[] {
+  return texts.filter(({ kind, value, unreadBytes }) => {
     const isText = kind === "speech" || kind === "reasoning";
     return isText ? value : value !== undefined || unreadBytes;
   });

@@ -1,5 +1,6 @@
 /**
- * Formats the model tokens that a workflow run has used, for the command line and the live page.
+ * Formats the model tokens that a workflow run has used, for the `pulsing` command and the
+ * dashboard.
  *
  * @module
  */

@@ -96,7 +96,9 @@ export function branchAt({ branches }: RunTree, step: string | undefined): Branc
   return branches.find((branch) => branch.step === step);
 }
 
-/** The first open waits, and children with a paused run, that are not among the steps of a status. */
+/**
+ * The first open waits, and children with a paused run, that are not among the steps of a status.
+ */
 export function blockedElsewhere(status: RunStatus, tree: RunTree): OutlinedStep[] {
   const hasPause = ({ paused, below }: Branch): boolean =>
     !!paused || below.branches.some(hasPause);

@@ -102,7 +102,9 @@ function readDetails(run: WorkflowRun, query: DetailQuery, lastSteps: number): P
   return Reflect.get(run, RAW_STATUS)(lastSteps, "values", query);
 }
 
-/** Returns a function that admits values while there is room, and returns the sizes of the others. */
+/**
+ * Returns a function that admits values while there is room, and returns the sizes of the others.
+ */
 function budget(): (sizes: Sizes | undefined) => Sizes | undefined {
   let left = MAX_TOTAL_BYTES;
   const refused = (bytes: number) => {

@@ -1,6 +1,6 @@
 /**
- * The state of a cluster at one moment, added up from the reports of its nodes. A `ClusterPoller` makes
- * these snapshots, and the command line and the live page display them.
+ * The state of a cluster at one moment, added up from the reports of its nodes. A `ClusterPoller`
+ * makes these snapshots, and the `pulsing` command and the dashboard display them.
  *
  * @module
  */
@@ -35,7 +35,7 @@ const MAX_LOGGED = 100;
 /** What nodes log when a member dies. */
 const DEATH = "member is dead";
 
-/** A `"silent"` node is alive for the members, but does not answer whoever makes the survey. */
+/** A `"silent"` node is alive for the members, but does not answer the poller. */
 export type NodeState = MemberStatus | "draining" | "silent";
 
 /** How worrying each state is. */
@@ -48,17 +48,17 @@ export const STATE_TONES: Readonly<Record<NodeState, "good" | "warn" | "bad" | "
   left: "dim",
 };
 
-/** One member. */
+/** One member of the cluster, as the poller sees it. */
 export interface NodeRow {
   readonly nodeId: string;
   readonly addr: string;
   readonly state: NodeState;
-  /** Absent if it has none. */
+  /** Absent if the node has no labels. */
   readonly labels?: Labels;
-  /** Why it does not answer. */
+  /** Why the node does not answer. */
   readonly problem: string | undefined;
-  /** Absent unless it answers. */
-  readonly findings: PolledReport | undefined;
+  /** The node's latest report. Absent unless the node answers. */
+  readonly report: PolledReport | undefined;
 }
 
 /** Something that a node has reported, with the address of that node. */
@@ -72,7 +72,7 @@ export type Totals = Readonly<
   >
 >;
 
-/** What `status`, `top` and the live page show. */
+/** What `status`, `top` and the dashboard show. */
 export interface Snapshot {
   /** By address; without those that have left. */
   readonly nodes: readonly NodeRow[];
@@ -81,17 +81,17 @@ export interface Snapshot {
   readonly actors: readonly ActorRow[];
   readonly queues: readonly QueueFigures[];
   readonly topics: readonly Located<TopicFigures>[];
-  /** The first of those that match the query, the oldest first. */
+  /** The running calls, streams, jobs and steps that match the query, the oldest first. */
   readonly running: readonly Located<RunningReport>[];
-  /** How many that list would have without its limit. */
+  /** How long `running` would be without its limit. */
   readonly runningCount: number;
   /** The nodes that died within a day, each once, the newest first. */
   readonly deaths: readonly DeathReport[];
-  /** The newest first. */
+  /** The times in which some code blocked a node's event loop, the newest first. */
   readonly blocks: readonly Located<BlockReport>[];
   /** The newest first. A death is one of them, at the address of the dead node. */
   readonly warnings: readonly Located<WarningReport>[];
-  /** How many others the nodes have logged since they started. */
+  /** How many other warnings the nodes have logged since they started. */
   readonly hiddenWarnings: number;
   /** The newest first. */
   readonly deadLetters: readonly Located<DeadLetterReport>[];
@@ -104,7 +104,7 @@ export interface GroupRow {
   readonly group: QueueFigures["groups"][number] | undefined;
 }
 
-type Poller = Pick<NodePoller, "findings" | "problem">;
+type Poller = Pick<NodePoller, "lastReport" | "problem">;
 
 export function snapshotOf(
   members: readonly MemberRecord[],
@@ -113,8 +113,8 @@ export function snapshotOf(
 ): Snapshot {
   const all = members.map((member) => rowOf(member, pollers.get(member.nodeId))).sort(byAddress);
   const nodes = all.filter(({ state }) => state !== "left");
-  const current = nodes.flatMap(({ findings }) => findings ?? []);
-  const ever = all.map((node) => ({ ...node, findings: pollers.get(node.nodeId)?.findings }));
+  const current = nodes.flatMap(({ report }) => report ?? []);
+  const ever = all.map((node) => ({ ...node, report: pollers.get(node.nodeId)?.lastReport }));
   const queues = addQueues(current.flatMap(({ queues = [] }) => queues));
   const deaths = deathsOf(current, members);
   return {
@@ -136,7 +136,10 @@ export function snapshotOf(
   };
 }
 
-/** A stream over a link runs ahead of its reader, so only the reading node knows that it is left. */
+/**
+ * Returns what runs on a node, and marks the streams that nobody reads. A stream over a link runs
+ * ahead of its reader, so only the reading node knows that it is not read.
+ */
 function withReaders(
   { nodeId = "", running }: PolledReport,
   all: readonly PolledReport[],
@@ -149,7 +152,10 @@ function withReaders(
   });
 }
 
-/** A node knows an entity that calls from elsewhere only by its id. Its own node lists the name. */
+/**
+ * Replaces the ids of callers with their names. A node knows an entity that calls from elsewhere
+ * only by its id, but the entity's own node lists the name.
+ */
 function withCallerNames(rows: readonly Located<RunningReport>[]): Located<RunningReport>[] {
   const names = new Map(rows.map(({ actorId, actor }) => [actorId, actor]));
   return rows.map((row) =>
@@ -180,7 +186,7 @@ export function groupRows(queues: readonly QueueFigures[]): readonly GroupRow[] 
 
 /** The workflows that have paused runs, or failed ones, those with the most first. */
 export function runsIn({ nodes }: Snapshot, list: "pausedRuns" | "failedRuns"): RunFigures[] {
-  return byName(located(nodes, (findings) => findings[list]))
+  return byName(located(nodes, (report) => report[list]))
     .map(([name, parts]) => ({
       name,
       runs: sum(parts, ({ runs }) => runs),
@@ -192,7 +198,7 @@ export function runsIn({ nodes }: Snapshot, list: "pausedRuns" | "failedRuns"): 
 /** Says why sums may be too low; `undefined` if all living nodes have reported everything. */
 export function gapIn({ nodes }: Snapshot): string | undefined {
   const silent = nodes.filter(({ problem }) => problem !== undefined).length;
-  const old = nodes.filter(({ findings }) => findings && findings.total === undefined).length;
+  const old = nodes.filter(({ report }) => report && report.total === undefined).length;
   if (silent > 0) return `The figures are incomplete: ${silent} of the nodes did not answer.`;
   if (old === 0) return undefined;
   return `Rates, queues, topics and warnings are missing for ${old} of the nodes, whose version is too old.`;
@@ -200,7 +206,7 @@ export function gapIn({ nodes }: Snapshot): string | undefined {
 
 function rowOf(member: MemberRecord, poller: Poller | undefined): NodeRow {
   const { nodeId, addr, status, isDraining, labels } = member;
-  const { problem, findings } = isReachable(member) && poller || {};
+  const { problem, lastReport } = isReachable(member) && poller || {};
   const living = isDraining ? "draining" : problem === undefined ? "alive" : "silent";
   return {
     nodeId,
@@ -208,7 +214,7 @@ function rowOf(member: MemberRecord, poller: Poller | undefined): NodeRow {
     state: status === "alive" ? living : status,
     ...(labels !== undefined && { labels }),
     problem,
-    findings: problem === undefined ? findings : undefined,
+    report: problem === undefined ? lastReport : undefined,
   };
 }
 
@@ -236,8 +242,7 @@ function warningsOf(
     one.message !== DEATH || !dead.has(`${one.fields["nodeId"]}`)
   )
     .sort((one, other) => one.at - other.at);
-  const forgotten =
-    sum(nodes, ({ findings }) => findings?.warningCount ?? findings?.warnings?.length) -
+  const forgotten = sum(nodes, ({ report }) => report?.warningCount ?? report?.warnings?.length) -
     reported.length;
   const hiddenWarnings = forgotten + Math.max(0, kept.length - MAX_LOGGED);
   const shown = shorten(kept, MAX_LOGGED, ({ message }) => message);
@@ -280,10 +285,10 @@ function byName<T extends { readonly name: string }>(items: readonly T[]): [stri
 
 function located<T>(
   nodes: readonly NodeRow[],
-  list: (findings: PolledReport) => readonly T[] | undefined,
+  list: (report: PolledReport) => readonly T[] | undefined,
 ): Located<T>[] {
-  return nodes.flatMap(({ addr, findings }) =>
-    (findings && list(findings) || []).map((item) => ({ ...item, addr }))
+  return nodes.flatMap(({ addr, report }) =>
+    (report && list(report) || []).map((item) => ({ ...item, addr }))
   );
 }
 

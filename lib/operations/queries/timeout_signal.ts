@@ -1,6 +1,6 @@
 /**
- * A deadline for a call and its whole stream, for the command line and the live page. The option
- * `timeoutMs` covers only the opening of a stream.
+ * A deadline for a call and its whole stream, for the `pulsing` command and the dashboard. The
+ * option `timeoutMs` covers only the opening of a stream.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
- * Finds workflows and describes their runs for the command line and the live page, by asking the
- * nodes that host them. No code of a workflow runs for that.
+ * Finds workflows and describes their runs for the `pulsing` command and the dashboard, by asking
+ * the nodes that host them. No code of a workflow runs for that.
  *
  * @module
  */
@@ -118,7 +118,9 @@ export function timeTaken({ startedAt, endedAt }: Span, now: number): string {
   return ms < 1 ? "<1 ms" : ms < 120_000 ? duration(ms) : age(ms);
 }
 
-/** A step's name, with its count from the second one on. The wait for an approval names its tool. */
+/**
+ * A step's name, with its count from the second one on. The wait for an approval names its tool.
+ */
 export function stepLabel(step: StepStatus): string {
   return (approvalStepOf(step) ?? step.step).replace(/#1$/, "");
 }

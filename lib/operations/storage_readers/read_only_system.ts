@@ -3,8 +3,8 @@
  * the code of the app. With it, `pulsing --storage` can run its usual queries while the app is
  * down.
  *
- * The system has no `storage` of its own. It gets each class and queue through a storage that cannot
- * write and lists no timers, so nothing runs and nothing changes.
+ * The system has no `storage` of its own. It gets each class and queue through a storage that
+ * cannot write and lists no timers, so nothing runs and nothing changes.
  *
  * @module
  */
