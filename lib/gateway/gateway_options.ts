@@ -26,7 +26,10 @@ export interface GatewayCall<User = unknown> {
   readonly user: User;
   /** What `actor` is the name of. */
   readonly kind: "actor" | "entity" | "workflow" | "topic" | "queue";
-  /** The actor, class of entities, workflow, topic or queue. It is `"chat"` and never `"actors/chat"`. */
+  /**
+   * The actor, class of entities, workflow, topic or queue. It is `"chat"` and never
+   * `"actors/chat"`.
+   */
   readonly actor: string;
   /**
    * The key of an entity or a run. The client chooses it, and whether it is a text or a list.
@@ -56,7 +59,9 @@ export interface GatewayOptions<User = unknown> extends AppOptions<User> {
   readonly topics?: Exposed<"read" | "write">;
   /** The queues to put records into. A schema validates each record. */
   readonly queues?: Exposed<"write">;
-  /** The options with which a queue is opened. A client may be the first to open, and so create, it. */
+  /**
+   * The options with which a queue is opened. A client may be the first to open, and so create, it.
+   */
   readonly queueOptions?: (queue: string) => QueueWriteOptions;
   /** The methods of `actors` and `entities` whose streams survive a lost connection, by name. */
   readonly resumable?: Readonly<Record<string, readonly string[]>>;
@@ -69,7 +74,8 @@ export interface GatewayOptions<User = unknown> extends AppOptions<User> {
   /** Decides on each call. Anything but `true` is answered with 403. It may throw as `identify`. */
   readonly allow?: (call: GatewayCall<User>) => boolean | Promise<boolean>;
   /**
-   * Names the client that the limits count a request for. Set it for anonymous users behind a proxy.
+   * Names the client that the limits count a request for. Set it for anonymous users behind a
+   * proxy.
    *
    * @default the `id` or `sub` of the user, or else the whole user; without one, the IP address
    */

@@ -29,7 +29,9 @@ export interface BunWebSocketHandler {
 
 type OnOpen = (socket: AcceptedSocket) => SocketEvents;
 
-/** The fields of a node's port, `Deno.serve`, `Bun.serve` and `@hono/node-server`, in this order. */
+/**
+ * The fields of a node's port, `Deno.serve`, `Bun.serve` and `@hono/node-server`, in this order.
+ */
 interface Server extends Partial<HttpConnection> {
   readonly remoteAddr?: { readonly hostname?: string };
   requestIP?(request: Request): { readonly address: string } | null;

@@ -19,7 +19,8 @@ const HEADERS = Object.freeze({ [GATEWAY_HEADER]: "1" });
 /**
  * The request of a client, as the first message of a call chain.
  *
- * Calls inherit its user, trace and `deadline`. `cancel` aborts them and their streams on all nodes.
+ * Calls inherit its user, trace and `deadline`. `cancel` aborts them and their streams on all
+ * nodes.
  */
 export class ClientCall extends Envelope {
   /** @param userJson The user that `identify` returned. */

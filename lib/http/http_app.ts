@@ -64,7 +64,8 @@ export interface AppOptions<User = unknown> {
    */
   readonly system?: ActorSystem;
   /**
-   * Returns the user who made a request. `undefined`, `null`, `false` and `""` are answered with 401.
+   * Returns the user who made a request. `undefined`, `null`, `false` and `""` are answered with
+   * 401.
    *
    * Actors get a JSON copy of the user, of at most 8 192 characters, as `context().user`. The
    * function must not read the body. Without it, everybody is let in and there is no user.
@@ -104,7 +105,9 @@ export function readLimits<L extends object>(defaults: L, given?: Partial<L>): L
 export interface Identity {
   readonly user: unknown;
   readonly userJson: string | undefined;
-  /** Stays when the user's token changes: the JSON of the `id` or `sub`, or else of the whole user. */
+  /**
+   * Stays when the user's token changes: the JSON of the `id` or `sub`, or else of the whole user.
+   */
   readonly userKey: string | undefined;
 }
 
@@ -200,7 +203,9 @@ export class HttpApp {
     return this.#options.exposeErrors ? withCauseShown(error) : error;
   }
 
-  /** An app that this one is added to may have the method. If it has no more handlers, it is 405. */
+  /**
+   * An app that this one is added to may have the method. If it has no more handlers, it is 405.
+   */
   async #passOn(context: Context, next: Next, allowed: readonly string[]): Promise<Response> {
     const { req } = context;
     const ownIndex = req.routeIndex;

@@ -1,9 +1,10 @@
 /**
  * The error that this package's HTTP apps send to a client, and the status that each failure gets.
  *
- * Many clients repeat 408, 429 and 5xx on their own. So 408, 429 and 503 are only used when no actor
- * has handled the call, and 500 and 504 carry `x-should-retry: false`. The kind of an error cannot
- * tell these cases apart: an actor may do half of its work and then fail to reach another actor.
+ * Many clients repeat 408, 429 and 5xx on their own. So 408, 429 and 503 are only used when no
+ * actor has handled the call, and 500 and 504 carry `x-should-retry: false`. The kind of an error
+ * cannot tell these cases apart: an actor may do half of its work and then fail to reach another
+ * actor.
  *
  * @module
  */
@@ -115,7 +116,9 @@ export async function decide<T>(decision: () => T | Promise<T>): Promise<T> {
   }
 }
 
-/** The answer for anything that was thrown. It hides the messages that were not meant for clients. */
+/**
+ * The answer for anything that was thrown. It hides the messages that were not meant for clients.
+ */
 export function toHttpError(cause: unknown): HttpError {
   if (cause instanceof HttpError) return cause;
   if (cause instanceof PulsingBusinessError) {

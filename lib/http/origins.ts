@@ -1,8 +1,8 @@
 /**
  * Decides by their origin which web pages may use an HTTP app of this package, such as the gateway.
  *
- * CORS alone only hides the answer from a foreign page, and does not apply to WebSockets. So requests
- * of foreign pages are refused before anything runs.
+ * CORS alone only hides the answer from a foreign page, and does not apply to WebSockets. So
+ * requests of foreign pages are refused before anything runs.
  *
  * @module
  */

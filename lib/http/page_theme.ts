@@ -1,5 +1,5 @@
 /**
- * The colours and fonts of all pages: the timeline of a simulation, and the live page of a cluster.
+ * The colours and fonts of all pages: the timeline of a simulation, and the dashboard of a cluster.
  *
  * @module
  */

@@ -152,7 +152,9 @@ export function invalidAnswer(why: string): HttpError {
   return new HttpError(500, "actor-error", cause.message, { cause });
 }
 
-/** 503 from a router that shuts down. The connection closes, so a retry can reach another router. */
+/**
+ * 503 from a router that shuts down. The connection closes, so a retry can reach another router.
+ */
 export function draining(): HttpError {
   const message = "Cannot take the request: the server is shutting down";
   return new HttpError(503, "shutdown", message, { headers: { connection: "close" } });

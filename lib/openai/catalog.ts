@@ -1,10 +1,9 @@
 /**
- * The models that the OpenAI router on one node serves, configured or discovered, and which users
- * may use them.
+ * The models that the OpenAI router on one node serves, and which users may use them.
  *
- * A _configured_ model is named in the option `models`. A _discovered_ one belongs to an external
- * server that a node offers with `serveUpstream`. A model's _instances_ are the actors that answer
- * for it, and its `sources` are their names.
+ * A model is either configured in the option `models`, or discovered: it belongs to an external
+ * server that some node offers with `serveUpstream`. If no actor answers for a model at the moment,
+ * as during a restart, its requests wait here for one.
  *
  * @module
  */
@@ -35,7 +34,10 @@ export class Catalog {
   readonly #models = new Map<string, RoutedModel>();
   readonly #discovery: Discovery | undefined;
   readonly #allow: OpenaiOptions["allow"];
-  /** The requests that wait for an instance, by model; under `undefined`, for an unknown model. */
+  /**
+   * The requests that wait for an instance (an actor that answers for the model), by model; under
+   * `undefined`, for an unknown model.
+   */
   readonly #waiting: Quota<RoutedModel | undefined>;
   /** In Unix seconds. */
   readonly #created: number;

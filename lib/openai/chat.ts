@@ -2,9 +2,8 @@
  * Answers a request to the OpenAI API by calling the method `chat` of a model's actor. The answer
  * is streamed or sent as a whole, in the format of the route that was called.
  *
- * Several _instances_ (actors) can serve a model, and an `Attempt` is one call to one of them. The
- * answer arrives in _pieces_, each with one delta, while a `Completion` tracks its finish reason
- * and token counts. A _discovered_ model is that of an external server, such as vLLM.
+ * Several actors can serve one model. If one fails before the first piece of its answer has
+ * arrived, another can take over. `wholeChat` says when that is also possible later.
  *
  * @module
  */
@@ -37,17 +36,20 @@ export interface StreamFormat {
 
 /** An answer whose first piece has arrived. */
 interface BegunChat {
+  /** The call to the instance: the actor that answers for the model. */
   readonly attempt: Attempt;
+  /** Tracks the answer's finish reason and token counts. */
   readonly completion: Completion;
-  /** `undefined` if the answer is empty. */
+  /** The piece with the first delta; `undefined` if the answer is empty. */
   readonly first: Piece | undefined;
 }
 
 /**
  * Reads the answer to its end, and returns it as one JSON object.
  *
- * The client has seen nothing until then, so a model server that fails midway is replaced. An
- * actor is not: it is promised to run only once after its first token.
+ * The client has seen nothing until then, so the external server of a discovered model, such as
+ * vLLM, is replaced if it fails midway. An actor that is a model itself is not: it is promised to
+ * run only once after its first token.
  *
  * @param newFormat Is called for each instance that begins to answer.
  */
@@ -133,7 +135,9 @@ async function pump(
   }
 }
 
-/** Passes pieces to `take` until it returns `false`. Resolves with whether the answer is complete. */
+/**
+ * Passes pieces to `take` until it returns `false`. Resolves with whether the answer is complete.
+ */
 function readPieces(
   attempt: Attempt,
   completion: Completion,

@@ -18,8 +18,8 @@ const encoder = new TextEncoder();
 /**
  * Sends events at the pace of the client.
  *
- * Events that are ready in one turn leave as one chunk, because each chunk costs a system call on
- * both sides. No event waits for a later one.
+ * Events that are ready in one turn of the event loop leave as one chunk, because each chunk costs
+ * a system call on both sides. No event waits for a later one.
  */
 export class EventStream {
   readonly response: Response;
@@ -50,7 +50,9 @@ export class EventStream {
     this.response = new Response(body, { headers: HEADERS });
   }
 
-  /** Adds events. If it returns `false`, wait for {@link EventStream.wanted} before the next ones. */
+  /**
+   * Adds events. If it returns `false`, wait for {@link EventStream.wanted} before the next ones.
+   */
   write(events: string): boolean {
     this.#text += events;
     this.#isQuiet = false;

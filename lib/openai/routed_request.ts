@@ -1,9 +1,10 @@
 /**
- * The life of one request in the OpenAI router, from the choice of an instance of its model,
- * through any failover to another one, to the end of the answer.
+ * Routes one request in the OpenAI router: takes a slot at an instance of its model (one of the
+ * actors that answer for it), calls that instance, and fails over to another one if necessary. The
+ * request holds its slot until the answer has ended.
  *
- * An _instance_ is an actor that answers for the model, and a _slot_ is room for one request there.
- * An instance that stands for an external server has `facts` about it, such as its context length.
+ * If an external server refuses a prompt as too long, and its context length is known, only servers
+ * with a longer context are tried next.
  *
  * @module
  */
@@ -53,7 +54,9 @@ export interface ModelCall<T> {
   readonly prompt?: Fields | undefined;
   /** The checked messages of a chat. */
   readonly messages?: readonly ChatMessage[];
-  /** Reads at least up to the first token. Until it has resolved, another instance can take over. */
+  /**
+   * Reads at least up to the first token. Until it has resolved, another instance can take over.
+   */
   begin(attempt: Attempt): Promise<T>;
 }
 
@@ -121,7 +124,9 @@ export class RoutedRequest {
     this.#attempt?.noteSuccess(usage);
   }
 
-  /** Frees all that the request holds, and stops its instance if it is still working. Idempotent. */
+  /**
+   * Frees all that the request holds, and stops its instance if it is still working. Idempotent.
+   */
   end(reason?: unknown): void {
     this.#ended.abort(reason);
     this.#attempt?.end(this.#ended.signal.reason);
@@ -220,7 +225,9 @@ export class RoutedRequest {
     hostOf(system).inRoom("http").logger.warn("an instance failed to answer a request", fields);
   }
 
-  /** Resolves at the end of the request, which comes by force when the shutdown runs out of time. */
+  /**
+   * Resolves at the end of the request, which comes by force when the shutdown runs out of time.
+   */
   #drain(): Promise<unknown> {
     const { signal } = this.#ended;
     const { ended } = hostOf(this.#context.system);

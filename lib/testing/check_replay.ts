@@ -43,15 +43,16 @@ const code = new LateModule(
 );
 
 /**
- * Replays each unfinished run of an export up to its last record, and lists those that would pause or
- * fail. A workflow without a `version` is checked as if it had version 1.
+ * Replays each unfinished run of an export up to its last record, and lists those that would pause
+ * or fail. A workflow without a `version` is checked as if it had version 1.
  *
  * The check calls no step, needs no running system, and does not touch the workflow's storage. Code
  * that calls `context()` outside of its steps throws here, and is listed.
  *
  * @param workflow The workflow with the code that is to be deployed.
  * @param bytes The output of `export`. A stream is cancelled if the check fails.
- * @param options A signal, a callback for progress, and the name under which the runs were exported.
+ * @param options A signal, a callback for progress, and the name under which the runs were
+ * exported.
  * @throws {PulsingRuntimeError} Kind `"storage-corrupt"` or `"not-decodable"`, as for `import`.
  *
  * @example Find the runs that a new first step would pause

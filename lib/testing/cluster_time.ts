@@ -2,10 +2,10 @@
  * `ClusterTime`: advances the simulated clock of a `TestCluster` while the test waits for
  * something, and notices when the test hangs.
  *
- * Time passes during an _explicit wait_ (`advance`, `run` or `until`), or _by itself_: always in
- * the mode `"auto"`, and in the mode `"calls"` while a call of the test is pending. A _skip_ sets
- * the wall clock ahead to the next stored timer, so that a sleeping workflow does not look like a
- * hang.
+ * Time passes while the test waits in `advance`, `run` or `until`. It also passes by itself: always
+ * in the mode `"auto"`, and in the mode `"calls"` while a call of the test is pending. If it has
+ * passed by itself for `hangMs`, the test counts as hanging, unless it may be waiting for a
+ * workflow that sleeps; see `skipAhead`.
  *
  * @module
  */
@@ -47,7 +47,10 @@ export interface ClusterTimeOptions {
   readonly enter: (loop: () => Promise<void>) => Promise<void>;
 }
 
-/** An explicit wait of the test. It resolves with whether its condition held in time. */
+/**
+ * An explicit wait of the test: `advance`, `run` or `until`. It resolves with whether its condition
+ * held in time.
+ */
 interface Wait extends PromiseWithResolvers<boolean> {
   readonly isDone: () => boolean;
   readonly untilMs: number;
@@ -69,7 +72,8 @@ export class ClusterTime implements TimeControl {
     if (this.#waits.length === 0) this.demand?.failAll(error);
   };
   /**
-   * Called before a hang is reported. Returns whether it has skipped time that a call may wait for.
+   * Called before a hang is reported. It may set the wall clock ahead to the next stored timer, so
+   * that a sleeping workflow does not look like a hang. Returns whether it has made such a skip.
    */
   skipAhead: () => boolean = () => false;
   readonly #clock: ManualClock;

@@ -3,10 +3,8 @@
  * neither.
  *
  * While a `TestCluster` exists, globals such as `setTimeout` and `Math.random` are replaced. The
- * replacements use the clock and the random numbers of this owner.
- *
- * The _stage_ is the state that all nodes of the cluster share. A `Place` says where code runs and
- * who runs it, for reports.
+ * replacements use the clock and the random numbers of this owner. So a `setTimeout` in an actor
+ * runs on the simulated clock of that actor's node, while one in the test runner stays real.
  *
  * @module
  */
@@ -32,11 +30,15 @@ export interface RunHooks {
 
 /**
  * The owner of simulated code, with the clock and random numbers that replace the globals in it.
+ * The fields of `Place` name its node (`lane`) and its actor (`who`), for reports.
  */
 export interface Owner extends Place {
   /** Code of a node ends with the node. Code of the test goes on. */
   readonly side: "node" | "test";
-  /** `undefined` in a scenario that has no cluster at the moment; so is `clock`. */
+  /**
+   * The state that all nodes of the cluster share. It is `undefined` in a scenario that has no
+   * cluster at the moment; so is `clock`.
+   */
   readonly stage: Stage | undefined;
   readonly clock: Clock | undefined;
   readonly random: Random;

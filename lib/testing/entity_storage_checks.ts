@@ -2,10 +2,10 @@
  * The conformance tests for `EntityStorage`, the interface through which entities store their
  * state. They are exported so that the author of a storage can run them against it.
  *
- * A storage keeps one _record_ for each key, and writes it only if it still has the expected
- * _revision_. A key is _due_ at its record's `dueAt`. Optionally it keeps the _items_ of the
- * entity's lists and maps (_collections_), which `commit` writes together with the record. An
- * import writes _staged_ items before any record refers to them.
+ * A storage keeps one record for each key, and writes it only if it still has the expected
+ * revision: of two nodes that have both read revision 3, only one can write. It also lists the keys
+ * whose record's `dueAt` has come. Other tests are for optional methods, such as those that store
+ * the items of an entity's lists and maps.
  *
  * @module
  */
@@ -32,7 +32,10 @@ const LIST = "1".repeat(32);
 const MAP = "2".repeat(32);
 /** The id of a third collection, which changes to the other two must not affect. */
 const OTHER = "f".repeat(32);
-/** The methods of a storage that supports collections. */
+/**
+ * The methods of a storage that supports collections, an entity's lists and maps. `commit` writes
+ * their items together with the record.
+ */
 const ITEMS = ["commit", "readItems"] as const;
 /** In the order of their UTF-8 bytes, which is not that of JavaScript's `<`. */
 const ORDERED = ["", "\0", "%", "*", ">", "A", "a", "a\0", "a b", "a.b", "ab", "b", "\uffff", "😀"];
@@ -252,6 +255,7 @@ export const entityStorageChecks: Readonly<Record<string, EntityStorageCheck>> =
     await expectItems(other, map(), "x:3");
   }),
 
+  // An import stages items: it writes them before any record refers to them.
   "staged items appear with the record that names them": using(
     ["stageItems", ...ITEMS],
     async (one, other) => {

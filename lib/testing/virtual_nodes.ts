@@ -57,6 +57,7 @@ export class VirtualNodes {
   /** The node whose code ran last, and when. Its view is recorded before another node runs. */
   #active: VirtualNode | undefined = undefined;
   #activeAtMs = 0;
+  /** The node whose event loop has begun a turn most recently. */
   #inTurn: VirtualNode | undefined = undefined;
 
   constructor(options: VirtualNodesOptions) {

@@ -78,13 +78,13 @@ test("gateway: cancelling calls does not start any number of allow callbacks", a
 });
 
 test("gateway: a cancelled call does not wait for its turn, and lets no other call overtake", async () => {
-  const turns = new CallOrder();
-  const [first, second, third] = [turns.join(), turns.join(), turns.join()];
+  const order = new CallOrder();
+  const [first, second, third] = [order.join(), order.join(), order.join()];
   second.leave();
-  await Promise.all([first.turn, second.turn]);
-  assert.equal(await Promise.race([third.turn, "waiting"]), "waiting");
+  await Promise.all([first.ready, second.ready]);
+  assert.equal(await Promise.race([third.ready, "waiting"]), "waiting");
   first.leave();
-  await third.turn;
+  await third.ready;
 });
 
 test("gateway: one user's streams do not push another's out of the store", async () => {

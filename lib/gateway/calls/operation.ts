@@ -1,12 +1,10 @@
 /**
- * One call of a client through the gateway. It is the same for a plain HTTP request and for a call
- * on a connection of the client library.
+ * Checks and delivers one call of a client through the gateway. It is the same for a plain HTTP
+ * request and for a call on a connection of the client library.
  *
- * The steps are: quotas, arguments, schema, `allow`, the actor, and then the result or its stream.
- *
- * `allow` is the gateway's option that authorizes a call. A _place_ is one unit of a quota, held as
- * the function that gives it back. `target.rule` says how the method is exposed: its schema, and
- * whether a client can resume its stream after a lost connection.
+ * The steps are: take room in the client's quotas, read the arguments, validate them with the
+ * method's schema, ask the option `allow` whether the call is authorized, call the actor, and
+ * return the result or its stream.
  *
  * @module
  */
@@ -36,6 +34,10 @@ const GRACE_MS = 5;
 /** What a client asks for. */
 export interface OperationRequest<T extends Encoded> {
   readonly caller: Caller;
+  /**
+   * What is called. Its `rule` says how the method is exposed: its schema, and whether a client can
+   * resume its stream after a lost connection.
+   */
   readonly target: Target;
   readonly timeoutMs: number | undefined;
   readonly traceparent: string | undefined;
@@ -46,7 +48,7 @@ export interface OperationRequest<T extends Encoded> {
   /** Reads the arguments. Not called for a call that is refused before. */
   readArgs(): unknown;
   /** The call is not sent before this resolves. */
-  readonly turn?: Promise<unknown>;
+  readonly ready?: Promise<unknown>;
   /** The call was sent, or never will be. May be called more than once. */
   onSent?(): void;
 }
@@ -65,7 +67,7 @@ export interface OpenStream<T extends Encoded> {
 /** The result of a call. */
 export type Outcome<T extends Encoded> = { readonly value: T } | OpenStream<T>;
 
-/** A call. It holds its places in the quotas until its result or its stream has ended. */
+/** One call of a client. It counts against the quotas until its result or its stream has ended. */
 export class Operation<T extends Encoded> implements Work {
   readonly #gatewayState: GatewayState;
   readonly #request: OperationRequest<T>;
@@ -75,8 +77,10 @@ export class Operation<T extends Encoded> implements Work {
   /** The call's span for telemetry, if the system has an observer. */
   readonly #observed: ObservedWork | undefined;
   readonly #outcome = Promise.withResolvers<Outcome<T>>();
-  readonly #streamPlaces: (() => void)[] = [];
-  #callPlace: (() => void) | undefined = undefined;
+  /** The functions that give back what the call has taken of the quotas for streams. */
+  readonly #streamReleases: (() => void)[] = [];
+  /** Gives back what the call has taken of its client's quota of calls. */
+  #releaseCall: (() => void) | undefined = undefined;
   #timer: Timer | undefined = undefined;
   #items: Items<T> | undefined = undefined;
   #failure: HttpError | undefined = undefined;
@@ -131,7 +135,8 @@ export class Operation<T extends Encoded> implements Work {
    *
    * An earlier check that has not ended within `callTimeoutMs` counts as a failure.
    *
-   * @param onRefused Tells the client. It runs first, so that the client does not see the cancellation.
+   * @param onRefused Tells the client. It runs first, so that the client does not see the
+   * cancellation.
    */
   async reauthorize(
     identify: () => Caller | Promise<Caller>,
@@ -187,7 +192,7 @@ export class Operation<T extends Encoded> implements Work {
     }
     const args = await this.#checked(() => argumentsFor(target, given));
     await this.#checked(() => this.#authorize(args));
-    await request.turn;
+    await request.ready;
     if (target.kind === "workflow" && target.method === "result") this.#waitForRun(args);
     const result = await this.#send(args);
     this.checkWanted();
@@ -198,19 +203,22 @@ export class Operation<T extends Encoded> implements Work {
     return { value };
   }
 
-  /** All places are taken before the actor is called, so that a 429 is safe to repeat. */
+  /**
+   * Takes room in the quotas. That happens before the actor is called, so that a 429 is safe to
+   * repeat.
+   */
   #admit(): void {
     const { quotas, streaming, settings: { limits } } = this.#gatewayState;
     const { caller: { clientKey }, target, lastItemId } = this.#request;
     const { kind, rule, method } = target;
     this.#gatewayState.begin(this);
     this.#gatewayState.abandoned.admit(clientKey);
-    this.#callPlace = quotas.calls.take(clientKey);
+    this.#releaseCall = quotas.calls.take(clientKey);
     const willStream = rule.isResumable || streaming.has(rule) || method === CHANGES ||
       (kind === "topic" && method === "read") || followsRun(target);
     if (willStream && lastItemId === undefined) {
-      this.#streamPlaces.push(quotas.streams.take(clientKey));
-      if (rule.isResumable) this.#streamPlaces.push(quotas.resumable.take("all clients"));
+      this.#streamReleases.push(quotas.streams.take(clientKey));
+      if (rule.isResumable) this.#streamReleases.push(quotas.resumable.take("all clients"));
     }
     this.#limitTo(Math.min(this.#request.timeoutMs ?? Infinity, limits.callTimeoutMs));
   }
@@ -284,7 +292,9 @@ export class Operation<T extends Encoded> implements Work {
     this.#answered();
     this.#streamArgs = args;
     streaming.add(target.rule);
-    if (this.#streamPlaces.length === 0) this.#streamPlaces.push(quotas.streams.force(clientKey));
+    if (this.#streamReleases.length === 0) {
+      this.#streamReleases.push(quotas.streams.force(clientKey));
+    }
     const cancel = () => this.#giveUp();
     const source = { pull: () => this.#pull(stream), cancel, detach: cancel };
     const stored = target.rule.isResumable
@@ -332,21 +342,23 @@ export class Operation<T extends Encoded> implements Work {
 
   #answered(): void {
     this.#timer?.cancel();
-    this.#callPlace?.();
-    this.#callPlace = undefined;
+    this.#releaseCall?.();
+    this.#releaseCall = undefined;
   }
 
   #end(): void {
     this.#isOver = true;
     this.#observed?.end();
     this.#answered();
-    for (const release of this.#streamPlaces.splice(0)) release();
+    for (const release of this.#streamReleases.splice(0)) release();
     this.#request.onSent?.();
     this.#gatewayState.end(this);
   }
 }
 
-/** What a client is told if its stream has ended with a move, as in a deploy. That is no failure. */
+/**
+ * What a client is told if its stream has ended with a move, as in a deploy. That is no failure.
+ */
 function asMove(cause: unknown, { name, key }: Target): HttpError | undefined {
   if (!isPulsingError(cause) || !cause.retryable) return undefined;
   // A stream that has called another actor, and found it stopped, has failed.

@@ -37,7 +37,9 @@ export interface ResumeSettings {
   onGone(): void;
 }
 
-/** Keeps the recent items of a stream. It has at most one reader: a new one replaces the old one. */
+/**
+ * Keeps the recent items of a stream. It has at most one reader: a new one replaces the old one.
+ */
 export class ResumableStream<T extends Encoded> {
   readonly #source: Items<T>;
   readonly #settings: ResumeSettings;

@@ -5,13 +5,18 @@
  * @module
  */
 
-/** A waiting line. Unlike a chain of promises, it keeps nothing for those who have left it early. */
+/**
+ * A waiting line. Unlike a chain of promises, it keeps nothing for those who have left it early.
+ */
 export class CallOrder {
   readonly #waiting = new Set<() => void>();
 
-  /** `turn` resolves when all earlier ones have left, or at `leave`, which is idempotent. */
-  join(): { readonly turn: Promise<void>; readonly leave: () => void } {
-    const { promise: turn, resolve } = Promise.withResolvers<void>();
+  /**
+   * Adds a call to the line. `ready` resolves when all earlier calls have left it, or at `leave`,
+   * which is idempotent.
+   */
+  join(): { readonly ready: Promise<void>; readonly leave: () => void } {
+    const { promise: ready, resolve } = Promise.withResolvers<void>();
     if (this.#waiting.add(resolve).size === 1) resolve();
     const leave = () => {
       if (!this.#waiting.delete(resolve)) return;
@@ -19,6 +24,6 @@ export class CallOrder {
       const [first] = this.#waiting;
       first?.();
     };
-    return { turn, leave };
+    return { ready, leave };
   }
 }

@@ -1,5 +1,6 @@
 /**
- * The gateway's side of one connection: who its user is, whether it is alive, and how it ends.
+ * The gateway's side of one connection of the client library: who its user is, whether it is alive,
+ * and how it ends.
  *
  * The client sends its token in a `hello` frame: first to be welcomed, and again whenever the
  * gateway asks with `renew`. Bytes travel in _pieces_, socket messages of at most `PIECE_BYTES`.
@@ -39,7 +40,9 @@ const BATCH_MS = 4;
 /** Milliseconds for the client to close an idle connection during a shutdown. */
 const LEAVE_MS = 1_000;
 
-/** The request that opened a connection. It is copied, since a server may free it after an upgrade. */
+/**
+ * The request that opened a connection. It is copied, since a server may free it after an upgrade.
+ */
 export interface Opening {
   readonly url: string;
   readonly headers: Headers;
@@ -227,7 +230,9 @@ export class ClientConnection implements SocketEvents, Work {
   }
 }
 
-/** The request for `identify`. A browser cannot set headers on a WebSocket, so the token is added. */
+/**
+ * The request for `identify`. A browser cannot set headers on a WebSocket, so the token is added.
+ */
 function requestOf({ url, headers }: Opening, hello: unknown): Request {
   const { version, token = "" } = propertiesOf(hello);
   if (version !== VERSION) {

@@ -1,9 +1,9 @@
 /**
  * The gateway's side of the calls, streams and uploads on one connection of the client library.
+ * This file handles their frames, and an `Operation` checks and delivers each call.
  *
- * An _upload_ is a stream in the arguments of a call. Streams and uploads have flow control: the
- * sender needs _credit_, in bytes, from the receiver, and can have at most one _window_ of it. An
- * `Operation` checks one call and delivers it.
+ * An _upload_ is a stream in the arguments of a call. Streams and uploads have credit-based flow
+ * control: the receiver grants bytes, and the sender is at most about `WINDOW_BYTES` ahead of it.
  *
  * @module
  */
@@ -21,7 +21,7 @@ import { type AttachUpload, decode } from "./restricted_decoder.ts";
 import { CallOrder } from "./call_order.ts";
 import { type Exposure, hasMethods, isClass, type Target } from "../exposure.ts";
 
-/** Streams in the arguments of one call. Each can hold a window of items. */
+/** The most uploads of one call. Each can buffer `WINDOW_BYTES` of items. */
 const MAX_UPLOADS = 16;
 
 /** The connection of the calls. */
@@ -38,7 +38,9 @@ interface RunningCall {
   uploadedBytes: number;
 }
 
-/** Runs the calls of a connection. They are checked concurrently, and reach their actors in order. */
+/**
+ * Runs the calls of a connection. They are checked concurrently, and reach their actors in order.
+ */
 export class ConnectionCalls {
   readonly #gatewayState: GatewayState;
   readonly #host: CallsHost;
@@ -126,7 +128,7 @@ export class ConnectionCalls {
       const full = overLimit(429, "maxStreams", maxStreams);
       return this.#host.send(Frame.failure, id, encodeFailure(full));
     }
-    const { turn, leave: onSent } = this.#order.join();
+    const { ready, leave: onSent } = this.#order.join();
     const attach: AttachUpload = (uploadId, form) => this.#attach(call, uploadId, form);
     const readArgs = () => readValue(args, isClass(kind) ? attach : undefined);
     const request = {
@@ -137,7 +139,7 @@ export class ConnectionCalls {
       lastItemId,
       encode: exposeErrors ? encodeExposedAnswer : encodeAnswer,
       readArgs,
-      turn: this.#pause?.promise.then(() => turn) ?? turn,
+      ready: this.#pause?.promise.then(() => ready) ?? ready,
       onSent,
     };
     const call: RunningCall = {

@@ -10,7 +10,9 @@ import type { AcceptedSocket } from "../../base/contracts/http_handler.ts";
 /** Unread bytes that outlast the socket, so that its client can learn why it was closed. */
 const LAST_BYTES = 65_536;
 
-/** Keeps unread bytes in a queue of its own: that of a stream cannot be emptied without an error. */
+/**
+ * Keeps unread bytes in a queue of its own: that of a stream cannot be emptied without an error.
+ */
 export class ResponseSocket implements AcceptedSocket {
   readonly body: ReadableStream<Uint8Array>;
   bufferedBytes = 0;

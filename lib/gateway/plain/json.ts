@@ -14,8 +14,8 @@ import { clientJsonOf } from "../../base/own_fields.ts";
 /**
  * Writes a value as one line of JSON.
  *
- * Where JSON has no form, `undefined` is `null`, a bigint a string, bytes are base64, a map is a list
- * of pairs, and sets and other typed arrays are lists. An error has only its known fields.
+ * Where JSON has no form, `undefined` is `null`, a bigint a string, bytes are base64, a map is a
+ * list of pairs, and sets and other typed arrays are lists. An error has only its known fields.
  *
  * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
  */

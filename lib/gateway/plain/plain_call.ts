@@ -20,7 +20,9 @@ import { toExposedJson, toJson } from "./json.ts";
 import { EVENTS, keepIdentifying, LINES, streamResponse } from "./stream_response.ts";
 import { uploadOf } from "./upload_body.ts";
 
-/** A faster call never reads `request.signal`, which costs `Deno.serve` almost as much as a request. */
+/**
+ * A faster call never reads `request.signal`, which costs `Deno.serve` almost as much as a request.
+ */
 const WATCH_AFTER_MS = 5;
 
 const JSON_RESPONSE = { headers: { "content-type": "application/json" } };

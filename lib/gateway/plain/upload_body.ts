@@ -18,7 +18,8 @@ import { checkShape } from "../../http/shape_check.ts";
 /**
  * Makes a stream of the bytes of a body, or of the values of its JSON lines.
  *
- * @param operation Is aborted before the actor sees an error, which then is not the actor's failure.
+ * @param operation Is aborted before the actor sees an error, which then is not the actor's
+ * failure.
  * @throws {HttpError} 413: the declared length is too large. 415: the encoding is unknown.
  */
 export function uploadOf(

@@ -13,7 +13,7 @@ import { joinedName } from "./response_tools.ts";
 /** Returns the item that an `item_reference` names, or throws. */
 export type ItemResolver = (id: string, param: string) => Fields;
 
-/** What the model did in one turn. In a chat, that is a single message. */
+/** What the model did in one turn of the conversation. In a chat, that is a single message. */
 interface Turn extends ChatMessage {
   content: string | null;
   reasoning_content?: string;
@@ -59,7 +59,9 @@ export function withOneSystemMessage(messages: readonly ChatMessage[]): readonly
   return [{ role: "system", content }, ...messages.slice(leading.length)];
 }
 
-/** Text that a tool call or reasoning has interrupted is still one turn. Two plain texts are two. */
+/**
+ * Text that a tool call or reasoning has interrupted is still one turn. Two plain texts are two.
+ */
 function isNextTurn(item: Fields, { content, tool_calls, reasoning_content }: Turn): boolean {
   return item["type"] === "message" && Boolean(content) && !tool_calls && !reasoning_content;
 }

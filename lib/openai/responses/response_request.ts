@@ -80,7 +80,9 @@ const OWN_FIELDS: ReadonlySet<string> = new Set([
   ...["truncation", "max_tool_calls", "context_management"],
 ]);
 
-/** What a response says of settings that the client has left out. The model has its own defaults. */
+/**
+ * What a response says of settings that the client has left out. The model has its own defaults.
+ */
 const ECHO_DEFAULTS: Fields = {
   background: false,
   frequency_penalty: 0,

@@ -25,7 +25,7 @@ export interface Candidate {
   /** `undefined` if it has not been measured lately. It then counts as fast. */
   readonly msPerToken: number | undefined;
   /** Higher for a server that got a request more recently. */
-  readonly lastTurn: number;
+  readonly lastPicked: number;
 }
 
 /**
@@ -50,5 +50,5 @@ export function leastFilled<C extends Candidate>(candidates: readonly C[]): C {
   const bestMs = Math.min(...emptiest.map(({ msPerToken }) => msPerToken ?? Infinity));
   const slowMs = SLOWER_RATIO * bestMs + SLOWER_MS;
   const fast = emptiest.filter(({ msPerToken = 0 }) => msPerToken <= slowMs);
-  return fast.reduce((best, one) => one.lastTurn < best.lastTurn ? one : best);
+  return fast.reduce((best, one) => one.lastPicked < best.lastPicked ? one : best);
 }

@@ -26,7 +26,8 @@ export interface Turn {
  * Identifies the conversation of a request by its `prompt_cache_key`, or else by its messages up to
  * the first one of the user.
  *
- * @param body A request for a chat, a text completion or a message of Anthropic. It may be unchecked.
+ * @param body A request for a chat, a text completion or a message of Anthropic. It may be
+ * unchecked.
  * @param scope Keeps the conversations of different users and models apart.
  * @returns `undefined` if the request has neither a key nor messages.
  */

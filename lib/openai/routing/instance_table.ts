@@ -2,9 +2,9 @@
  * The OpenAI router's table of instances, the actors that answer for its models. It is kept in step
  * with the named actors of the cluster.
  *
- * An instance either is a model itself, or stands for one model of an external server. Only the
- * second kind has `facts`: that server's name, and its _slots_, the number of requests that it
- * works on at once.
+ * An instance either is a model itself, or stands for one model of an external server, such as
+ * vLLM. The instances of one external server share a `Server`, so that its load and its failures
+ * count for all of its models.
  *
  * @module
  */
@@ -69,6 +69,9 @@ export class InstanceTable {
     );
   }
 
+  /**
+   * Only an instance that stands for an external server has `facts`, such as its name and slots.
+   */
   #newInstance(ref: ActorRef, { server: facts }: ModelSource, model: RoutedModel): Instance {
     const { actorId, nodeId, path = "" } = ref;
     const name = facts?.name ?? path;

@@ -21,7 +21,9 @@ const REMEMBERED_CHARS = 1_000_000;
 /** A long answer would make the next turn look new to the instance that wrote it. */
 const IGNORED_FOR_ACTORS = ["assistant"];
 
-/** A shared system prompt would pull all users to one server, and their conversations would stay. */
+/**
+ * A shared system prompt would pull all users to one server, and their conversations would stay.
+ */
 const IGNORED_FOR_SERVERS = [...IGNORED_FOR_ACTORS, "system", "developer"];
 
 /** The prompts that the instances of one model have got. */

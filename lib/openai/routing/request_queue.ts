@@ -22,7 +22,9 @@ export interface Waiter {
 /** Each user has a line. The limits of a request's model bound the whole queue. */
 export class RequestQueue {
   readonly #clock: Clock;
-  /** The user whose turn it is comes first. No line is empty. */
+  /**
+   * The waiting requests of each user. The user who is served next comes first. No line is empty.
+   */
   readonly #lines = new Map<string | undefined, Waiter[]>();
   #size = 0;
   #bytes = 0;
@@ -61,7 +63,7 @@ export class RequestQueue {
       overtaken: 0,
       resolve: (slot) => {
         leave();
-        this.#endTurn(userKey);
+        this.#moveToBack(userKey);
         outcome.resolve(slot);
       },
       reject: (error) => {
@@ -79,9 +81,9 @@ export class RequestQueue {
   /** Yields the first request of each user, then the second of each, and so on. */
   *inTurn(): Generator<Waiter> {
     let lines = [...this.#lines.values()];
-    for (let place = 0; lines.length > 0; place++) {
-      for (const line of lines) yield* line.slice(place, place + 1);
-      lines = lines.filter(({ length }) => length > place + 1);
+    for (let index = 0; lines.length > 0; index++) {
+      for (const line of lines) yield* line.slice(index, index + 1);
+      lines = lines.filter(({ length }) => length > index + 1);
     }
   }
 
@@ -104,7 +106,7 @@ export class RequestQueue {
     this.#bytes -= bytes;
   }
 
-  #endTurn(userKey: string | undefined): void {
+  #moveToBack(userKey: string | undefined): void {
     const line = this.#lines.get(userKey);
     if (line === undefined) return;
     this.#lines.delete(userKey);

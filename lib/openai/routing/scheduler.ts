@@ -1,13 +1,13 @@
 /**
- * The scheduler of the OpenAI router. It gives each request a slot (room for one request) at an
- * instance of its model, at once or after a wait in the queue.
+ * The scheduler of the OpenAI router. It gives each request a slot at an instance of its model (one
+ * of the actors that answer for it), at once or after a wait in the queue.
  *
  * A request is bound to an instance only when a slot is free there, so a fast server gets more
  * requests than a slow one. All models share one queue, because they can share servers.
  *
- * An _instance_ is an actor that answers for one model on one server. A request's `turn` identifies
- * its conversation, which prefers the server that has it in its prompt cache. A server's `lastTurn`
- * is unrelated: it orders servers by their latest request, for round robin.
+ * Among the instances with room, a request prefers the server that answered the previous turn of
+ * its conversation, which may still have it in its prompt cache. Next comes the choice of the
+ * option `prefixAffinity`, and then the least filled instance.
  *
  * @module
  */
@@ -36,7 +36,9 @@ const MAX_OVERTAKEN = 16;
 /** An instance that may get a request now. */
 type Option = Candidate & { readonly instance: Instance };
 
-/** Where a request can go now. Empty if it has to wait; `undefined` if no instance could answer it. */
+/**
+ * Where a request can go now. Empty if it has to wait; `undefined` if no instance could answer it.
+ */
 type Options = readonly Option[] | undefined;
 
 /** The slots, the queue and the conversations of one app on one node. */
@@ -47,7 +49,8 @@ export class Scheduler {
   readonly #prefixes = new WeakMap<RoutedModel, PrefixAffinity>();
   readonly #queue: RequestQueue;
   #recheck: Timer | undefined;
-  #turns = 0;
+  /** How many slots were given out. A server's `lastPicked` is this count at its latest one. */
+  #picks = 0;
 
   /** @param models Returns the models that the router serves now. */
   constructor(system: ActorSystem, models: () => readonly RoutedModel[]) {
@@ -109,7 +112,7 @@ export class Scheduler {
         cluster.names.isRestarting(instance.ref.actorId),
       hasJustThrown: instance.server.hasJustThrown(now),
       msPerToken: instance.msPerToken(now),
-      lastTurn: instance.server.lastTurn,
+      lastPicked: instance.server.lastPicked,
     }));
     if (candidates.length === 0) return undefined;
     return availableOf(candidates, { canWait: model.limits.queueTimeoutMs > 0 });
@@ -121,8 +124,8 @@ export class Scheduler {
     const { server } = instance;
     instance.open++;
     server.open++;
-    this.#turns++;
-    server.lastTurn = this.#turns;
+    this.#picks++;
+    server.lastPicked = this.#picks;
     if (request.turn !== undefined) this.#conversations.remember(request.turn, server.key);
     const release = () => {
       instance.open--;

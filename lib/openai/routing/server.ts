@@ -46,8 +46,8 @@ export class Server {
   readonly noun: "server" | "actor";
   /** The slots that this router's requests have taken. */
   open = 0;
-  /** Higher for a server that got a request more recently. */
-  lastTurn = 0;
+  /** Higher for a server that got a request more recently. It orders servers for round robin. */
+  lastPicked = 0;
   readonly #logger: Logger;
   #failures = 0;
   #pauses = 0;

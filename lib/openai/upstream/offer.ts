@@ -96,7 +96,9 @@ export class Offer {
     return this.#relay(send, hasOutput, signal);
   }
 
-  /** Every node can call this, so the router's checks of the route and the headers do not suffice. */
+  /**
+   * Every node can call this, so the router's checks of the route and the headers do not suffice.
+   */
   forward(
     { route, body, headers }: ForwardedRequest,
     signal: AbortSignal,

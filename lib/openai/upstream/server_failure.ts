@@ -2,8 +2,9 @@
  * The errors for the failures of an external model server, as they travel from the node that runs
  * `serveUpstream` to an OpenAI router, and from there to the client.
  *
- * On that node, an _offer_ is the actor that passes the requests for one model on to the server. An
- * error is _relayed_ if the client gets the server's own error object.
+ * An error is _relayed_ if the client gets the server's own error object. That is the case if the
+ * request is wrong or the server is full, as with a 400 or a 429. If the server itself fails, or
+ * refuses the API key, the client gets only a general message.
  *
  * @module
  */
@@ -46,7 +47,10 @@ const TOO_LONG = /exceeds? .*context (size|length)|maximum (context|model) lengt
 export class UpstreamError extends HttpError {
   /** Whether the server may have worked on the request. */
   readonly hasRun: boolean;
-  /** Whether only its offer has refused the request, so that the server is not to blame. */
+  /**
+   * Whether the request was refused only by the offer, the actor that passes a model's requests on
+   * to the server. The server is then not to blame.
+   */
   readonly isWithdrawn: boolean;
   /** The server's own error object, if the client gets it. */
   readonly relayed: Fields | undefined;

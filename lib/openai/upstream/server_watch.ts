@@ -25,7 +25,7 @@ const OWN_ROUTER = "Cannot offer the models of this cluster's own router: reques
   "circle; use the URL of the model server, and the router's address as a seed";
 
 /** The result of one check. */
-interface Findings {
+interface CheckResult {
   readonly offers: readonly OfferTerms[];
   readonly problem?: string;
 }
@@ -147,7 +147,7 @@ export class ServerWatch implements Upstream {
   }
 
   /** `undefined` if the server is too busy to answer the check, but still sends other answers. */
-  async #ask(signal: AbortSignal): Promise<Findings | undefined> {
+  async #ask(signal: AbortSignal): Promise<CheckResult | undefined> {
     const { server } = this.#offerHost;
     const { checkTimeoutMs } = this.#settings;
     const { progress } = server;
@@ -166,7 +166,7 @@ export class ServerWatch implements Upstream {
     }
   }
 
-  async #list(signal: AbortSignal): Promise<Findings> {
+  async #list(signal: AbortSignal): Promise<CheckResult> {
     const { system, server } = this.#offerHost;
     const { as: alias } = this.#settings;
     const { models, routerId } = await server.models(signal);

@@ -6,9 +6,6 @@
  * returns, it tries the orders of pending operations that end with this one. If no state is left,
  * that operation is the first one that cannot be explained.
  *
- * Each pending operation has a _slot_: an index, reused after its answer, that is its bit in a
- * state.
- *
  * @module
  */
 
@@ -101,6 +98,7 @@ function checkKey(
   steps: readonly Step[],
   { initial }: LinearizableOptions,
 ): string | undefined {
+  // A pending operation's index in this array is its bit in a state. It is reused after the answer.
   const slots: (Operation | undefined)[] = [];
   let states: readonly State[] | undefined = [{ holder: { value: initial }, done: 0n }];
   for (const [index, { entry, operation }] of steps.entries()) {

@@ -37,7 +37,8 @@ export class ViewRecorder {
   /**
    * Records what has changed.
    *
-   * This is called after each turn of the node, so it must be fast if nothing has changed.
+   * This is called after each turn of the node's event loop, so it must be fast if nothing has
+   * changed.
    *
    * @param atMs When the node learned what it sees now.
    */

@@ -1,14 +1,9 @@
 /**
  * Wraps the actors of a simulated node in a `TestCluster`, and the references through which it
- * calls actors.
+ * calls actors. The node's simulated process, a `VirtualMachine`, passes each of them here.
  *
  * The wrappers run an actor's code with its node's clock and random numbers, track the calls that
- * the test waits for, and record calls for reports. A cell is the runtime's side of an actor, and a
- * target is where a reference leads.
- *
- * A `machine` is the node's simulated process, and its `stage` is the state that all nodes share.
- * An `owner` says whose code is running: `lane` is the name of its node, and `who` that of its
- * actor.
+ * the test waits for, and record calls for reports.
  *
  * @module
  */
@@ -45,7 +40,7 @@ let sending: Message | undefined;
 /** Where the messages in mailboxes come from. */
 const departures = new WeakMap<Envelope, Departure | undefined>();
 
-/** Watches what is sent through a target. */
+/** Watches what is sent through a target, the object to which an actor reference leads. */
 export function wrapTarget(machine: VirtualMachine, target: ActorTarget): void {
   const isHidden = () =>
     target.path === SYSTEM_ACTOR_PATH ||
@@ -68,10 +63,15 @@ export function wrapTarget(machine: VirtualMachine, target: ActorTarget): void {
     machine.perform(() => `the ${mode} of ${nameOf(target)}`, () => terminate(mode, options));
 }
 
-/** Runs the code of an actor as that of its node, and watches what it handles. */
+/**
+ * Runs the code of an actor as that of its node, and watches what it handles.
+ *
+ * @param cell The runtime's side of the actor.
+ */
 export function wrapCell(machine: VirtualMachine, cell: ActorCell): void {
   const { runtimeActors, recorder } = machine.stage;
   const actor: ShownActor = { key: "", object: undefined };
+  // Says whose code is running: `lane` is the name of the node, and `who` that of the actor.
   const owner = { ...machine.owner, cell, actor };
   setOwner(cell, owner);
   wrap(cell, "instantiate", (instantiate) => () => {

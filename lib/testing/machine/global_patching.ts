@@ -121,7 +121,9 @@ export function replaceEvenMock(
   });
 }
 
-/** Puts a proxy in the place of a function, if this runtime has it. A proxy keeps its properties. */
+/**
+ * Puts a proxy in the place of a function, if this runtime has it. A proxy keeps its properties.
+ */
 export function intercept(
   object: object | undefined,
   name: string,

@@ -1,9 +1,9 @@
 /**
  * Watches the simulated nodes of a `TestCluster` for real I/O, which a seed cannot repeat. It
- * refuses sockets, but only warns when they use real files or threads.
+ * refuses sockets, but only warns when a node uses real files or threads.
  *
- * An `owner` says whose code is running, a node's or the test's (`side`). Its `stage` is the state
- * that all nodes of the cluster share.
+ * The test's own code is not restricted. Each replaced function tells the two apart by the `Owner`
+ * of the code that calls it.
  *
  * @module
  */
@@ -114,6 +114,9 @@ function warn(owner: Owner | undefined, what: keyof typeof ADVICE): void {
   process.stderr.write(`Not simulated: ${escapeControls(text)}\n`);
 }
 
+/**
+ * Keeps a sentence about the cluster's first use of files or threads, for the report of a failure.
+ */
 function note({ realWork }: Stage, who: string, what: keyof typeof ADVICE): string {
   const text = realWork.get(what) ?? `${who} uses ${what}. ${ADVICE[what]}`;
   realWork.set(what, text);

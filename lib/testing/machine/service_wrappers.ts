@@ -2,12 +2,9 @@
  * Wraps the system of a simulated node in a `TestCluster`, and the writers and readers of its
  * queues and topics.
  *
- * The wrappers let simulated time pass while the test waits for one of their methods, run the
- * user's callbacks as code of the node, and record messages for reports.
- *
- * A `machine` is the node's simulated process. Its `perform` lets time pass for an operation that
- * the test has begun, and fails it if the node is killed. A _channel_ is a queue or a topic, and a
- * _handle_ is anything opened on one, such as a writer, a reader or a job.
+ * The wrappers let simulated time pass while the test waits for one of their methods, and fail that
+ * wait if the node is killed; `VirtualMachine.perform` does both. They also run the user's
+ * callbacks as code of the node, and record messages for reports.
  *
  * @module
  */
@@ -74,6 +71,11 @@ export function wrapService<S extends object>(
   return service;
 }
 
+/**
+ * Watches a handle: anything opened on a queue or a topic, such as a writer, a reader or a job.
+ *
+ * @param channel The queue or the topic.
+ */
 function wrapHandle(machine: VirtualMachine, channel: Channel, handle: object): void {
   const { recorder } = machine.stage;
   wrapEach(handle, HANDLE_METHODS, (method, inner, args) => {

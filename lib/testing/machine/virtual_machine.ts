@@ -2,10 +2,8 @@
  * `VirtualMachine`: stands for the process of a simulated node in a `TestCluster`, from its start
  * until it stops or is killed. Each restart of the node makes a new one.
  *
- * The _stage_ is the state that all nodes of the cluster share. An _owner_ gives running code its
- * clock and random numbers, and says whether it belongs to a node or to the test. The system passes
- * its references, actors and services to the `adopt…` methods, which wrap them so that the
- * simulation sees their calls.
+ * The node's system passes its references, actors and services to the `adopt…` methods, which wrap
+ * them so that the simulation sees their calls.
  *
  * @module
  */
@@ -30,8 +28,9 @@ import { observe, wrap } from "./wrap.ts";
 
 /** What a {@link VirtualMachine} is made of. */
 export interface MachineParts {
+  /** The state that all nodes of the cluster share. */
   readonly stage: Stage;
-  /** The name of the host. */
+  /** The name of the host, which is also its lane in the timeline. */
   readonly lane: string;
   readonly clock: NodeClock;
   readonly disk: VirtualDisk;
@@ -45,7 +44,9 @@ export class VirtualMachine implements SimulatedMachine {
   readonly lane: string;
   readonly clock: NodeClock;
   readonly storage: SimulatedStorage;
-  /** The owner of the node's code outside of actors. */
+  /**
+   * Marks code outside of actors as this node's, and gives it the node's clock and random numbers.
+   */
   readonly owner: Owner;
   #system: ActorSystem | undefined = undefined;
   #isKilled = false;

@@ -21,7 +21,9 @@ export function wrap<T extends object, K extends keyof T>(
   Object.defineProperty(object, name, { value: around(inner), configurable: true, writable: true });
 }
 
-/** Calls back when a promise settles. The detection of call cycles does not count that as a wait. */
+/**
+ * Calls back when a promise settles. The detection of call cycles does not count that as a wait.
+ */
 export function observe(promise: Promise<unknown>, callback: (outcome: Outcome) => void): void {
   void Promise.prototype.then.call(
     promise,

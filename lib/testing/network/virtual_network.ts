@@ -214,8 +214,8 @@ export class VirtualNetwork {
   /**
    * Opens a connection.
    *
-   * The listening node sees it in its next turn. Until then it can receive data already, as an
-   * operating system accepts connections before the program does.
+   * The listening node sees it in the next turn of its event loop. Until then it can receive data
+   * already, as an operating system accepts connections before the program does.
    */
   #connect(
     from: VirtualHost,

@@ -2,12 +2,8 @@
  * `CallIndex`: looks up what each actor call in a recorded simulation has led to: further calls,
  * changed fields, written files and sent messages.
  *
- * The report of a failed `simulate` uses it to find likely causes; see `clues.ts`.
- *
- * In an event, `lane` is the node, `who` is the actor or the part of the test, and `post` describes
- * a message of a queue or a topic. Its `cause` is the call whose handler was running. A call has up
- * to four _stages_, each an event: `sent`, `begun` and `finished` by the actor, and `settled` for
- * the caller.
+ * The report of a failed `simulate` uses it to find likely causes; see `clues.ts`. It is built from
+ * the events of a `Trace`, and links each to the call whose handler was running.
  *
  * @module
  */
@@ -33,9 +29,10 @@ export class CallIndex {
   readonly events: readonly TraceEvent[];
   /** In the order in which they were made. */
   readonly calls: readonly TracedCall[];
-  /** The events in which a queue hands out a record. */
+  /** The events in which a queue hands out a record. Their `post` describes the record. */
   readonly deliveries: readonly TraceEvent[];
   readonly #children: ReadonlyMap<TracedCall | undefined, readonly TracedCall[]>;
+  /** The events by their `cause`, the call whose handler was running. */
   readonly #caused: ReadonlyMap<TracedCall | undefined, readonly TraceEvent[]>;
   readonly #alike: ReadonlyMap<string, readonly TracedCall[]>;
   readonly #starts: ReadonlyMap<string, readonly TraceEvent[]>;
@@ -109,7 +106,7 @@ export function mainEffects(effects: readonly Effect[]): readonly Effect[] {
   return change ?? file ?? message ?? [];
 }
 
-/** `ann.deposit(5)` */
+/** Describes a call: `ann.deposit(5)`. */
 export function textOf({ target, message }: TracedCall): string {
   return `${target}.${message}`;
 }
@@ -119,17 +116,20 @@ export function contentOf({ call, post }: TraceEvent): string {
   return call === undefined ? `${post?.message} for ${post?.channel}` : textOf(call);
 }
 
-/** `deposit` */
+/** The name of a call's method: `deposit`. */
 export function methodOf({ message }: TracedCall): string {
   return message.slice(0, message.indexOf("("));
 }
 
-/** The events of a call. Those that it never reached are `undefined`. */
+/**
+ * The events of a call: it is sent, the actor begins and finishes it, and it settles for the
+ * caller. Those that it never reached are `undefined`.
+ */
 export function stagesOf(call: TracedCall): (TraceEvent | undefined)[] {
   return [call.sent, call.begun, call.finished, call.settled];
 }
 
-/** `ann on node-1` */
+/** Names an actor or a part of the test (`who`) with its node (`lane`): `ann on node-1`. */
 export function nameOf({ who, lane }: Place): string {
   return who === "" ? lane : `${who} on ${lane}`;
 }

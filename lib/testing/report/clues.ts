@@ -1,10 +1,7 @@
 /**
  * Finds the clues for the report of a failed `simulate`, and chooses those that are related to the
- * failure. A clue is a suspicious pattern in the recorded run, such as a lost or repeated message.
- *
- * In an event, `lane` is the node, `who` is the actor or the part of the test, and `post` describes
- * a message of a queue or a topic. _Shrinking_ has removed the faults and steps that the failure
- * does not need.
+ * failure. A clue is a suspicious pattern in the recorded run, such as a lost or repeated message,
+ * or an actor that restarted without its state.
  *
  * @module
  */
@@ -26,7 +23,7 @@ const RECENT_MS = 1_000;
 /**
  * Finds the clues of a run that has ended at `endMs`.
  *
- * @param whole The run before it was shrunk.
+ * @param whole The run before it was shrunk to the faults and steps that the failure needs.
  */
 export function cluesOf(
   run: CallIndex,

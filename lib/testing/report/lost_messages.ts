@@ -2,9 +2,8 @@
  * Searches a recorded simulation for calls, queue records and topic messages that nobody has
  * handled. The report of a failed `simulate` lists them as clues to the cause.
  *
- * In an event, `lane` is the node, `who` is the actor or the part of the test, and `post` describes
- * a message of a queue or a topic. A call has the events `sent`, `begun` (by the actor) and
- * `settled` (for the caller), as far as it got.
+ * For example, an actor debits one account and tells another actor to credit a second one, but that
+ * actor's node crashes first. The clue names the lost call, and the debit that did take effect.
  *
  * @module
  */
@@ -72,7 +71,10 @@ export function* missedMessages(run: CallIndex, old: readonly TraceEvent[]): Gen
   }
 }
 
-/** Returns a predicate for events that send a call or a record that may be lost. */
+/**
+ * Returns a predicate for events that send a call or a record that may be lost. An event has a
+ * `call` if it is about a call, and a `post` if it is about a message of a queue or a topic.
+ */
 function lossTest(run: CallIndex): (event: TraceEvent) => boolean {
   const read = new Set(run.events.map(({ post }) => post?.role !== "send" && post?.channel));
   const delivered = new Set(run.deliveries.map(contentOf));

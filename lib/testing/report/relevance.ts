@@ -2,9 +2,8 @@
  * `Relevance`: decides which actors and events of a simulation can have a part in its failure, so
  * that the report of `simulate` can leave out the others.
  *
- * In an event, `lane` is the node, `who` is the actor or the part of the test, and `post` describes
- * a message of a queue or a topic. A _step_ is one step of the test's workload, and the _root_ of a
- * call is the first call of its chain.
+ * For example, if the failed check has read an account's balance, the report keeps that account and
+ * the actors that have paid into it, but not a mailer that has only read it.
  *
  * @module
  */
@@ -15,8 +14,8 @@ import { type CallIndex, isOfTest, methodOf } from "./call_index.ts";
 /**
  * Follows the flow of data back from what the test has looked at last.
  *
- * It starts from the actors that the test has called since the last step, fault or passed check,
- * and adds the actors, topics and queues from which data reaches them.
+ * It starts from the actors that the test has called since the last step of its workload, fault or
+ * passed check, and adds the actors, topics and queues from which data reaches them.
  *
  * If the test has called no actor just before it failed, all actors count.
  */
@@ -25,6 +24,7 @@ export class Relevance {
   readonly #reads: ReadonlySet<string>;
   /** Names of actors, topics and queues; `undefined` for all. */
   readonly #names: ReadonlySet<string> | undefined;
+  /** For each call, its root: the first call of the chain that has led to it. */
   readonly #roots = new Map<TracedCall, TracedCall>();
   /** The first calls of the chains that matter. */
   readonly #keptRoots = new Set<TracedCall>();
@@ -64,6 +64,7 @@ export class Relevance {
     return this.has(call.target) && (isAsked || !this.#reads.has(methodOf(call)));
   }
 
+  /** Yields each flow of data between an actor (`who`) and a queue, a topic or another actor. */
   *#flowsOf(events: readonly TraceEvent[]): Generator<readonly [from: string, to: string]> {
     for (const event of events.filter((one) => !isOfTest(one))) {
       const { who, call, post } = event;

@@ -2,9 +2,8 @@
  * Searches a recorded simulation for messages that have taken effect twice, and for the reason why
  * they were sent again. The report of a failed `simulate` lists them as clues to the cause.
  *
- * An _effect_ is a changed field, a written file or a sent message. In an event, `lane` is the node
- * and `who` is the actor or the part of the test. A call is `settled` when its caller has the
- * answer or an error.
+ * An _effect_ is a changed field, a written file or a sent message. For example, `deposit(5)` runs,
+ * but its caller sees a timeout and sends it again, so the balance changes twice.
  *
  * @module
  */
@@ -65,6 +64,10 @@ function repeatedIn(effects: readonly Effect[], others: readonly Effect[]): Effe
   );
 }
 
+/**
+ * Explains why a call was sent again; `undefined` if the two calls seem to be meant as two. An
+ * event's `lane` is its node, and a call is `settled` when its caller has the answer or an error.
+ */
 function whyRepeated(run: CallIndex, first: TracedCall, second: TracedCall): Reason | undefined {
   const { sent: before, settled } = first;
   const { sent } = second;

@@ -4,10 +4,6 @@
  * A successful call takes one line, and repetitions that changed nothing are folded. If that is
  * still too long, it keeps the lines that changed something, or are close to a fault or to the end.
  *
- * A call has up to four _stages_, each an event: `sent`, `begun` and `finished` by the actor, and
- * `settled` for the caller. In an event, `lane` is the node and `who` is the actor or the part of
- * the test. A _belief_ (kind `"member"`) is one node's view of whether another is alive.
- *
  * @module
  */
 
@@ -17,11 +13,17 @@ import type { Relevance } from "./relevance.ts";
 import { counted, seconds } from "./text_formatting.ts";
 
 const MAX_LINES = 60;
-/** How many of the nodes that share a belief are named. */
+/**
+ * How many nodes are named that share a belief about whether another node is alive. Such beliefs
+ * are the events of the kind `"member"`.
+ */
 const MAX_NAMED = 3;
 /** The last lines are never folded: they show what the failed check has seen. */
 const LAST_LINES = 6;
-/** A stage of a call that follows within this time needs no line of its own. */
+/**
+ * A call has up to four stages, each an event: `sent`, `begun` and `finished` by the actor, and
+ * `settled` for the caller. One that follows within this time needs no line of its own.
+ */
 const PROMPT_MS = 50;
 /** The width of the time and the node at the start of a line. */
 export const STORY_MARGIN = 21;
@@ -144,6 +146,9 @@ function mostTelling(lines: readonly Line[], evidence: ReadonlySet<unknown>): Se
   return new Set(best.map(({ line }) => line));
 }
 
+/**
+ * Prints a line: the time, the node (`lane`), the actor or part of the test (`who`), and the text.
+ */
 function format({ event: { atMs, lane, who, kind }, text, repeats }: Line): string {
   const lanes = [...new Set(repeats.map((one) => one.lane))];
   const others = lanes.length > MAX_NAMED

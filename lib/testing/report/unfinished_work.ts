@@ -34,7 +34,7 @@ interface Output {
 type Habits = ReadonlyMap<string, readonly Output[]>;
 
 /**
- * Finds handlers that hang, or whose work a crash has ended halfway. The _effects_ of a call are
+ * Finds handlers that hang, or whose work a crash has ended halfway. The effects of a call are
  * what it has changed, such as stored state.
  *
  * @param run The calls of the failed run.

@@ -2,9 +2,8 @@
  * Explains a seed for which a scenario of `simulate` has failed: shrinks the run to the faults and
  * steps that the failure needs, records it, and puts the report together.
  *
- * The faults and steps that take place in a run are its _schedule_. A _clue_ is a suspicious
- * pattern in the recording, and the _story_ is a summary of its events. A recording hides unhandled
- * rejections, so it takes them from its `twin`, the same run without a recording.
+ * The report lists suspicious patterns in the recording (`cluesOf`), the faults and steps that
+ * remain, and a summary of the events (`storyOf`). It ends with the command that repeats the run.
  *
  * @module
  */
@@ -103,6 +102,7 @@ function indexOf({ clusters }: SeedRun): CallIndex {
   return new CallIndex(parts?.stage.trace ? eventsOf(parts.stage.trace, parts.history) : []);
 }
 
+/** Shrinks the run's schedule, the faults and steps that take place, and records the result. */
 async function smallestRun(failed: FailedSeed): Promise<{ run: SeedRun; shrunk?: Shrunk }> {
   const { scenario, first, second, hasTime } = failed;
   const play = (only: Schedule, purpose: "shrinking" | "recording", twin?: SeedRun) =>
@@ -115,6 +115,8 @@ async function smallestRun(failed: FailedSeed): Promise<{ run: SeedRun; shrunk?:
   const fails = async (only: Schedule) => failsAlike(await play(only, "shrinking"));
   const shrunk = await shrink({ faults, steps }, fails, hasTime);
   if (shrunk.runs === 0) return { run: second };
+  // A recording hides unhandled rejections, so it takes them from its twin: the same run without
+  // a recording.
   const twin = first.hasUnhandledRejection ? await play(shrunk.schedule, "shrinking") : undefined;
   const run = await play(shrunk.schedule, "recording", twin);
   return failsAlike(run) ? { run, shrunk } : { run: second };

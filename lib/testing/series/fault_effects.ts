@@ -65,7 +65,8 @@ export async function causeFault(fault: PlannedFault, scene: FaultScene): Promis
 async function crashAtWrite(node: VirtualNode, forMs: number, scene: FaultScene): Promise<boolean> {
   const { clock } = scene;
   const endMs = clock.now() + forMs;
-  // In a later turn, so that the node can still act on the write: answer, for example.
+  // Resolves in a later turn of the event loop, so that the node can still act on the write before
+  // it crashes, for example by answering.
   const written = new Promise<void>((resolve) => {
     node.disk.onWrite = () => clock.defer(resolve);
   });

@@ -25,7 +25,9 @@ export interface Replay {
   readonly only?: Schedule | undefined;
 }
 
-/** The value of {@link REPLAY_VARIABLE}, such as `bank:7:f2:s4,5`. It needs no quotes in a shell. */
+/**
+ * The value of {@link REPLAY_VARIABLE}, such as `bank:7:f2:s4,5`. It needs no quotes in a shell.
+ */
 export function formatReplay(name: string, { seed, only }: Replay): string {
   return `${slugOf(name)}:${seed}${only ? `:f${only.faults}:s${only.steps}` : ""}`;
 }

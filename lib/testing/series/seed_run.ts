@@ -74,7 +74,7 @@ export class SeedRun {
   #grace: Timer | undefined = undefined;
   #isOver = false;
   /** How many steps of simulated time the run has taken before its failure. */
-  #turns = 0;
+  #timeSteps = 0;
 
   constructor(plan: RunPlan) {
     this.plan = plan;
@@ -116,9 +116,9 @@ export class SeedRun {
   }
 
   /** Repeats the twin's unhandled rejection. A recording watches promises, which handles theirs. */
-  #repeatRejection(turn: number): void {
+  #repeatRejection(timeStep: number): void {
     const { twin } = this.plan;
-    if (twin?.hasUnhandledRejection && turn > twin.#turns) {
+    if (twin?.hasUnhandledRejection && timeStep > twin.#timeSteps) {
       this.verdict.fail(twin.verdict.failure?.error);
     }
   }
@@ -152,8 +152,8 @@ export class SeedRun {
     stage.run = this.#hooks;
     time.onStep = () => {
       if (this.verdict.failure === undefined) {
-        this.#turns++;
-        this.#repeatRejection(this.#turns);
+        this.#timeSteps++;
+        this.#repeatRejection(this.#timeSteps);
       }
       if (purpose === "recording") lookForFileWork(stage);
       this.verdict.inspect();

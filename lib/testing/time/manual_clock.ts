@@ -16,7 +16,10 @@ export interface ManualClockOptions {
 
 const START_WALL_TIME_MS = 946_684_800_000;
 
-/** After so many turns without time passing, the code under test counts as an endless loop. */
+/**
+ * After so many turns of the event loop without time passing, the code under test counts as an
+ * endless loop.
+ */
 const MAX_TURNS_AT_REST = 100_000;
 
 /**

@@ -18,7 +18,7 @@ type Work = () => void;
  * the network. All of them go through this class. While the node is frozen they wait, and time goes
  * on. After a thaw they run in the order of a real event loop: first the overdue timers in the
  * order of their times, then the arrivals, then the deferred callbacks. Each one runs in its own
- * turn, so its promise callbacks run before the next one.
+ * turn of the event loop, so its promise callbacks run before the next one.
  */
 export class NodeClock implements Clock {
   /** What `machineOf` returns for this clock. */
@@ -39,7 +39,7 @@ export class NodeClock implements Clock {
 
   /**
    * @param clock The clock that all nodes share.
-   * @param onTurn Called before each turn of the node.
+   * @param onTurn Called before each turn of the node's event loop.
    */
   constructor(clock: Clock, onTurn: () => void = () => {}) {
     this.#clock = clock;

@@ -5,10 +5,6 @@
  * The calls of an actor take turns at their awaits, and no runtime reports those. So the fields are
  * compared whenever a call begins to wait for something simulated, and whenever such a wait ends.
  *
- * An _author_ is the code to which a change is credited. When an actor restarts, `undone` is how
- * its fields differ from the last ones before, and `lost` leaves out the work of calls that never
- * finished.
- *
  * @module
  */
 
@@ -30,7 +26,7 @@ export interface ShownActor {
   author?: Author;
 }
 
-/** Code of an actor: that of a call, or of a hook or callback. */
+/** The code of an actor to which a change is credited: that of a call, or of a hook or callback. */
 export interface Author extends Place {
   readonly actor?: ShownActor | undefined;
 }
@@ -47,7 +43,11 @@ export class ChangeTracker {
     this.#trace = trace;
   }
 
-  /** Records that an actor is ready for messages, after a spawn or a restart. */
+  /**
+   * Records that an actor is ready for messages, after a spawn or a restart. After a restart, the
+   * event's `undone` is how the fields differ from the last ones before, and `lost` is the same
+   * without the work of calls that never finished.
+   */
   started(place: Place, actor: ShownActor): void {
     const fields = fieldsOf(actor.object ?? {});
     const latest = this.#latest.get(actor.key);
