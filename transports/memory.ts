@@ -22,7 +22,8 @@ const FIRST_FREE_PORT = 40_000;
 /**
  * A network in memory, for tests with several nodes in one thread.
  *
- * Bytes arrive in order, in a later turn of the clock. Nothing is lost.
+ * Bytes arrive in order, in a later turn of the event loop, which the clock's `defer` schedules.
+ * Nothing is lost.
  *
  * @category Transports
  *
@@ -64,7 +65,7 @@ export class MemoryNetwork {
   /**
    * Makes an empty network.
    *
-   * @param clock The clock whose turns deliver the bytes.
+   * @param clock The clock that schedules the delivery of the bytes.
    */
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -118,7 +119,7 @@ export class MemoryNetwork {
     this.#balancers.set(address, choose);
   }
 
-  /** Resolves a host name, in a later turn. */
+  /** Resolves a host name, in a later turn of the event loop. */
   lookup(address: string, signal?: AbortSignal): Promise<readonly string[]> {
     return new Promise((resolve, reject) => {
       parseHostPort(address); // throws here if malformed; in the later turn nothing could catch it
@@ -130,7 +131,10 @@ export class MemoryNetwork {
     });
   }
 
-  /** Connects to a listener, in a later turn; all addresses of a host name are tried. */
+  /**
+   * Connects to a listener, in a later turn of the event loop; all addresses of a host name are
+   * tried.
+   */
   dial(address: string, signal?: AbortSignal): Promise<Connection> {
     return new Promise((resolve, reject) => {
       parseHostPort(address); // throws here if malformed; in the later turn nothing could catch it

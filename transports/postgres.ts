@@ -61,7 +61,10 @@ export class PostgresTransport implements Transport, AsyncDisposable {
   readonly #connections = new Map<string, PacketConnection>();
   /** How to fail each dial that the peer has not answered. */
   readonly #dials = new Map<PacketConnection, (reason: unknown) => void>();
-  /** The connections with packets to send, in the order of their turns, and whether those are urgent. */
+  /**
+   * The connections with packets to send, in the order in which they may send, and whether those
+   * are urgent.
+   */
   readonly #due = new Map<PacketConnection, boolean>();
   readonly #resets = new Map<string, Packet>();
   #lastLink = 0;
@@ -173,7 +176,9 @@ export class PostgresTransport implements Transport, AsyncDisposable {
     this.#exchanges.wake();
   }
 
-  /** The connections take turns with one packet each, so that a large message delays no other link. */
+  /**
+   * The connections take turns with one packet each, so that a large message delays no other link.
+   */
   #takeOutgoing(): Outgoing {
     const packets = [...this.#resets.values()].slice(0, MAX_PACKETS);
     for (const reset of packets) this.#resets.delete(keyOf(reset));

@@ -2,17 +2,17 @@
  * The TCP transport, with TLS when the nodes have a passphrase.
  *
  * It uses `node:net` and `node:tls` on all runtimes. The listener needs them to serve all protocols
- * on one port: `Deno.listenTls` can neither ask for a client certificate nor take over a socket from
- * which bytes were already read. Dials avoid the runtimes' own APIs too, whose speed
+ * on one port: `Deno.listenTls` can neither ask for a client certificate nor take over a socket
+ * from which bytes were already read. Dials avoid the runtimes' own APIs too, whose speed
  * `deno task bench dial` compares:
  *
  * - `Deno.connect` is about 10 % faster for a single round trip, which is within the spread of the
- *   measurement. In a node it is slower with large messages, because each read needs a promise and a
- *   buffer.
- * - `Deno.connectTls` is faster, but adds the cluster's certificate authority to those of the system
- *   instead of replacing them, so it would trust any public certificate. It also neither takes a
- *   server name nor shows the peer's certificate, which nodes check, and `Deno.startTls` sends no
- *   client certificate.
+ *   measurement. In a node it is slower with large messages, because each read needs a promise and
+ *   a buffer.
+ * - `Deno.connectTls` is faster, but adds the cluster's certificate authority to those of the
+ *   system instead of replacing them, so it would trust any public certificate. It also neither
+ *   takes a server name nor shows the peer's certificate, which nodes check, and `Deno.startTls`
+ *   sends no client certificate.
  * - `Bun.connect` is faster, but cannot be cancelled. A dial to a machine that has vanished would
  *   outlast its deadline, and keep the process alive for minutes after `shutdown`.
  *

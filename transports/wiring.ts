@@ -1,8 +1,9 @@
 /**
  * Gives the system its ways to other nodes and threads, which `lib/` may not import.
  *
- * Importing this module does that. `mod.ts` imports it, and so does the keeper thread, which needs
- * nothing else of `mod.ts`. `lib/wiring.ts` does the same for what is built on the system.
+ * Importing this module does that. `mod.ts` imports it, and so does the thread that renews the
+ * leases of jobs, which needs nothing else of `mod.ts`. `lib/wiring.ts` does the same for what is
+ * built on the system.
  *
  * @module
  */

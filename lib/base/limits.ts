@@ -37,7 +37,7 @@ export interface Limits {
    */
   readonly mailboxWaiters: number;
   /**
-   * Messages that one actor handles before other actors have their turn.
+   * Messages that one actor handles before the next actor with waiting messages runs.
    *
    * @default 64
    */
@@ -98,8 +98,8 @@ export interface Limits {
    *
    * A higher value makes local calls faster, and lets sockets and timers wait longer.
    *
-   * A turn also ends after 10 ms. The runtime also yields during local streams, job backlogs,
-   * workflow steps and the shutdown of many actors.
+   * The event loop also gets a turn after 10 ms. The runtime also yields during local streams, job
+   * backlogs, workflow steps and the shutdown of many actors.
    *
    * @default 2_048
    */

@@ -19,7 +19,9 @@ export interface HttpSocket {
   readonly trust: Trust | undefined;
   /** Called when the head of a request has arrived: the time limit for it ends. */
   onIdentified(): void;
-  /** Called when the socket is accepted for a node or the application: it is not pending any more. */
+  /**
+   * Called when the socket is accepted for a node or the application: it is not pending any more.
+   */
   onAccepted(): void;
   /** Takes the content of a WebSocket that begins with TLS. */
   onTunnel(tunnel: Duplex): void;

@@ -54,7 +54,8 @@ export async function listenOnSharedPort(options: PortOptions): Promise<Listener
   const port = typeof bound === "object" && bound !== null ? bound.port : 0;
   const close = () => {
     incomingSockets.close();
-    // The port is free at once. The callback of `close` may come only after the last socket has closed.
+    // The port is free at once. The callback of `close` may come only after the last socket has
+    // closed.
     if (server.listening) server.close();
     return httpSockets.close();
   };

@@ -34,7 +34,8 @@ export async function exchange(
       return;
     }
     const response = await application.fetch(request, { remoteAddress });
-    // The request is passed on to keep it alive: on Node, the signal of a collected one never aborts.
+    // The request is passed on to keep it alive: on Node, the signal of a collected one never
+    // aborts.
     await respond(response, outgoing, request);
   } catch (error) {
     if (!left.signal.aborted) application.onError(error);
@@ -42,7 +43,8 @@ export async function exchange(
     else outgoing.writeHead(500).end();
   } finally {
     socket.off("close", onClose);
-    // Discards an unread body. Closing instead could reset the connection before the answer is read.
+    // Discards an unread body. Closing instead could reset the connection before the answer is
+    // read.
     body?.abort();
     incoming.resume();
   }
@@ -155,7 +157,7 @@ async function copy(
 }
 
 /**
- * Combines the writes of this turn into one system call.
+ * Combines the writes of this turn of the event loop into one system call.
  *
  * Deno and Node do that by themselves. Bun makes three for each chunk: size, bytes and end.
  */

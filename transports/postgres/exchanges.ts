@@ -158,7 +158,9 @@ export class Exchanges {
     this.#caughtUp = undefined;
   }
 
-  /** Takes at least a turn of the event loop, so that answers to the last packets can join the next. */
+  /**
+   * Takes at least a turn of the event loop, so that answers to the last packets can join the next.
+   */
   #pause(ms: number): Promise<void> {
     return new Promise((resolve) => {
       if (this.#isDue || this.#closed.signal.aborted) return this.#real.defer(resolve);

@@ -2,9 +2,10 @@
  * One end of a connection of the PostgreSQL transport. Like TCP, it makes a reliable stream of
  * bytes from packets, here rows of a table, which may be lost, repeated or reordered.
  *
- * The packets `open`, `data` and `end` are _segments_. Their `seq` counts from 0, and the sender keeps
- * them until they are acknowledged. The `ack` of every packet is the number of segments that the
- * sender's owner has been given. So a paused end acknowledges nothing, and the window stops its peer.
+ * The packets `open`, `data` and `end` are _segments_. Their `seq` counts from 0, and the sender
+ * keeps them until they are acknowledged. The `ack` of every packet is the number of segments that
+ * the sender's owner has been given. So a paused end acknowledges nothing, and the window stops its
+ * peer.
  *
  * | kind    | meaning                                                                       |
  * | ------- | ----------------------------------------------------------------------------- |

@@ -6,8 +6,8 @@ const LONGEST_MS = 100;
 const WEIGHT = 0.25;
 
 /**
- * Polls twice for each packet that recent traffic lets it expect. The few packets of an idle cluster
- * therefore cause no faster polls.
+ * Polls twice for each packet that recent traffic lets it expect. The few packets of an idle
+ * cluster therefore cause no faster polls.
  */
 export class PollPace {
   #trafficAt = -Infinity;

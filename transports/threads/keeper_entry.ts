@@ -1,8 +1,10 @@
 /**
- * Starts and runs the keeper thread; see `lib/services/queue/workers/lease_keeper.ts`.
+ * Starts and runs the lease keeper, the thread that renews the leases of a node's queue jobs while
+ * the node's own thread is blocked; see `lib/services/queue/workers/lease_keeper.ts`.
  *
- * The thread only counts missed heartbeats. It loads the rest of the library when it must act. If
- * the whole process is frozen, it does not count either, and the leases end as they should.
+ * The thread only counts the node's missed heartbeats. It loads the rest of the library when it
+ * must act. If the whole process is frozen, it does not count either, and the leases end as they
+ * should.
  *
  * @module
  */
@@ -22,12 +24,12 @@ import { startUrl, threadEnvironment } from "./start_url.ts";
 const MISSED_BEATS = 2;
 
 /**
- * How long the keeper keeps working after a block. The node may have been declared dead, and must
- * join again.
+ * How long the lease keeper goes on working after a block. The node may have been declared dead,
+ * and must join again.
  */
 const LINGER_MS = 10_000;
 
-/** How long the keeper has to close its links. */
+/** How long the lease keeper has to close its links. */
 const STOP_MS = 1_000;
 
 /**
@@ -59,7 +61,7 @@ export async function launchKeeper(onError: (error: unknown) => void): Promise<K
   };
 }
 
-/** Watches the heartbeats, in the keeper thread. */
+/** Watches the heartbeats, in the lease keeper's thread. */
 class Keeper {
   #last: Heartbeat = { intervalMs: 0, access: undefined, holders: [] };
   #silence: ReturnType<typeof setTimeout> | undefined = undefined;

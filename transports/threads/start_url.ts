@@ -30,12 +30,15 @@ export function startUrl(entry: string | undefined, greeting?: string): URL {
   return url.protocol === "file:" ? url : dataUrl(`import ${JSON.stringify(url.href)};`);
 }
 
-/** Whether the entry is TypeScript that Deno loads as such, unlike in a program of `deno compile`. */
+/**
+ * Whether the entry is TypeScript that Deno loads as such, unlike in a program of `deno compile`.
+ */
 function mayBeTypeChecked(url: URL): boolean {
   const { Deno: deno } = globalThis as { readonly Deno?: { readonly build: object } };
   if (deno === undefined || Reflect.get(deno.build, "standalone")) return false;
   if (!url.pathname.endsWith(".ts")) return false;
-  // Without the permission, `new Worker` asks for it or throws, which is clearer than a dead thread.
+  // Without the permission, `new Worker` asks for it or throws, which is clearer than a dead
+  // thread.
   return url.protocol !== "file:" || isGranted({ name: "read", path: fileURLToPath(url) });
 }
 

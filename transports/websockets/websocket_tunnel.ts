@@ -14,7 +14,9 @@ import { Buffer } from "node:buffer";
 import { Duplex } from "node:stream";
 import type { Connection } from "../../lib/base/contracts/transport.ts";
 
-/** Starts a connection and makes a stream of it, which owns it. Both directions have backpressure. */
+/**
+ * Starts a connection and makes a stream of it, which owns it. Both directions have backpressure.
+ */
 export function tunnelOf(connection: Connection): Duplex {
   let onRoom: (() => void) | undefined;
   let onEnded: (() => void) | undefined;

@@ -5,9 +5,9 @@
  * and trace. A call that is sent later, such as after a wait for its actor, keeps its original
  * sender.
  *
- * An `Envelope` is such a message, and _values_ are the contents of all `AsyncLocalStorage`s. The
- * _output gate_ of an entity (an actor with stored state) delays the entity's outgoing messages
- * until its earlier changes are stored.
+ * Since the current message tells which actor is sending, this file also holds back the outgoing
+ * messages of an entity (an actor with stored state) until its earlier changes are stored; see
+ * {@link GatedTarget}.
  *
  * @module
  */
@@ -99,7 +99,10 @@ export function runInCall<A, B, R>(
   }
 }
 
-/** Returns the values that a message's handler has, for {@link resumeCall}. */
+/**
+ * Returns the values of all `AsyncLocalStorage`s as a message's handler sees them, for
+ * {@link resumeCall}.
+ */
 export function valuesOfCall(envelope: Envelope): AsyncValues | undefined {
   return runInCall(envelope, captureValues, undefined, undefined);
 }
@@ -192,7 +195,10 @@ export class Sender {
   }
 }
 
-/** The gate that a message must pass if the running code is that of an entity. */
+/**
+ * If the running code is that of an entity, returns its output gate, which delays the entity's
+ * outgoing messages until its earlier changes are stored.
+ */
 export function currentGate(): OutputGate | undefined {
   return hasGates ? currentEnvelope()?.cell?.entity?.gate : undefined;
 }

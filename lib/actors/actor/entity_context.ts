@@ -20,7 +20,8 @@ import type { MethodName } from "./classes/proxy.ts";
 export type EntityKey = string | readonly string[];
 
 /**
- * When a timer runs. Give `afterMs` or `at` for the first run, `everyMs` to repeat, or both; or `cron`.
+ * When a timer runs. Give `afterMs` or `at` for the first run, `everyMs` to repeat, or both; or
+ * `cron`.
  *
  * @category Entities
  */
@@ -113,12 +114,14 @@ export interface EntityContext {
    */
   save(): Promise<void>;
   /**
-   * Deletes the entity, with its state, collections and timers, when the running call has succeeded.
+   * Deletes the entity, with its state, collections and timers, when the running call has
+   * succeeded.
    *
    * The instance then ends with its streams, and the next call starts with the initial state.
    * A timer or `onIdle` may call it too.
    *
-   * @throws {PulsingRuntimeError} Kind `"unsupported"`: in `onStart`, or the backend or a host is too old.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: in `onStart`, or the backend or a host is
+   *   too old.
    */
   delete(): void;
 }

@@ -2,12 +2,9 @@
  * Implements the option `discovery`: nodes find each other through a table in PostgreSQL instead of
  * a list of seeds.
  *
- * No node is chosen as the first. Each lists itself and then reads the list, so of two nodes at least
- * one finds the other. It keeps meeting the listed nodes that are no members, which also ends a
- * partition.
- *
- * The `newcomer` is this node. To meet another node is to dial and link to it, which makes each a
- * member of the other's cluster.
+ * No node is chosen as the first. Each lists itself and then reads the list, so of two nodes at
+ * least one finds the other. It keeps dialling the listed nodes that are not members of its
+ * cluster. A link makes two nodes members of each other's cluster, so this also ends a partition.
  *
  * @module
  */
@@ -75,6 +72,7 @@ async function listedAddresses(
 /** One node's part in the list, from its start to its shutdown. */
 class Meeting implements AsyncDisposable {
   readonly #cluster: string;
+  /** This node, also after it has joined. Its `meet` dials another node and links to it. */
   readonly #newcomer: Newcomer;
   /** The database client and the list of nodes, which this node shares with its storages. */
   readonly #shared: SharedSchema;
@@ -88,7 +86,9 @@ class Meeting implements AsyncDisposable {
     this.#shared = SharedSchema.join(options, { nodeId, clock, logger, isMember });
   }
 
-  /** Tries until the node is linked or alone. The row of a node that was killed expires meanwhile. */
+  /**
+   * Tries until the node is linked or alone. The row of a node that was killed expires meanwhile.
+   */
   async join(): Promise<void> {
     const { clock, joinTimeoutMs, signal } = this.#newcomer;
     using limit = abortAfter(clock, joinTimeoutMs, [signal]);
@@ -194,8 +194,9 @@ function optionsOf(discovery: Discovery): PostgresOptions {
 }
 
 /**
- * Where others can dial a node. One that listens on all interfaces uses the host from which it reaches
- * the database. If that is the loopback, as with a proxy beside the node, it adds another one.
+ * Where others can dial a node. One that listens on all interfaces uses the host from which it
+ * reaches the database. If that is the loopback, as with a proxy beside the node, it adds another
+ * one.
  */
 function addressesOf(addr: string, localHost = "127.0.0.1"): string[] {
   const listens = hostPortOf(addr);

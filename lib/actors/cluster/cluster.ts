@@ -1,5 +1,7 @@
 /**
- * The cluster part of one node: keeps its view of members and names up to date.
+ * Cluster membership and the registry of actor names, for one node. It joins and leaves the
+ * cluster, and keeps the node's view up to date: what the node believes about the members, and
+ * about the names of their actors.
  *
  * The path of a message from another node:
  *
@@ -12,12 +14,9 @@
  * link ◄── ViewDriver ◄── ClusterView.takeOutgoing ◄────┘
  * ```
  *
- * A node with a head has a `FollowerView` instead of the `GossipView`, the head a `HeadView`, and a
- * visitor a `VisitorView`.
- *
- * A view is what this node believes about the cluster: its member nodes, and the names under which
- * their actors are registered. Nodes either gossip, or are followers of a head, a central node that
- * tells them all of this. A visitor uses a cluster without being a member, and polls one.
+ * That is the path on a node that gossips. In a cluster where one central node tells the others
+ * everything, that node has a `HeadView` in place of the `GossipView`, and the others a
+ * `FollowerView`. A node that only polls a member, without joining, has a `VisitorView`.
  *
  * @module
  */
@@ -71,7 +70,10 @@ export interface ClusterOptions {
   readonly links: Links;
   readonly random: Random;
   readonly settings: ClusterSettings;
-  /** The role of the node in a cluster with a head; absent if the node gossips. */
+  /**
+   * In a cluster with a head, the central node that replaces gossip: whether this node is the head
+   * or one of its followers. Absent if the node gossips.
+   */
   readonly role?: NodeRole;
   readonly traits: NodeTraits;
   readonly isVisitor: boolean;
@@ -288,7 +290,7 @@ export class Cluster {
    * They do not find its actors by name any more. This node still does, and so do its workers.
    */
   drain(): void {
-    this.updateRecord({ isDraining: true }); // first: who loses a name may look for the reason
+    this.updateRecord({ isDraining: true }); // first, so that others know why the names go
     void this.#withdrawNames();
   }
 
@@ -326,7 +328,9 @@ export class Cluster {
     }).open(timeoutMs);
   }
 
-  /** Finds the cluster as a visitor, and follows it from then on; see {@link VisitorPolling.begin}. */
+  /**
+   * Finds the cluster as a visitor, and follows it from then on; see {@link VisitorPolling.begin}.
+   */
   visit(entrances: Entrances, timeoutMs: number): Promise<void> {
     this.#polling = new VisitorPolling({
       ...entrances,
@@ -356,7 +360,7 @@ export class Cluster {
     return this.#initialSync.ofAnyLinked(timeoutMs, this.#left.signal);
   }
 
-  /** Refuses a node that introduces itself, because of its status as a member. */
+  /** Returns why a node's handshake is refused, if its status as a member forbids a link. */
   judge(theirs: Introduction): Rejection | undefined {
     const member = this.#view.member(theirs.nodeId);
     const rejection = judgePeer(member, theirs);

@@ -87,7 +87,7 @@ export class NameLookup {
   }
 
   /**
-   * Finds an instance of a name; takes turns if there are several.
+   * Finds an instance of a name; if there are several, successive calls return them in turn.
    *
    * @throws {PulsingRuntimeError} kind `"actor-not-found"`: there is none in time; kind
    * `"shutdown"`: the node leaves the cluster.

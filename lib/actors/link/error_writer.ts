@@ -47,7 +47,7 @@ export class ErrorWriter {
   readonly #encoder: Encoder;
   /**
    * The encoded form of refusals, cached because a stop refuses up to 65 536 calls with one error
-   * in one turn.
+   * in one turn of the event loop.
    */
   readonly #refusals = new WeakMap<Error, Uint8Array>();
 

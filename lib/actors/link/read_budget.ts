@@ -2,6 +2,9 @@
  * Limits how many frames a link to another node handles in one turn of the event loop, so that one
  * busy link does not starve the others. The rest is read in later turns.
  *
+ * Each frame has an estimated cost. When the budget of a turn is spent, for example after some 500
+ * small calls, the frame reader stops and the connection is paused until the next turn.
+ *
  * @module
  */
 
@@ -51,8 +54,8 @@ export class ReadBudget {
   readonly #options: ReadBudgetOptions;
   /** The cost of this turn so far. */
   #cost = 0;
-  /** Begins the next turn; set while the cost of this one is not light. */
-  #nextTurn: Timer | undefined = undefined;
+  /** Renews the budget in a later turn; set once this turn has cost `LIGHT_TURN_COST`. */
+  #renewal: Timer | undefined = undefined;
   /** What has arrived and is read in later turns, in its order. */
   readonly #later: (() => void)[] = [];
   #isEnded = false;
@@ -67,10 +70,10 @@ export class ReadBudget {
       this.#later.push(read.bind(undefined, what));
       return;
     }
-    if (this.#nextTurn === undefined) this.#cost = 0;
+    if (this.#renewal === undefined) this.#cost = 0;
     read(what);
     if (this.#cost < LIGHT_TURN_COST || this.#isEnded) return;
-    this.#nextTurn ??= this.#scheduleTurn();
+    this.#renewal ??= this.#scheduleRenewal();
     if (this.#options.reader.isStopped) this.#options.connection.pause();
   }
 
@@ -79,7 +82,10 @@ export class ReadBudget {
     this.#later.unshift(read);
   }
 
-  /** Adds the cost of a frame that is handled now. It shares no helper, which each call would enter. */
+  /**
+   * Adds the cost of a frame that is handled now. It shares no helper with `chunkPart`, since that
+   * would cost each call one more function.
+   */
   frame(kind: number, bytes: number): void {
     const isCall = kind === FrameKind.ask || kind === FrameKind.tell;
     const isError = kind === FrameKind.failure || kind === FrameKind.refusal;
@@ -97,26 +103,26 @@ export class ReadBudget {
   /** Called when the connection has ended. */
   end(): void {
     this.#isEnded = true;
-    this.#nextTurn?.cancel();
+    this.#renewal?.cancel();
   }
 
   /**
-   * Schedules the next turn of this link.
+   * Schedules the renewal of the budget, in a later turn of the event loop.
    *
-   * If this link has more to read and there are other links, the turn begins with a timer, which is
-   * set once everything that was read is handled. Until it fires, the event loop polls the sockets.
-   * With a deferred callback alone, Deno would read the other links only every 20 ms
-   * (`lib/base/platform/event_loop.ts`). A link that has read everything defers nothing more and needs
-   * no timer, which would cost a fifth of the rate of calls (`bench peers four-clients-256`).
+   * If this link has more to read and there are other links, the renewal waits for a timer, which
+   * is set once everything that was read is handled. Until it fires, the event loop polls the
+   * sockets. With a deferred callback alone, Deno would read the other links only every 20 ms
+   * (`lib/base/platform/event_loop.ts`). A link that has read everything defers nothing more and
+   * needs no timer, which would cost a fifth of the rate of calls (`bench peers four-clients-256`).
    */
-  #scheduleTurn(): Timer {
+  #scheduleRenewal(): Timer {
     const { clock, reader, hasOtherLinks } = this.#options;
     let timer: Timer | undefined;
     let isCancelled = false;
     clock.defer(() => {
       if (isCancelled) return;
-      if (reader.isStopped && hasOtherLinks()) timer = clock.setTimer(() => this.#begin(), 0);
-      else this.#begin();
+      if (reader.isStopped && hasOtherLinks()) timer = clock.setTimer(() => this.#renew(), 0);
+      else this.#renew();
     });
     const cancel = () => {
       isCancelled = true;
@@ -125,15 +131,15 @@ export class ReadBudget {
     return { cancel };
   }
 
-  #begin(): void {
+  #renew(): void {
     const { reader, connection, isReadPaused } = this.#options;
     const wasStopped = reader.isStopped;
-    this.#nextTurn = undefined;
+    this.#renewal = undefined;
     this.#cost = 0;
     reader.isStopped = false;
     while (!reader.isStopped && this.#later.length > 0) this.#later.shift()?.();
     if (this.#isEnded) return;
-    if (this.#cost >= LIGHT_TURN_COST) this.#nextTurn = this.#scheduleTurn();
+    if (this.#cost >= LIGHT_TURN_COST) this.#renewal = this.#scheduleRenewal();
     if (wasStopped && !reader.isStopped && !isReadPaused()) connection.resume();
   }
 }

@@ -30,8 +30,11 @@ export interface PoolMember {
 
 /** A call or an item that waits for a member. */
 export interface WaitingCall {
-  /** Where it waits. {@link CallQueue.wait} sets it. */
-  place: LinkedQueueNode<WaitingCall> | undefined;
+  /**
+   * Its node in the list in which it waits, so that it can leave in constant time.
+   * {@link CallQueue.wait} sets it.
+   */
+  queueNode: LinkedQueueNode<WaitingCall> | undefined;
   /** The member that its caller holds, if that is an item of `$map`. */
   readonly held: HeldMember | undefined;
   /** Takes the member, and later returns it with {@link CallQueue.release}. It must not throw. */
@@ -92,8 +95,8 @@ export class CallQueue {
   /** Queues a call. It may begin or fail before this returns. */
   wait(call: WaitingCall, kind: "fresh" | "repeated"): void {
     if (this.#end !== undefined) return call.fail(this.#end);
-    const line = kind === "fresh" ? this.#fresh : this.#repeated;
-    call.place = line.add(call);
+    const queue = kind === "fresh" ? this.#fresh : this.#repeated;
+    call.queueNode = queue.add(call);
     const { held } = call;
     if (held !== undefined) {
       held.waiting.add(call);
@@ -206,8 +209,8 @@ export class CallQueue {
   }
 
   #delete(call: WaitingCall): void {
-    this.#fresh.delete(call.place);
-    this.#repeated.delete(call.place);
+    this.#fresh.delete(call.queueNode);
+    this.#repeated.delete(call.queueNode);
     if (call.held !== undefined) this.#deleteFrom(call.held, call);
   }
 

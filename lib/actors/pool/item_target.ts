@@ -50,7 +50,7 @@ export class ItemTarget extends MemberTarget {
     const onRefused = (error: Error) => {
       if (isActorGone(error)) {
         this.#refused++;
-        this.#pool.roster.lose(member, error);
+        this.#pool.supervisor.lose(member, error);
       }
       return refused(error, undefined);
     };
@@ -79,8 +79,8 @@ export class ItemTarget extends MemberTarget {
 /**
  * Whether an error, or a cause of it, says that a member has ended or its node is lost.
  *
- * The member's method may pass on such an error of a call of its own. That error names another actor
- * or another node.
+ * The member's method may pass on such an error of a call of its own. That error names another
+ * actor or another node.
  */
 function isLossOf({ ref }: PoolMember, thrown: unknown): boolean {
   let error = thrown;

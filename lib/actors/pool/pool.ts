@@ -113,7 +113,7 @@ class ActorPool {
 
   $members(): AnyProxy[] {
     const pool = this.#pool;
-    return pool.roster.members.map((member) => {
+    return pool.supervisor.members.map((member) => {
       const proxy = this.#proxies.get(member) ??
         pool.proxyOf(new ActorRef(new MemberTarget(pool.parts.node.clock, member)), this.#options);
       this.#proxies.set(member, proxy);

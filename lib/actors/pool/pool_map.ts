@@ -1,8 +1,10 @@
 /**
  * Implements `$map` of an actor pool: it reads items, runs the user's `work` for each on a free
- * member, and yields the results. An item whose member is lost is repeated on another one,
- * until it has used up its `attempts`. The last of them shares its member with no other item of the
- * loop, so that an item which crashes its member does not use up the attempts of others.
+ * member, and yields the results.
+ *
+ * An item whose member is lost is repeated on another one, until it has used up its `attempts`. The
+ * last attempt shares its member with no other item of the loop, so that an item which crashes its
+ * member does not use up the attempts of others.
  *
  * ```text
  * items ──► read, when none waits ──► wait for a member ──► work ──► results ──► the loop
@@ -134,7 +136,9 @@ class MapRun<I, R> {
     return this.#source === "ended" ? "done" : "pending";
   }
 
-  /** Cancels the open calls, and closes the items. It does not wait for items that are being read. */
+  /**
+   * Cancels the open calls, and closes the items. It does not wait for items that are being read.
+   */
   async close(): Promise<void> {
     this.#signal?.removeEventListener("abort", this.#onAbort);
     if (this.#source === "ended" && this.#taken === this.#read) return;
@@ -184,15 +188,15 @@ class MapRun<I, R> {
   #wait(task: Task<I>, kind: "fresh" | "repeated"): void {
     if (this.#failure !== undefined) return;
     const call: WaitingCall = {
-      place: undefined,
+      queueNode: undefined,
       held: this.#outer,
       begin: (member) => {
-        this.#waiting.delete(ownPlace);
+        this.#waiting.delete(ownNode);
         void this.#attempt(task, member);
       },
       fail: (error) => this.#fail(error),
     };
-    const ownPlace = this.#waiting.add(call);
+    const ownNode = this.#waiting.add(call);
     this.#pool.queue.wait(call, kind);
   }
 

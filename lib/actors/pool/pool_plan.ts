@@ -1,4 +1,7 @@
-/** Decides on which nodes the members of an actor pool start. `pool_supervisor.ts` carries out the plan. */
+/**
+ * Decides on which nodes the members of an actor pool start. `pool_supervisor.ts` carries out the
+ * plan.
+ */
 
 import type { NodeId } from "../../base/address.ts";
 
@@ -24,7 +27,8 @@ export interface Start {
  * move from fuller nodes to emptier ones. In a pool that grows, new members fill the room that is
  * left.
  *
- * @param shares The nodes that can take members. In a pool that grows: with how many each should have.
+ * @param shares The nodes that can take members. In a pool that grows: with how many each should
+ *   have.
  */
 export function planStarts(
   members: readonly PlannedMember[],

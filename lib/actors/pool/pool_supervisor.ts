@@ -57,7 +57,7 @@ interface IndexState {
   readonly earlyEnds?: number;
 }
 
-/** The members of one pool. */
+/** Starts, replaces and ends the members of one pool. */
 export class PoolSupervisor {
   readonly #placement: Placement;
   readonly #settings: PoolSettings;
@@ -102,7 +102,7 @@ export class PoolSupervisor {
   }
 
   /**
-   * Resolves when all members run. The caller closes the roster if this fails.
+   * Resolves when all members run. The caller closes the supervisor if this fails.
    *
    * @throws What `spawn` would throw, or the reason of {@link PoolSupervisor.close}.
    */
@@ -335,7 +335,9 @@ export class PoolSupervisor {
   }
 }
 
-/** Whether a start has failed because its node has ended meanwhile, and not in the member's code. */
+/**
+ * Whether a start has failed because its node has ended meanwhile, and not in the member's code.
+ */
 function isNodeLost(error: unknown, nodeId: NodeId): boolean {
   if (!isPulsingError(error) || error.nodeId !== nodeId) return false;
   const isOfNode = (error.actor ?? SYSTEM_ACTOR_PATH) === SYSTEM_ACTOR_PATH;

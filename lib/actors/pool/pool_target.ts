@@ -81,7 +81,7 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
     return withCallOptions(wait, () => {
       const { promise: reply, resolve, reject } = Promise.withResolvers();
       const waiting: WaitingCall = {
-        place: undefined,
+        queueNode: undefined,
         held: sender.resume(() => heldMemberOf(queue)),
         begin: (member) => resolve(sender.run(() => this.#send(call, member))),
         fail: reject,
@@ -94,12 +94,12 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
 
   /** Sends a call to a member that it has taken, and gives the member back after the answer. */
   async #send(call: PoolCall, member: PoolMember): Promise<unknown> {
-    const { parts: { resolver }, queue, roster } = this.#pool;
+    const { parts: { resolver }, queue, supervisor } = this.#pool;
     const { target } = member.ref;
     let isTaken = true;
     const onRefused = (error: Error) => {
       if (!isActorGone(error)) return refused(error, undefined);
-      roster.lose(member, error);
+      supervisor.lose(member, error);
       const reply = this.#wait(call, "repeated");
       isTaken = false;
       member.callers--;

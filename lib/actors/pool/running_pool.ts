@@ -1,6 +1,6 @@
 /**
- * One actor pool from its start to its end. It owns the `PoolSupervisor`, which keeps the members running,
- * and the `CallQueue`, which assigns calls to them. All proxies of the pool share it.
+ * One actor pool from its start to its end. It owns the `PoolSupervisor`, which keeps the members
+ * running, and the `CallQueue`, which assigns calls to them. All proxies of the pool share it.
  *
  * @module
  */
@@ -27,7 +27,7 @@ export class RunningPool {
   /** The name of the pool in error messages. */
   readonly label: string;
   readonly queue: CallQueue;
-  readonly roster: PoolSupervisor;
+  readonly supervisor: PoolSupervisor;
   /** The error of new calls and items, from the moment that the pool is told to end. */
   refusal: Error | undefined = undefined;
   readonly #stuck: StuckMembers;
@@ -43,8 +43,8 @@ export class RunningPool {
     this.settings = settings;
     this.label = `pool ${settings.id} of ${settings.className}`;
     this.queue = new CallQueue(settings.callsPerMember);
-    this.roster = new PoolSupervisor(placement, settings, this.queue);
-    this.#stuck = new StuckMembers(this.parts.node.clock, settings, this.queue, this.roster);
+    this.supervisor = new PoolSupervisor(placement, settings, this.queue);
+    this.#stuck = new StuckMembers(this.parts.node.clock, settings, this.queue, this.supervisor);
     this.#systemEnded = systemEnded;
   }
 
@@ -53,7 +53,7 @@ export class RunningPool {
     signal?.throwIfAborted();
     this.#systemEnded.throwIfAborted();
     this.#systemEnded.addEventListener("abort", this.#onSystemEnded);
-    const opened = this.roster.open();
+    const opened = this.supervisor.open();
     try {
       await (signal === undefined ? opened : untilAborted(opened, signal));
     } catch (error) {
@@ -135,6 +135,6 @@ export class RunningPool {
     this.#systemEnded.removeEventListener("abort", this.#onSystemEnded);
     this.refusal ??= error;
     this.queue.close(error);
-    return this.roster.close(mode, error);
+    return this.supervisor.close(mode, error);
   }
 }

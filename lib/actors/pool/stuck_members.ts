@@ -2,12 +2,12 @@
  * Finds out whether a member of an actor pool is free again after a call that it has not answered,
  * and replaces one that is stuck.
  *
- * The member may still compute, or be lost. So it gets no calls until it has answered a _probe_,
- * which waits in its mailbox like any call.
+ * The member may still compute, or be lost. So it gets no calls until it has answered a _probe_: a
+ * request for its list of methods, which waits in its mailbox like any call.
  *
  * Killing a member that blocks its thread ends all members of that thread. Nodes do not tell which
- * those are. So in a pool of threads the other members of the node, its _neighbours_, are probed
- * too, and each one that does not answer may be in the same thread.
+ * those are. So in a pool of threads the other members on the same node are probed too, and each
+ * one that does not answer may be in the same thread.
  *
  * @module
  */
@@ -26,21 +26,21 @@ export class StuckMembers {
   readonly #clock: Clock;
   readonly #settings: PoolSettings;
   readonly #queue: CallQueue;
-  readonly #roster: PoolSupervisor;
+  readonly #supervisor: PoolSupervisor;
   /** For each member whose time to answer is running. */
   readonly #timers = new Map<PoolMember, Timer>();
 
-  constructor(clock: Clock, settings: PoolSettings, queue: CallQueue, roster: PoolSupervisor) {
+  constructor(clock: Clock, settings: PoolSettings, queue: CallQueue, supervisor: PoolSupervisor) {
     this.#clock = clock;
     this.#settings = settings;
     this.#queue = queue;
-    this.#roster = roster;
+    this.#supervisor = supervisor;
   }
 
   /** Gives a member no calls until it answers. */
   probe(member: PoolMember): void {
     const onRefused = (error: Error) => {
-      if (isActorGone(error)) this.#roster.lose(member, error);
+      if (isActorGone(error)) this.#supervisor.lose(member, error);
       return Promise.resolve();
     };
     const onEnd = () => {
@@ -52,7 +52,9 @@ export class StuckMembers {
     outsideCalls(ask).then(onEnd, onEnd);
   }
 
-  /** Probes a member whose caller has given up, and replaces it if it stays silent for `stuckMs`. */
+  /**
+   * Probes a member whose caller has given up, and replaces it if it stays silent for `stuckMs`.
+   */
   suspect(member: PoolMember): void {
     this.probe(member);
     if (this.#settings.stuckMs === Infinity) return;
@@ -89,8 +91,8 @@ export class StuckMembers {
         'was given up, so it is killed (option "stuckMs")',
     );
     this.#cancelTimer(member);
-    this.#roster.lose(member, reason);
-    // A member that is out of reach ends through its anchor.
+    this.#supervisor.lose(member, reason);
+    // If the member is out of reach, it ends when the supervisor ends its anchor.
     member.ref.target.terminate?.("kill").catch(() => {});
     // A thread that is blocked after an `await` is given up only when all its actors are killed.
     for (const other of this.#neighboursOf(member)) {
@@ -104,9 +106,12 @@ export class StuckMembers {
     return [member, ...silent].some(({ callers }) => callers > 0);
   }
 
+  /** The members that may share a member's thread: in a pool of threads, all others on its node. */
   #neighboursOf(member: PoolMember): PoolMember[] {
     if (!isInWorker(this.#settings.placement)) return [];
     const { nodeId } = member.ref;
-    return this.#roster.running.filter((other) => other !== member && other.ref.nodeId === nodeId);
+    return this.#supervisor.running.filter((other) =>
+      other !== member && other.ref.nodeId === nodeId
+    );
   }
 }

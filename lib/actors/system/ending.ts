@@ -1,12 +1,13 @@
 /**
  * Stops and kills actors, wherever they run: `$stop` and `$kill` of a proxy, and `system.stop` and
- * `system.kill`. A _drain_ is a stop that lets the actor handle its waiting messages first. A
- * _cell_ is the object that runs an actor, and `system/core` is each node's system actor.
+ * `system.kill`.
  *
- * ```text
- * an actor of this thread ──► its cell
- * any other actor ──────────► system/core of its node ──► its cell, or the worker that spawned it
- * ```
+ * An actor of this thread is ended directly. For any other, the request goes to the system actor of
+ * its node (`system/core`), which ends it or passes the request to the worker that spawned it.
+ *
+ * A _drain_ is a stop that lets the actor handle its waiting messages first. It must not overtake
+ * the caller's earlier messages: after a tell and then `$stop({ drain: true })`, the tell is still
+ * handled.
  *
  * @module
  */

@@ -105,8 +105,8 @@ export function unmount(name: string): void {
 /**
  * Finds an actor by name, on any node of the cluster; see {@link ActorSystem.resolve}.
  *
- * @param name A name or path; without `/` it means `actors/<name>`. Also the `actor://` address that
- * `String(ref)` returns.
+ * @param name A name or path; without `/` it means `actors/<name>`. Also the `actor://` address
+ * that `String(ref)` returns.
  * @param options The class of the actor, the node to look on, and how long to wait for the name.
  * @returns A proxy with the methods of the class.
  * @category Getting started
@@ -153,8 +153,8 @@ export function resolve<C extends ActorClass | { resolve(name: string): Promise<
 /**
  * Finds an actor without naming its class: the proxy accepts any method name.
  *
- * @param name A name or path; without `/` it means `actors/<name>`. Also the `actor://` address that
- * `String(ref)` returns.
+ * @param name A name or path; without `/` it means `actors/<name>`. Also the `actor://` address
+ * that `String(ref)` returns.
  * @param options The node to look on, and how long to wait for the name.
  */
 export function resolve(name: string, options?: ResolveOptions): Promise<AnyProxy>;
@@ -189,8 +189,8 @@ export async function refer(actorId: ActorId): Promise<ActorRef> {
 }
 
 /**
- * Makes the action with which a behaviour stops its own actor. It stops no actor by name, and logs a
- * warning if the reason is the name of an actor of this node.
+ * Makes the action with which a behaviour stops its own actor. It stops no actor by name, and logs
+ * a warning if the reason is the name of an actor of this node.
  *
  * @param reason An explanation for readers of the code.
  * @deprecated In a behaviour, return `BehaviorAction.stop()`. To stop an actor, call its proxy's

@@ -2,9 +2,6 @@
  * The logging of a node. Adds the current actor and trace to each entry, offers a JSON logger, and
  * remembers the latest warnings, dead letters and other problems for the node's reports.
  *
- * A _block_ is a long time in which the event loop could do nothing else. A _room_ is the part of
- * the runtime that wrote an entry, such as `cluster` or `queue`.
- *
  * @module
  */
 
@@ -57,7 +54,8 @@ logOriginFrom(currentOrigin);
  * `node`, `actor`, `trace_id` and `span_id`, so your actors can use the logger too. Lines of the
  * runtime have their `node` and `room`.
  *
- * @param levels The lowest level that is written, with exceptions by room.
+ * @param levels The lowest level that is written, with exceptions by room: the part of the runtime
+ *   that writes an entry, such as `cluster` or `queue`.
  * @default levels the variable `PULSING_LOG`, else "warn"
  * @throws {TypeError} A level or a room is unknown.
  * @category Monitoring
@@ -197,7 +195,7 @@ export class NodeLog {
     if (this.#deaths.length > 0) this.#deaths = this.#deaths.filter((one) => !isBack(one.nodeId));
   }
 
-  /** The blocks of the last hour, the oldest first. */
+  /** The long times in the last hour during which the event loop was blocked, the oldest first. */
   blocks(): readonly BlockReport[] {
     return this.#since(this.#blocks, BLOCKS.keptMs);
   }

@@ -2,9 +2,6 @@
  * Builds the parts of an actor system and wires them together: its local actors, network, name
  * resolution, placement and services. Each `ActorSystem` has one set of them.
  *
- * `threads` stands for the node's other threads: its workers, or in a worker the main thread. Only
- * in a worker does it have a `nodeId`. The _monitor_ makes the node's reports and metrics.
- *
  * @module
  */
 
@@ -59,6 +56,10 @@ export interface NodePlan<N extends Network> {
   /** The node's options: `options` in the node's own thread, and absent in a worker thread. */
   readonly nodeOptions?: SystemOptions | undefined;
   readonly network: MakeNetwork<N>;
+  /**
+   * The node's other threads: its workers, or in a worker the main thread. Only in a worker does it
+   * have a `nodeId`.
+   */
   readonly threads: OtherThreads;
   readonly log: NodeLog;
   /** The system that actors see in their context. */
@@ -142,7 +143,9 @@ export class NodeParts<N extends Network = Network> {
     this.placement = new Placement({ node, spawning, threads, resolver, cluster }, system);
   }
 
-  /** Loads and makes the monitor of the node at its first use. */
+  /**
+   * Returns the monitor, which makes the node's reports and metrics. It is loaded at its first use.
+   */
   monitor(): Promise<NodeMonitor> {
     const { log, threads, options: { telemetry } } = this.#plan;
     this.#monitor ??= monitorCode.load().then(({ openMonitor }) =>
@@ -218,8 +221,8 @@ function defaultTimeout(timeoutMs: number): WithTimeout {
 }
 
 /**
- * Logs a block. Runtime actors are always active, so they are named only if they are the certain
- * cause.
+ * Logs that the event loop was blocked. Runtime actors are always active, so they are named only if
+ * they are the certain cause.
  */
 function noteBlock(log: NodeLog, { ms, by, isCertain, cpuMs }: Block): void {
   const isOfRuntime = by?.cell instanceof ActorCell && isRuntimeActor(by.cell);

@@ -155,7 +155,7 @@ export interface CallFigures {
   readonly callsPerSecond: number;
   /** The rate of `errors`. */
   readonly errorsPerSecond: number;
-  /** The mean time that the latest calls waited for their turn. */
+  /** The mean time that the latest calls waited before their handling began. */
   readonly waitMs: number;
   /** The mean time that the latest calls were handled. Streams do not count. */
   readonly handleMs: number;
@@ -253,7 +253,7 @@ export interface FollowedCall {
   readonly method: string;
   /** The path or id of the calling actor, if an actor called. */
   readonly caller?: string | undefined;
-  /** How long it waited for its turn. */
+  /** How long it waited before its handling began. */
   readonly waitMs: number;
   /** How long it was handled; for a stream, until its end. */
   readonly handleMs: number;
@@ -429,7 +429,9 @@ export interface NodeReport extends ServiceFigures {
   readonly matched: number;
   /** How many matching names are not listed. Absent before 0.2.0, where nodes list up to 200. */
   readonly omitted?: Readonly<Record<keyof ServiceFigures | "groups", number>>;
-  /** The models of a router, from its first request on. The busiest come first, as far as they fit. */
+  /**
+   * The models of a router, from its first request on. The busiest come first, as far as they fit.
+   */
   readonly models?: readonly ModelFigures[];
   /** The servers of a router that are down, as far as they fit; absent if there are none. */
   readonly downServers?: readonly DownServer[];
@@ -463,7 +465,10 @@ export interface NodeReport extends ServiceFigures {
   readonly rateLimits?: readonly {
     /** The name of the limit. */
     readonly name: string;
-    /** How many steps wait for the limit. A cancelled step counts until its turn comes. */
+    /**
+     * How many steps wait for the limit. A cancelled step counts until it reaches the front of the
+     * queue.
+     */
     readonly waiting: number;
     /** The workflow of the step that began to wait last. */
     readonly workflow: string;

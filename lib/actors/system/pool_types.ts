@@ -34,7 +34,8 @@ export interface PoolOptions<A extends readonly unknown[]>
    */
   readonly args?:
     | Readonly<A>
-    // The pool always passes one `place`. As a rest parameter, it is optional only for other callers.
+    // The pool always passes one `place`. As a rest parameter, it is optional only for other
+    // callers.
     | ((index: number, ...place: { readonly indexOnNode: number }[]) => Readonly<A>);
   /**
    * How many calls a member has at once. The others wait in the pool, in order.
@@ -45,10 +46,11 @@ export interface PoolOptions<A extends readonly unknown[]>
   /**
    * Milliseconds after which a member that is stuck in a call is killed and replaced.
    *
-   * They begin when a caller gives up, by a timeout, a signal or cancelling a stream, and the member
-   * gets no calls until it answers again. It is not killed while another caller waits for it, or for
-   * a member that may share its thread. If such a member stays silent for another `stuckMs`, it is
-   * replaced too. Nobody waits for a tell, so that protects no member. `Infinity` kills none.
+   * They begin when a caller gives up, by a timeout, a signal or cancelling a stream, and the
+   * member gets no calls until it answers again. It is not killed while another caller waits for
+   * it, or for a member that may share its thread. If such a member stays silent for another
+   * `stuckMs`, it is replaced too. Nobody waits for a tell, so that protects no member. `Infinity`
+   * kills none.
    *
    * Calls through `$members()` keep a member from being killed, but do not start `stuckMs`. The
    * pool does not see the calls of a member's proxy that was sent to another thread or node.
@@ -65,7 +67,8 @@ export interface PoolOptions<A extends readonly unknown[]>
    */
   readonly placement?: PlacementOption;
   /**
-   * Milliseconds to wait for a first node that matches. If given, it also limits each member's start.
+   * Milliseconds to wait for a first node that matches. If given, it also limits each member's
+   * start.
    *
    * @default 30 000
    */
@@ -124,7 +127,8 @@ export interface PoolOperations<T> extends AsyncDisposable {
    * can have at once are ahead of the loop. Nothing runs before the loop begins.
    *
    * If a member ends or its node is lost, its items run again, so their work should be safe to
-   * repeat. Any other error of `work` ends the loop. That cancels the open calls, as a `break` does.
+   * repeat. Any other error of `work` ends the loop. That cancels the open calls, as a `break`
+   * does.
    *
    * @param items Of any length. If they throw, the loop does so after the results of earlier items.
    * @param work Has its member until its promise settles, so it should read a stream to the end.
@@ -160,10 +164,10 @@ export interface PoolOperations<T> extends AsyncDisposable {
 /**
  * A proxy whose calls each go to a free one of several actors.
  *
- * A call is sent to another member only if it certainly did not run. A stream holds its member until
- * it ends. While there is no member, calls wait, up to `limits.maxPendingCalls` of them. A lost
- * member is replaced, with its index and arguments. If a pool in the threads of one node has had no
- * member for `stuckMs` and a limit keeps it from starting one, waiting calls fail with
+ * A call is sent to another member only if it certainly did not run. A stream holds its member
+ * until it ends. While there is no member, calls wait, up to `limits.maxPendingCalls` of them. A
+ * lost member is replaced, with its index and arguments. If a pool in the threads of one node has
+ * had no member for `stuckMs` and a limit keeps it from starting one, waiting calls fail with
  * `"limit-exceeded"`.
  *
  * The members end with the pool, and when its process is gone. A pool cannot be sent to an actor.

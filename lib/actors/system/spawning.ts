@@ -2,8 +2,9 @@
  * Starts an actor in this thread from what a user passes to `spawn` or `mount`: a class, an object
  * with `receive`, a behaviour or an existing instance. It checks the options and wraps the object.
  *
- * The result is a _cell_, the runtime's side of one actor: its id, mailbox and state. The wrapper
- * is a _body_, through which the cell calls the user's object. Each restart makes a new body.
+ * The wrapper, an `ActorBody`, lets the runtime call all these forms alike. The result is an
+ * `ActorCell`, which has the actor's id, mailbox and state. It is given a function that makes the
+ * wrapper, since each restart needs a new one.
  *
  * @module
  */
@@ -180,7 +181,9 @@ export class Spawning {
   }
 }
 
-/** Like {@link checkIsOptions}, and also refuses an actor, which is a common constructor argument. */
+/**
+ * Like {@link checkIsOptions}, and also refuses an actor, which is a common constructor argument.
+ */
 export function checkIsSpawnOptions(owner: OptionsOwner, given: unknown): void {
   checkIsOptions(owner, given);
   if (given instanceof ActorRef || (isObject(given) && refOfProxy(given) !== undefined)) {
@@ -249,7 +252,9 @@ function checkRestartable(
   );
 }
 
-/** Constructs an object, with `new` where possible. That is faster on Bun (`bench/local_bench.ts`). */
+/**
+ * Constructs an object, with `new` where possible. That is faster on Bun (`bench/local_bench.ts`).
+ */
 function construct(cls: ActorClass, args: readonly unknown[]): object {
   if (args.length > 0) return Reflect.construct(cls, args);
   return new (cls as new () => object)(); // an abstract class throws in both cases

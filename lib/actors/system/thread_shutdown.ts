@@ -2,15 +2,13 @@
  * The part of a shutdown that is the same in every thread of a node.
  *
  * ```text
- * begin        readers of queues and topics get nothing new, nobody's streams end
+ * begin        readers of queues and topics get nothing new; streams outside of calls end
  * finishWork   running calls and streams end by themselves; queues, topics and other nodes work
  * stopActors   the actors of users stop, and their hooks can still use all of that
  * end          waits for queues and topics fail, and the actors of the runtime stop
  * ```
  *
- * A stream is nobody's, or _unawaited_, if it is read outside of any call. Services register tasks
- * for two phases: `"finish"` lets the bodies of readers' loops end, and `"deliver"` waits for
- * messages that may have to be resent.
+ * A stream that is read outside of any call ends at once, since no running call waits for it.
  *
  * @module
  */
@@ -46,6 +44,7 @@ export class ThreadShutdown {
     this.deadline = new ShutdownDeadline(node.clock, timeoutMs);
     node.drain(this.deadline);
     host.abort("draining");
+    // In this phase, services let the bodies of their readers' loops end.
     this.#loops = host.runPhase("finish", timeoutMs)?.finally(() => this.#loops = undefined);
     const { reason } = host.draining;
     for (const cell of node.cells()) {
@@ -108,7 +107,10 @@ export class ThreadShutdown {
     logger.warn(text, { streams, shutdownTimeoutMs });
   }
 
-  /** Waits for the messages that hooks have sent, and leaves time for the steps after it. */
+  /**
+   * Waits for the messages that hooks have sent, since services may have to resend them. It leaves
+   * time for the steps after it.
+   */
   #deliver(): Promise<unknown> | undefined {
     const timeoutMs = this.deadline.hookMs / 2;
     const pending = this.#host.runPhase("deliver", timeoutMs);
@@ -128,7 +130,7 @@ export class ThreadShutdown {
 
 /**
  * Whether a user's actor has work. The cheaper test comes first, since all actors are checked in
- * one turn.
+ * one turn of the event loop.
  */
 function isBusyUserActor(cell: ActorCell): boolean {
   return cell.inFlight > 0 && !isRuntimeActor(cell);

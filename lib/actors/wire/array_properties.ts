@@ -8,8 +8,8 @@
 /**
  * The longest list of numbers that is checked for named properties.
  *
- * The runtimes can only list all keys, at 15 to 400 ns for each item. That is many times the cost of
- * encoding a number.
+ * The runtimes can only list all keys, at 15 to 400 ns for each item. That is many times the cost
+ * of encoding a number.
  */
 const MAX_CHECKED_NUMBERS = 16;
 

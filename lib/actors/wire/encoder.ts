@@ -3,9 +3,7 @@
  * what can be encoded.
  *
  * The encoded bytes are the body of a message. Large buffers can be left out of it and sent beside
- * it (out of band), which saves a copy. The hooks `detach` an actor reference or a stream: they
- * return what is sent in its place. `hasValueForms` says that the receiver knows the newer
- * extensions, for iterators, matches of regular expressions and streams that keep their class.
+ * it (out of band), which saves a copy.
  *
  * @module
  */
@@ -69,6 +67,11 @@ const NO_WRITER = /* @__PURE__ */ new ByteWriter();
 /** Writes values to a {@link ByteWriter}; it can be used for any number of them, one at a time. */
 export class Encoder {
   readonly #limits: CodecLimits;
+  /**
+   * Its `detach` returns what is sent in place of an actor reference or a stream. Its
+   * `hasValueForms` says that the receiver knows the newer extensions, for iterators, matches of
+   * regular expressions and streams that keep their class.
+   */
   readonly #hooks: CodecHooks | undefined;
   #writer: ByteWriter = NO_WRITER;
   #buffers: Uint8Array[] | undefined = undefined;

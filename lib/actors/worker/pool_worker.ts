@@ -129,7 +129,9 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
     return this.link.pendingCount > 0 || this.link.hasUnsent;
   }
 
-  /** Resolves when its event loop turns; calls at the same time share one probe. */
+  /**
+   * Resolves at the next turn of the worker's event loop; calls at the same time share one probe.
+   */
   answered(): Promise<void> {
     this.#answer ??= new Promise((resolve) =>
       this.thread.probe(() => {

@@ -1,12 +1,14 @@
 /**
- * The body of an actor whose instance runs in a worker: it relays every message there.
+ * Stands in for an actor in the node's main thread while the user's object (the instance) runs in a
+ * worker: it relays every message there.
  *
  * ```text
- * caller ──► cell on the node ──► RelayBody ══ link ══► cell in the worker ──► the instance
+ *          in the main thread                   in the worker
+ * caller ──► ActorCell ──► RelayBody ══ link ══► ActorCell ──► the instance
  * ```
  *
- * The instance is the user's object. A cell holds an actor's id, mailbox and lifecycle state, and
- * its body is the adapter through which the instance is called. Here "the node" is the main thread.
+ * So the actor has a mailbox and a lifecycle in both threads. To the `ActorCell` in the main
+ * thread, this class looks like any other adapter of a user's object (`ActorBody`).
  *
  * @module
  */
@@ -37,7 +39,7 @@ export interface RelayHost {
    * @param signal Aborts when the actor is no longer wanted.
    */
   start(actorId: ActorId, actor: RelayedActor, signal: AbortSignal): Promise<StartedInstance>;
-  /** The cell on the node that the body belongs to. */
+  /** The cell in the main thread that the body belongs to. */
   cellOf(actorId: ActorId): ActorCell | undefined;
   /** Runs a callback in a later turn of the event loop. */
   defer(callback: () => void): void;

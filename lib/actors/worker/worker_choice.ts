@@ -13,7 +13,9 @@ export interface WorkerLoad {
   readonly isBusy: boolean;
   /** Whether it is busy with the code of a killed actor, which may never end. */
   readonly isStuck: boolean;
-  /** Whether that code can only be a killed actor's, so that it is abandoned unless the code ends. */
+  /**
+   * Whether that code can only be a killed actor's, so that it is abandoned unless the code ends.
+   */
   readonly runsOnlyKilled?: boolean;
 }
 
@@ -32,8 +34,8 @@ export type WorkerChoice<W extends WorkerLoad> =
  *
  * @param workers The running workers, in the order in which they were started.
  * @param max How many workers there may be.
- * @param spare How many more there may be in the place of stuck ones. It is negative when the threads of
- * too many stuck workers still run; then it lowers `max`.
+ * @param spare How many more there may be in the place of stuck ones. It is negative when the
+ * threads of too many stuck workers still run; then it lowers `max`.
  */
 export function chooseWorker<W extends WorkerLoad>(
   workers: readonly W[],

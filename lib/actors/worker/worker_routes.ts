@@ -1,5 +1,6 @@
 /**
- * Finds the link for each actor that code in a worker calls.
+ * Routes the calls of a worker thread: finds the link for each actor that its code calls. "The
+ * node" in this file is the node's main thread.
  *
  * ```text
  *   an actor in the node's thread ──► the node
@@ -10,9 +11,8 @@
  * The node can reach every actor. What cannot be sent directly goes through it, and so do all
  * later messages to the same actor. So the messages of one sender to one actor keep their order.
  *
- * "The node", or the parent, is the main thread. The id of an actor that a worker has spawned
- * begins with the id of that worker. An actor that the node has placed in a worker can move when it
- * restarts, so the node is asked to locate it.
+ * The id of an actor that a worker has spawned begins with the id of that worker. An actor that the
+ * node has placed in a worker can move when it restarts, so the node is asked to locate it.
  *
  * @module
  */

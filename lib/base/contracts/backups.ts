@@ -6,7 +6,9 @@
  * @category Systems
  */
 export interface LeftOut {
-  /** A class of entities or runs, a queue, or the waiting requests of PostgreSQL's SQL functions. */
+  /**
+   * A class of entities or runs, a queue, or the waiting requests of PostgreSQL's SQL functions.
+   */
   readonly kind: "class" | "queue" | "requests";
   /** The name of the class or queue. For requests, that of their workflow or queue. */
   readonly name: string;

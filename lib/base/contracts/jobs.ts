@@ -21,8 +21,8 @@ export interface Job extends RecordPlace {
   /** The number of this attempt, from 1. The number repeats after an attempt that did not count. */
   readonly attempt: number;
   /**
-   * When it was put, in milliseconds since 1970 on the writer's clock; `undefined` if the writer was
-   * of a version without jobs.
+   * When it was put, in milliseconds since 1970 on the writer's clock; `undefined` if the writer
+   * was of a version without jobs.
    */
   readonly putAt: number | undefined;
   /** Aborts when the lease is lost, or at `timeoutMs`. Stop then: the job may run again. */
@@ -131,8 +131,8 @@ export interface QueueWorkOptions extends QueueWriteOptions, LeaseOptions {
    */
   readonly concurrency?: number;
   /**
-   * The delay after the first failed attempt, in milliseconds. It doubles with each further one, and
-   * up to a quarter is added at random.
+   * The delay after the first failed attempt, in milliseconds. It doubles with each further one,
+   * and up to a quarter is added at random.
    *
    * @default 1 000, or `maxBackoffMs` if that is less
    */

@@ -1,7 +1,7 @@
 /**
- * The contract between the job workers of a node and the keeper thread. When a job blocks the
- * node's own thread, the keeper renews the leases of the node's jobs, so that the queue does not
- * give them to other workers.
+ * The contract between the job workers of a node and the lease keeper, a thread of its own. When a
+ * job blocks the node's own thread, the lease keeper renews the leases of the node's jobs, so that
+ * the queue does not give them to other workers.
  *
  * @module
  */
@@ -16,7 +16,7 @@ export interface LeaseHolder {
   readonly leaseMs: number;
 }
 
-/** The options with which the keeper reaches the cluster. */
+/** The options with which the lease keeper reaches the cluster. */
 export interface KeeperAccess {
   readonly cluster: string;
   /** The transport to other nodes; absent if links go through the database of `storage`. */
@@ -28,7 +28,7 @@ export interface KeeperAccess {
   readonly headAddr?: string;
 }
 
-/** Tells the keeper that the node's thread runs, and what to do when it stops running. */
+/** Tells the lease keeper that the node's thread runs, and what to do when it stops running. */
 export interface Heartbeat {
   /** The time until the next heartbeat, in milliseconds. */
   readonly intervalMs: number;
@@ -41,7 +41,7 @@ export interface Heartbeat {
   readonly holders: readonly (readonly [holder: LeaseHolder, keptAt: SharedArrayBuffer])[];
 }
 
-/** A running keeper. It does not keep the process alive. */
+/** A running lease keeper. It does not keep the process alive. */
 export interface KeeperThread {
   beat(heartbeat: Heartbeat): void;
   /** Lets it close its links, and waits for its end. */

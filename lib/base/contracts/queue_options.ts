@@ -54,12 +54,12 @@ export interface QueueStorageOptions {
    * and the timeouts and client options that `docs/reference/nats.md` lists. `"postgres"` knows
    * `url`, `schema`, and the others of `docs/reference/postgres.md`.
    *
-   * Without a `backend`, they are added to those of the system's `storage`, unless they have a `url`
-   * or `servers`.
+   * Without a `backend`, they are added to those of the system's `storage`, unless they have a
+   * `url` or `servers`.
    *
    * A node uses the options that it has passed itself, or else those that come with a bucket, which
-   * lack functions. Options that lead to another schema, database or prefix than the cluster has for
-   * the queue are refused.
+   * lack functions. Options that lead to another schema, database or prefix than the cluster has
+   * for the queue are refused.
    */
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 }
@@ -80,7 +80,9 @@ export interface QueueRetention {
   readonly deleteConsumed?: boolean;
   /** Removes a group that has had no reader or worker for this many milliseconds. */
   readonly groupIdleMs?: number;
-  /** Removes the queue after this many milliseconds without a put, a read or a member of a group. */
+  /**
+   * Removes the queue after this many milliseconds without a put, a read or a member of a group.
+   */
   readonly queueIdleMs?: number;
 }
 

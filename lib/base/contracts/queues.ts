@@ -97,7 +97,7 @@ export interface BucketStats {
   readonly nodeId: NodeId;
   /** The offset that the next record gets. */
   readonly end: number;
-  /** Puts that wait for their turn, or for room. */
+  /** Puts that wait behind earlier ones, or for room. */
   readonly waiting: number;
   /** The offset of the oldest record; absent if the owner runs a version without jobs. */
   readonly start?: number;
@@ -399,7 +399,8 @@ export interface Queues {
    * Asks for the state of a queue and its groups. It has no buckets before its first writer.
    *
    * @param options Where it is stored, if no node has it open.
-   * @throws {PulsingRuntimeError} Kind `"actor-not-found"`: it is not open, and no storage is given.
+   * @throws {PulsingRuntimeError} Kind `"actor-not-found"`: it is not open, and no storage is
+   *   given.
    */
   stats(name: string, options?: QueueStorageOptions): Promise<QueueStats>;
   /**

@@ -204,16 +204,17 @@ export interface Transport {
   /** A short name for log lines and errors, for example `"tcp"`. */
   readonly name: string;
   /**
-   * A clock that stands still while the transport itself is out of service, such as one that needs a
-   * database. The node measures the silence of other nodes with it, so an outage makes none suspect.
+   * A clock that stands still while the transport itself is out of service, such as one that needs
+   * a database. The node measures the silence of other nodes with it, so an outage makes none
+   * suspect.
    *
    * Absent: the node's own clock.
    */
   readonly clock?: Clock;
   /**
-   * Called before each message. A transport that may have missed the end of a connection, as after a
-   * suspension of the process, returns a promise for the moment when it has reported all such ends.
-   * The message waits for it, instead of failing on a connection that is gone.
+   * Called before each message. A transport that may have missed the end of a connection, as after
+   * a suspension of the process, returns a promise for the moment when it has reported all such
+   * ends. The message waits for it, instead of failing on a connection that is gone.
    */
   catchUp?(): Promise<void> | undefined;
   /**

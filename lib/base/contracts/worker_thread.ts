@@ -25,7 +25,9 @@ export interface WorkerSettings {
    * `lib/actors/worker/worker_id.ts`.
    */
   readonly workerId: string;
-  /** Shared memory in which it notes the running actor; see `lib/actors/worker/current_actor.ts`. */
+  /**
+   * Shared memory in which it notes the running actor; see `lib/actors/worker/current_actor.ts`.
+   */
   readonly currentActor: SharedArrayBuffer;
   /** The node that the worker is a part of. */
   readonly nodeId: NodeId;

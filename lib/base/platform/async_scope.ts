@@ -2,9 +2,9 @@
  * Variables whose values belong to a call and survive its awaits: the runtime's, and the user's.
  *
  * This is the only file that uses `AsyncLocalStorage`. One rule keeps the values of callers apart:
- * code runs with the values of the one caller that it works for, or with none. So work that waits in
- * a queue takes {@link captureValues} along and starts in {@link runWithValues}, and work that serves
- * several callers starts there without values.
+ * code runs with the values of the one caller that it works for, or with none. So work that waits
+ * in a queue takes {@link captureValues} along and starts in {@link runWithValues}, and work that
+ * serves several callers starts there without values.
  *
  * @module
  */
@@ -17,7 +17,9 @@ type Storage<T> = Pick<AsyncLocalStorage<T>, "enterWith" | "getStore"> & {
   run<A extends unknown[], R>(value: T, body: (...args: A) => R, ...args: A): R;
 };
 
-/** The record that Deno hands from code to its callbacks. Its `AsyncLocalStorage` is built on it. */
+/**
+ * The record that Deno hands from code to its callbacks. Its `AsyncLocalStorage` is built on it.
+ */
 export interface ContextSlot {
   getAsyncContext(): Readonly<Record<symbol, unknown>> | undefined;
   setAsyncContext(context: object | undefined): void;
@@ -124,7 +126,9 @@ export function outsideScopes<R>(body: () => R): R {
   return carrier.run(undefined, body, undefined, undefined);
 }
 
-/** Returns a function that runs code with all current values, even one that is kept across callers. */
+/**
+ * Returns a function that runs code with all current values, even one that is kept across callers.
+ */
 export function captureScopes(): <R>(body: () => R) => R {
   const values = carrier.capture();
   return (body) => carrier.run(values, body, undefined, undefined);
@@ -178,8 +182,8 @@ export class AsyncScope<T> {
 /**
  * A variable with an entry of its own in the {@link ContextSlot}.
  *
- * Every call enters a scope. Deno's `AsyncLocalStorage` takes 500 ns for that, mostly for an entry in
- * a `WeakMap`, which is more than all the rest of a local call (`bench/local_bench.ts`).
+ * Every call enters a scope. Deno's `AsyncLocalStorage` takes 500 ns for that, mostly for an entry
+ * in a `WeakMap`, which is more than all the rest of a local call (`bench/local_bench.ts`).
  */
 class SlotStorage<T> implements Storage<T> {
   readonly #key = Symbol();
@@ -298,7 +302,9 @@ function resourceCarrier(): ValueCarrier {
 
 type Snapshot = ReturnType<typeof AsyncLocalStorage.snapshot>;
 
-/** On Bun, a snapshot is the cheapest, and a module never begins with the values of its importer. */
+/**
+ * On Bun, a snapshot is the cheapest, and a module never begins with the values of its importer.
+ */
 function snapshotCarrier(): ValueCarrier {
   const none = AsyncLocalStorage.snapshot();
   return {

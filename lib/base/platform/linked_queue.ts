@@ -5,10 +5,12 @@
  * @module
  */
 
-/** The list node of a value in a {@link LinkedQueue}. Only the `LinkedQueue` reads and changes it. */
+/**
+ * The list node of a value in a {@link LinkedQueue}. Only the `LinkedQueue` reads and changes it.
+ */
 export interface LinkedQueueNode<T> {
   readonly value: T;
-  /** The list that contains the value; `undefined` once the value was removed. */
+  /** The queue that contains the value; `undefined` once the value was removed. */
   queue: LinkedQueue<T> | undefined;
   previous: LinkedQueueNode<T> | undefined;
   next: LinkedQueueNode<T> | undefined;
@@ -29,7 +31,7 @@ export class LinkedQueue<T> {
     return this.#size;
   }
 
-  /** Adds a value at the end. */
+  /** Adds a value at the end, and returns its node for {@link LinkedQueue.delete}. */
   add(value: T): LinkedQueueNode<T> {
     const node: LinkedQueueNode<T> = { value, queue: this, previous: this.#last, next: undefined };
     if (this.#last === undefined) this.#first = node;
@@ -46,7 +48,7 @@ export class LinkedQueue<T> {
     return first?.value;
   }
 
-  /** Removes a value, if it is still in this list. */
+  /** Removes a value, if it is still in this queue. */
   delete(node: LinkedQueueNode<T> | undefined): void {
     if (node?.queue !== this) return;
     const { previous, next } = node;

@@ -11,7 +11,8 @@ import { isGranted } from "./runtime.ts";
 /**
  * Finds the IPv4 address of the interface that has an IPv6 address.
  *
- * @returns `undefined` if there is none, or if the interfaces may not be read. Deno does not prompt.
+ * @returns `undefined` if there is none, or if the interfaces may not be read. Deno does not
+ *   prompt.
  */
 export function ipv4Beside(ipv6: string): string | undefined {
   const [host] = ipv6.split("%"); // without the zone, which is a name on the other machine

@@ -16,8 +16,8 @@ interface BufferClass {
 const globals = globalThis as { readonly Buffer?: BufferClass };
 
 /**
- * Read at once, although that takes some milliseconds on Deno. Its first read there runs the pending
- * microtasks, which must not find an encoder or a decoder in the middle of a value.
+ * Read at once, although that takes some milliseconds on Deno. Its first read there runs the
+ * pending microtasks, which must not find an encoder or a decoder in the middle of a value.
  */
 let NodeBuffer = globals.Buffer;
 

@@ -1,8 +1,8 @@
 /**
  * Copies of this package in one thread, and reloads of the program that uses it.
  *
- * A bundler may give each part of an app its own copy, and `bun --hot` makes one at each save. Other
- * development servers keep the package, and evaluate only the modules of the app again.
+ * A bundler may give each part of an app its own copy, and `bun --hot` makes one at each save.
+ * Other development servers keep the package, and evaluate only the modules of the app again.
  *
  * @module
  */

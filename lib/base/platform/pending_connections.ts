@@ -18,7 +18,8 @@ interface PendingConnection {
  *
  * Connections are counted by origin: one IPv4 address, or one /64 of IPv6. The oldest connection of
  * the origin with the most of them is evicted. So a flood from one origin evicts only its own
- * connections, and a well-behaved node at the same origin is done before its turn comes.
+ * connections, and a well-behaved node at the same origin has identified itself before its
+ * connection is the oldest.
  */
 export class PendingConnections {
   readonly #capacity: number;

@@ -62,7 +62,9 @@ function add(work: LastWork): Disposable {
   };
 }
 
-/** Listens to the signals that have work. While a signal is handled, the listeners stay in place. */
+/**
+ * Listens to the signals that have work. While a signal is handled, the listeners stay in place.
+ */
 function listen(): void {
   if (request !== undefined) return;
   for (const signal of ["SIGTERM", "SIGINT"] as const) {

@@ -1,9 +1,13 @@
 /**
  * Detects call cycles: an actor asks itself, directly or through others, and would wait forever.
  *
- * The check follows each message (an `Envelope`) through `from` to the message whose handler sent
- * it. A `Wait` records that a handler waits for an actor's start or stop instead of an answer. An
- * _interleaved_ actor handles other messages while it waits, so an ask cannot deadlock on it.
+ * For example, a handler of A awaits an ask to B, and B's handler awaits an ask to A. If A handles
+ * one message at a time, it would never get to B's ask. So that ask fails with the kind
+ * `"call-cycle"`. An actor with the concurrency `"interleaved"` handles other messages while it
+ * waits, so an ask cannot deadlock on it.
+ *
+ * The check walks back from each message to the one whose handler sent it (`Envelope.from`). It
+ * also follows the handlers that wait for an actor's start or stop instead of an answer.
  *
  * @module
  */
@@ -31,7 +35,7 @@ export interface WaitingActor {
  * out, because they handle other messages meanwhile. For an actor that is starting or stopping, the
  * handlers that wait for the start or stop are yielded as well.
  *
- * @param follows Whether a wait for a start or a stop counts.
+ * @param follows Whether to follow a `Wait`, the record that a handler waits for a start or a stop.
  * @param includesAll Whether interleaved actors are yielded, too.
  */
 export function* waitingActors(

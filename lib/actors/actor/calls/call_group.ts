@@ -37,6 +37,6 @@ export function whenAborted(signal: AbortSignal, callback: () => void): () => vo
     signal.addEventListener("abort", callback, { once: true });
     return () => signal.removeEventListener("abort", callback);
   }
-  const place = calls.add(callback);
-  return () => calls.delete(place);
+  const node = calls.add(callback);
+  return () => calls.delete(node);
 }

@@ -11,14 +11,17 @@
 import { MAX_HEADER_LENGTH, MAX_HEADERS } from "../../../base/fixed_limits.ts";
 import type { CallHeaders } from "./envelope.ts";
 
-/** Not a valid HTTP header name, so code that forwards HTTP headers cannot forward a forged user. */
+/**
+ * Not a valid HTTP header name, so code that forwards HTTP headers cannot forward a forged user.
+ */
 export const USER_HEADER = ":user";
 
 /** Marks a call that comes straight from a client. Such a call cannot read an attribute. */
 export const GATEWAY_HEADER = "pulsing-gateway";
 
 /**
- * The headers to send: those of the caller, and the user of the chain. A caller cannot set the user.
+ * The headers to send: those of the caller, and the user of the chain. A caller cannot set the
+ * user.
  *
  * @throws {RangeError} The headers leave no room for the user.
  */

@@ -1,9 +1,9 @@
 /**
  * A message to an actor, with everything that is needed to answer or cancel it.
  *
- * `from` leads to the message whose handler sent this one. A _chain_ is the trace that a call
- * shares with all calls that it leads to. A _cell_ is the runtime's side of one actor, and an
- * _observer_ measures and traces the calls of a thread.
+ * Each ask and tell waits in its actor's mailbox as an `Envelope`. It links to the message whose
+ * handler sent it, so that nested calls share a trace, are cancelled together, and can be checked
+ * for call cycles.
  *
  * @module
  */
@@ -41,7 +41,10 @@ interface RareState {
   observed: ObservedCall | undefined;
 }
 
-/** The header in which one observer passes notes to the next. The receiving observer removes it. */
+/**
+ * The header in which the sender's telemetry passes notes about a call to the receiver's, which
+ * removes it.
+ */
 export const NOTES_HEADER = ":observed";
 
 let lastSerial = 0;
@@ -53,7 +56,7 @@ let lastSerial = 0;
  */
 export type CallHeaders = Readonly<Record<string, string>>;
 
-/** What a message knows of the cell that handles it. */
+/** What a message knows of the actor that handles it. `ActorCell` implements it. */
 export interface HandlingActor {
   readonly actorId: ActorId;
   readonly nodeId: NodeId;
@@ -69,7 +72,7 @@ export interface HandlingActor {
 /** What produces the items of a stream. */
 export type Producer = AsyncIterator<unknown> | Iterator<unknown>;
 
-/** One message, from its arrival to its end. */
+/** The hooks that measure and trace one message, from its arrival to its end. */
 export interface ObservedCall {
   /** Gives the message to the runner of its actor. */
   handle(cell: HandlingActor): void;
@@ -97,7 +100,9 @@ export class Envelope {
   cell: HandlingActor | undefined = undefined;
   /** The message whose handler sent this one. Cleared when this message is done. */
   from: Envelope | undefined = undefined;
-  /** The `AsyncLocalStorage` values of a sender in this thread. Cleared when this message is done. */
+  /**
+   * The `AsyncLocalStorage` values of a sender in this thread. Cleared when this message is done.
+   */
   values: AsyncValues | undefined = undefined;
   /** Whether the actor has finished with the message. */
   isDone = false;
@@ -145,7 +150,10 @@ export class Envelope {
     return this.from?.cell?.ref;
   }
 
-  /** The call chain that the message belongs to; begins one if there is none. */
+  /**
+   * The call chain of the message: the trace that a call shares with all calls that it leads to.
+   * Reading it begins one if there is none.
+   */
   get chain(): TraceChain {
     this.#chain ??= new TraceChain();
     return this.#chain;
@@ -198,7 +206,7 @@ export class Envelope {
 
   /**
    * The headers that the user's code sees: without {@link NOTES_HEADER}, which remains on a thread
-   * that has no observer.
+   * that neither measures nor traces its calls.
    */
   get shownHeaders(): CallHeaders | undefined {
     const { headers } = this;

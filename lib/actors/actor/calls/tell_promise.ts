@@ -1,9 +1,9 @@
 /**
- * The promise of a _tell_, a message to an actor that expects no reply. It is pending while the
+ * The promise that `tell` returns for a message that expects no reply. It is pending while the
  * actor's mailbox is full.
  *
- * It rejects if the actor _refuses_ the message, for example because it has stopped. A reference to a
- * name then tries another actor of that name, through `onRefused`.
+ * It rejects if the actor does not accept the message, for example because it has stopped. A
+ * reference to a name then tries another actor of that name, through `onRefused`.
  *
  * @module
  */

@@ -3,14 +3,11 @@
  * cell survives restarts, which replace only the user's object.
  *
  * ```text
- *   ask, tell ──► ActorCell ──► Mailbox ──► Dispatcher: runs the cell in turns
+ *   ask, tell ──► ActorCell ──► Mailbox ──► Dispatcher: decides which actor runs next
  *                   │  │                         │
  *                   │  └──► ActorRunner ◄────────┘   runs the user's code for each message
  *                   └─────► ActorLifecycle           starts, restarts and stops the actor
  * ```
- *
- * An `Envelope` in the mailbox is a message with its way back to the caller. A _signal_ of the
- * runner is the notice that a watched actor has ended, which is handled before any message.
  *
  * @module
  */
@@ -64,7 +61,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   readonly #mailbox: Mailbox;
   #runner: ActorRunner;
   #state: CellState = "starting";
-  /** Whether the dispatcher has scheduled a turn for the actor. */
+  /** Whether the actor is in the dispatcher's queue of actors with work. */
   #isScheduled = false;
   // Created on first use, which keeps spawning cheap.
   #lifecycle: ActorLifecycle | undefined = undefined;
@@ -299,9 +296,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   }
 
   runTurn(budget: number): number {
-    const { isResting } = this.node.loop; // once for a turn, which has many tells
+    const { isResting } = this.node.loop; // read once, since the loop may handle many tells
     let handled = 0;
     while (handled < budget && this.#state === "running" && !this.#runner.isBusy) {
+      // A signal is the notice that a watched actor has ended. It goes before all messages.
       const signal = this.#runner.nextSignal();
       const envelope = signal ?? this.#mailbox.shift();
       if (envelope === undefined) break;
@@ -318,7 +316,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return handled;
   }
 
-  /** Runs a message whose turn has come, and times it unless the {@link LoopWatch} is resting. */
+  /**
+   * Runs a message that has left the mailbox. It is timed to detect a blocked event loop, unless
+   * the {@link LoopWatch} is resting to save clock readings.
+   */
   handle(envelope: Envelope): void {
     const { loop } = this.node;
     if (loop.isResting) this.#handle(envelope);
@@ -331,7 +332,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     else envelope.observed.handle(this);
   }
 
-  /** Schedules a turn if the actor can handle messages. Called whenever that may have changed. */
+  /**
+   * Asks the dispatcher to run the actor if it can handle messages. Called whenever that may have
+   * changed.
+   */
   wake(): void {
     if (!this.#isScheduled && this.#state === "running" && this.hasWork) this.#schedule();
     this.#lifecycle?.draining?.check();
@@ -399,8 +403,9 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
    */
   stop(reason?: TerminationReason, waiter?: Envelope): Promise<void> {
     if (this.#state === "stopped") return SETTLED;
-    const isInTurn = this.node.dispatcher.current === this;
-    const isQuiet = this.#lifecycle === undefined && !isInTurn && this.#runner.runningCalls === 0;
+    const isDispatched = this.node.dispatcher.current === this;
+    const isQuiet = this.#lifecycle === undefined && !isDispatched &&
+      this.#runner.runningCalls === 0;
     if (!isQuiet || typeof this.hooks?.onStop === "function") {
       return this.lifecycle.stop(reason, waiter);
     }

@@ -2,8 +2,7 @@
  * Implements a stop with `drain: true`: the actor stops once it has handled the messages that wait
  * in its mailbox.
  *
- * The `cell` has the actor's mailbox and state. Its `runner` runs the user's object, and a restart
- * replaces it.
+ * The actor's lifecycle creates the `ActorDrain`, and from then on the actor refuses new messages.
  *
  * @module
  */
@@ -18,6 +17,10 @@ import type { ActorRunner } from "./actor_runner.ts";
  * It does not wait for streams, since a subscription never ends by itself.
  */
 export class ActorDrain {
+  /**
+   * Has the actor's mailbox and state. Its `runner` runs the user's object, and a restart replaces
+   * it.
+   */
   readonly #cell: ActorCell;
   readonly #ended = Promise.withResolvers<void>();
   #isCheckDue = false;
@@ -34,8 +37,8 @@ export class ActorDrain {
   }
 
   /**
-   * To be called whenever the actor may have run out of work. It looks in a later turn, since a
-   * call counts as running only once its handler has returned a promise.
+   * To be called whenever the actor may have run out of work. It checks in a later turn of the
+   * event loop, since a call counts as running only once its handler has returned a promise.
    */
   check(): void {
     if (this.#isCheckDue) return;

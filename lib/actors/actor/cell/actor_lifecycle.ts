@@ -9,9 +9,9 @@
  *                         restarting ──────────┘        kill: from any state to stopped
  * ```
  *
- * The `cell` has the actor's id, mailbox and state. Its `runner` holds the user's object and its
- * running calls, and a restart replaces it. A `Wait` records that another handler waits for the
- * start or the stop, so that deadlocks can be detected.
+ * A stop waits for the actor's running calls. If one of them itself awaits that stop, neither could
+ * end. So the handlers that wait for a start or a stop are recorded, and a wait that would deadlock
+ * fails with the kind `"call-cycle"`.
  *
  * @module
  */
@@ -61,6 +61,10 @@ export class ActorLifecycle {
   restartsInWorker = 0;
   /** Set by {@link ActorLifecycle.drain}. From then on the actor refuses new messages. */
   draining: ActorDrain | undefined = undefined;
+  /**
+   * Has the actor's id, mailbox and state. Its `runner` holds the user's object and its running
+   * calls, and a restart replaces it.
+   */
   readonly #cell: ActorCell;
   /** `undefined` without a restart policy. */
   readonly #restarts: ActorRestarts | undefined;
@@ -412,8 +416,8 @@ export class ActorLifecycle {
     this.#restarts?.endBackoff();
     const ready = this.#start?.finish().then(() => this.restarted) ?? this.restarted;
     const isPaced = reason === "shutdown" && this.#parent === undefined; // by the node
-    const turn = ready ?? (isPaced ? undefined : this.#cell.node.dispatcher.ends.step());
-    return (turn ?? SETTLED).then(this.#finishStop.bind(this, reason, failure));
+    const delay = ready ?? (isPaced ? undefined : this.#cell.node.dispatcher.ends.step());
+    return (delay ?? SETTLED).then(this.#finishStop.bind(this, reason, failure));
   }
 
   #finishStop(given: TerminationReason, cause: Error | undefined): Promise<void> | void {

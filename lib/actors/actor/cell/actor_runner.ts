@@ -4,10 +4,9 @@
  * A restart replaces the runner together with the user's object. The {@link ActorCell} stays, with
  * its mailbox, name and id.
  *
- * An `Envelope` is a message with its way back to the caller. The _body_ is the adapter through
- * which the runner calls the user's object. A _signal_ in `#signals` is the queued notice that a
- * watched actor has ended. `node.loop` times the user's code to detect a blocked event loop, unless
- * it is _resting_ to save clock readings.
+ * The cell passes each message to {@link ActorRunner.handle}, which calls the method and answers
+ * the caller with its result, at once or when its promise settles. The user's code is timed, to
+ * detect a blocked event loop; `loop_watch.ts` skips that at times to save clock readings.
  *
  * @module
  */
@@ -50,10 +49,14 @@ import { captureValues } from "../../../base/platform/async_scope.ts";
 /** Runs one object of the user, from its constructor to its end. */
 export class ActorRunner {
   readonly cell: ActorCell;
-  /** The user's object; `undefined` until its constructor has returned, and after its end. */
+  /**
+   * The adapter through which the user's object is called; `undefined` until the object's
+   * constructor has returned, and after its end.
+   */
   #body: ActorBody | undefined = undefined;
   // The other parts are created on first use, which keeps spawning cheap.
   #running: RunningCalls | undefined = undefined;
+  /** The queued notices that watched actors have ended, which the methods here call signals. */
   #signals: Mailbox | undefined = undefined;
   #timers: DelayedTimers | undefined = undefined;
   #hookEnvelope: Envelope | undefined = undefined;
@@ -105,7 +108,7 @@ export class ActorRunner {
     return !this.#isHeld && this.runningCalls < this.cell.node.limits.runningCalls;
   }
 
-  /** Whether every call so far has ended within its turn, so that a stop has nothing to wait for. */
+  /** Whether every call so far has ended synchronously, so that a stop has nothing to wait for. */
   get hasOnlySyncCalls(): boolean {
     return this.#running === undefined && !this.isInWorker;
   }

@@ -46,7 +46,8 @@ export class AnswerHold {
   /**
    * Delays the next message from when a method has its result until {@link AnswerHold.release}.
    *
-   * An interceptor may wait for anything, even for this actor. So the delay ends with the turn.
+   * An interceptor may wait for anything, even for this actor. So the delay ends with the current
+   * turn of the event loop.
    */
   follow(envelope: Envelope, result: unknown): void {
     if (!(result instanceof Promise)) return this.#hold(envelope, result);

@@ -2,14 +2,15 @@
  * The option `batch`: runs calls that wait next to each other in the mailbox as one call.
  *
  * ```text
- * mailbox ──► runner ──► interceptors ──► BatchBody ── one call ──► the body of the actor
+ * mailbox ──► runner ──► interceptors ──► BatchBody ── one call ──► the user's object
  * ```
  *
  * The runner still handles each call by itself, so interceptors and spans see them all.
  *
- * A _body_ is the adapter through which the runtime calls the user's object. A batched method takes
- * an array of _items_ first. Calls are joined by concatenating their items, if their _further_
- * arguments are equal, and each caller gets its slice of the result.
+ * A batched method takes an array of items as its first argument. Calls whose other arguments are
+ * equal are joined by concatenating their items, and each caller gets its slice of the result. For
+ * example, `embed(["a"], "en")` and `embed(["b", "c"], "en")` run as
+ * `embed(["a", "b", "c"], "en")`.
  *
  * @module
  */
@@ -40,6 +41,7 @@ interface Part {
 interface Batch {
   readonly cell: ActorCell;
   readonly method: Method;
+  /** The arguments after the array of items. */
   readonly further: readonly unknown[];
   readonly parts: Part[];
   /** How many more items fit. */
@@ -52,7 +54,10 @@ interface List {
   slice(start: number, end: number): unknown;
 }
 
-/** Joins the calls of some methods of another body. */
+/**
+ * Wraps an `ActorBody`, the adapter that calls the user's object, and joins the calls of its
+ * batched methods.
+ */
 export class BatchBody implements ActorBody {
   readonly hooks: ActorHooks;
   readonly #body: ActorBody;

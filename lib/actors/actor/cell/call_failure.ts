@@ -2,8 +2,8 @@
  * Handles the calls that an actor has failed or refused: gives the caller the error, logs it, and
  * remembers the actor's last error for reports. A refused call is one that was never handled.
  *
- * The `cell` is the runtime's side of the actor. An `Envelope` is one message to it, with the
- * methods that answer the caller.
+ * An error that no caller gets, such as that of a tell or of a call that was given up, is logged
+ * instead. A refused message becomes a dead letter, unless its sender can send it elsewhere.
  *
  * @module
  */

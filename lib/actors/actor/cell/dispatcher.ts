@@ -2,9 +2,8 @@
  * The scheduler of a node's actors. It lets those with waiting messages take turns, and regularly
  * yields to the event loop so that I/O and timers run.
  *
- * A `Runnable` is an actor. The times come from `LoopWatch`, which measures the thread's work
- * (`busyMs`) and how late its own timer is (`delayMs`). To keep that cheap it _rests_ after many
- * clock readings, and times no messages until its next timer.
+ * Without the yields, two actors that keep answering each other would run in microtasks forever,
+ * and the node would never read its sockets.
  *
  * @module
  */
@@ -29,15 +28,20 @@ const MESSAGES_PER_LOOK = 64;
 /** A timer that is this many milliseconds late shows that those messages are slow. */
 const LATE_MS = 50;
 
-/** What the dispatcher needs to know about the time that messages take. */
+/**
+ * What the dispatcher needs to know about the time that messages take. The {@link LoopWatch}
+ * measures the thread's work (`busyMs`) and how late its own timer is (`delayMs`). To keep that
+ * cheap it rests after many clock readings (`isResting`), and times no messages until its next
+ * timer.
+ */
 type Timing = Pick<LoopWatch, "busyMs" | "delayMs" | "isResting">;
 
-/** Something that handles messages in turns. */
+/** An actor as the dispatcher sees it: something that handles a few messages at a time. */
 export interface Runnable {
   /**
    * Handles up to `budget` messages.
    *
-   * @returns How many it has handled. It gets another turn if {@link Runnable.hasWork} is still
+   * @returns How many it has handled. It is run again later if {@link Runnable.hasWork} is still
    * true.
    */
   runTurn(budget: number): number;
@@ -49,11 +53,15 @@ export interface Runnable {
  * Runs actors as microtasks, in the same turn of the event loop in which they got a message.
  *
  * Two limits keep this fair. An actor handles at most `throughput` messages before the next actor
- * runs. All actors together handle at most `turnMessages`, or fewer slow ones, before the event loop
- * runs I/O and timers, even if each message comes from a promise that the previous one resolved.
+ * runs. All actors together handle at most `turnMessages`, or fewer slow ones, before the event
+ * loop runs I/O and timers, even if each message comes from a promise that the previous one
+ * resolved.
  */
 export class Dispatcher {
-  /** Spreads stops over several turns, since tens of thousands of actors may stop at once. */
+  /**
+   * Spreads stops over several turns of the event loop, since tens of thousands of actors may stop
+   * at once.
+   */
   readonly ends: TurnQuota;
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -70,7 +78,7 @@ export class Dispatcher {
   #looksAt = MESSAGES_PER_LOOK;
   readonly #slice: TimeSlice;
   readonly #resume = (): void => this.#beginTurn();
-  /** Called with each actor before its turn, and with `undefined` after it. */
+  /** Called with an actor before each {@link Runnable.runTurn}, and with `undefined` after it. */
   onTurn: ((runnable: Runnable | undefined) => void) | undefined = undefined;
 
   constructor(clock: Clock, limits: Limits, logger: Logger, timing: Timing) {
@@ -83,7 +91,7 @@ export class Dispatcher {
     this.#turnMessages = limits.turnMessages;
   }
 
-  /** The actor whose turn it is. */
+  /** The actor that the dispatcher is running now. */
   get current(): Runnable | undefined {
     return this.#current;
   }
@@ -93,7 +101,7 @@ export class Dispatcher {
     return this.#timing.busyMs >= this.#yieldsAt;
   }
 
-  /** Schedules a turn. The caller makes sure that nothing is scheduled twice. */
+  /** Queues an actor to be run. The caller makes sure that nothing is scheduled twice. */
   schedule(runnable: Runnable): void {
     this.#ready.push(runnable);
     if (this.#isScheduled) return;
@@ -146,7 +154,7 @@ export class Dispatcher {
       try {
         this.#handled += runnable.runTurn(this.#throughput);
       } catch (error) {
-        // A bug in this package. The other actors must still get their turns.
+        // A bug in this package. The other actors must still run.
         this.#logger.error("an actor's turn failed", { error });
       }
       this.#current = undefined;

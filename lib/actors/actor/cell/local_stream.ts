@@ -3,8 +3,8 @@
  * method. It runs the generator as the reader asks for items, whether that reader is local or
  * behind a link.
  *
- * The `Envelope` is the message of the call that returned the stream, and cancelling it closes the
- * stream. The actor's `runner` counts that call as running until the stream has ended.
+ * Cancelling the call that returned the stream closes the stream. The actor counts that call as
+ * running until the stream has ended.
  *
  * @module
  */
@@ -25,6 +25,7 @@ type Step = IteratorResult<unknown, undefined>;
 export class LocalStream implements StreamSource<unknown> {
   readonly #cell: ActorCell;
   readonly #runner: ActorRunner;
+  /** The message of the call that returned the stream. */
   readonly #envelope: Envelope;
   /** The async context of the call. The producer runs in it, whoever reads or closes the stream. */
   readonly #values: AsyncValues | undefined;
@@ -105,7 +106,8 @@ export class LocalStream implements StreamSource<unknown> {
   /**
    * Gives items to `take` until it returns `false`. It must not throw.
    *
-   * Unlike `pull` this enters the context of the call only once, and makes no promise for each item.
+   * Unlike `pull` this enters the context of the call only once, and makes no promise for each
+   * item.
    *
    * @returns The last step, as `pull` does. If it has an item, `take` has received that already.
    */
@@ -147,8 +149,8 @@ export class LocalStream implements StreamSource<unknown> {
   /**
    * Asks the producer for an item or for its end, in the context of the call.
    *
-   * An async generator that is busy queues such a request, and V8 (seen in 15.0) then runs it without
-   * any async context. So the request waits here instead.
+   * An async generator that is busy queues such a request, and V8 (seen in 15.0) then runs it
+   * without any async context. So the request waits here instead.
    */
   #request<R>(request: () => R | PromiseLike<R>): R | PromiseLike<R> {
     const busy = this.#isAsyncGenerator ? this.#lastStep : undefined;

@@ -116,7 +116,8 @@ export function methodsOf(cls: abstract new (...args: never[]) => object): Metho
 }
 
 /**
- * The method for a function that has taken the place of a declared one, such as a wrapper or a mock.
+ * The method for a function that has taken the place of a declared one, such as a wrapper or a
+ * mock.
  *
  * The replacement has its own form: the wrapper of a synchronous method may be async.
  */

@@ -103,10 +103,10 @@ export interface ProxyOperations<Self> {
  * A proxy of `resolve` ends the actor that its calls reach at that moment. The options of `$with`
  * limit the wait, but do not take the request back. The restart policy does not apply.
  *
- * The proxy that `spawn` returns owns its actor, and so do those that its `$with` makes. Disposing an
- * owner stops the actor as `$stop()` does, but does not fail if the actor's node is out of reach or
- * the system is shut down. Disposing any other proxy does nothing, such as one of `resolve`, of a
- * `spawn` with `unique`, or from another thread or node.
+ * The proxy that `spawn` returns owns its actor, and so do those that its `$with` makes. Disposing
+ * an owner stops the actor as `$stop()` does, but does not fail if the actor's node is out of reach
+ * or the system is shut down. Disposing any other proxy does nothing, such as one of `resolve`, of
+ * a `spawn` with `unique`, or from another thread or node.
  *
  * @category Calls
  */

@@ -50,9 +50,9 @@ export interface ClassOptions extends SupervisionOptions {
    * The methods whose calls are joined, such as `{ embed: { maxItems: 32 } }`.
    *
    * Such a method takes an array as its first argument, and returns a list of the same length.
-   * Calls that wait next to each other in the mailbox, with equal further arguments, run as one call
-   * with their arrays joined. Nothing waits for a batch to fill, and other messages wait while one
-   * runs.
+   * Calls that wait next to each other in the mailbox, with equal further arguments, run as one
+   * call with their arrays joined. Nothing waits for a batch to fill, and other messages wait while
+   * one runs.
    *
    * If a batch throws, each of its calls runs again alone, so the method must be safe to repeat.
    * Its context has no caller, user or headers.

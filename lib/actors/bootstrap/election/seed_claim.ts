@@ -3,7 +3,8 @@
  * store of Ray or torchrun, and names the node through which new ones join (the seed).
  *
  * The log consists of numbered records, of which the last one is valid. A node claims the role of
- * the seed by adding the next one. The `newcomer` is this node, also after it has joined.
+ * the seed by adding the next one. For example, a member does so when the seed has died, so that
+ * new nodes can still join.
  *
  * @module
  */
@@ -37,6 +38,7 @@ const HANDOVER_MS = 1_000;
  */
 export class SeedClaim implements AsyncDisposable {
   readonly #log: SeedLog;
+  /** This node, also after it has joined. */
   readonly #newcomer: Newcomer;
   readonly #ended: Promise<void>;
   #last: SeedRecord | undefined;

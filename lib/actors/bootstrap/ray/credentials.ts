@@ -14,7 +14,8 @@ const POD_TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token";
  * It is in `RAY_AUTH_TOKEN`, in the file named by `RAY_AUTH_TOKEN_PATH`, in the file of the pod if
  * `RAY_ENABLE_K8S_TOKEN_AUTH` is on, or in `~/.ray/auth_token`.
  *
- * @returns `undefined` if there is no token, or if `RAY_AUTH_MODE` is `disabled` in any letter case.
+ * @returns `undefined` if there is no token, or if `RAY_AUTH_MODE` is `disabled` in any letter
+ *   case.
  * @throws {PulsingRuntimeError} Kind `"unsupported"`: `RAY_AUTH_TOKEN_PATH` names a file without a
  * token.
  */

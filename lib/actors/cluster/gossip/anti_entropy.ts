@@ -14,9 +14,8 @@
  * If two nodes know the same, only the small `sync` is sent. A member's bucket is the first digit
  * of its id, so one change in a large cluster does not lead to a comparison of all members.
  *
- * Each member numbers the changes of its own actor names. A list (`NameList`) says what a node
- * knows of one member, the owner: the numbers of its live names, and the floor, the number up to
- * which all changes are known. An entry is one name with its actor.
+ * Each member numbers the changes of its own actor names. So two nodes need only exchange these
+ * numbers (in a `NameList`) to see which names one of them lacks.
  *
  * @module
  */
@@ -37,7 +36,7 @@ import type { Registry } from "./registry.ts";
 /** The number of buckets. It is part of the protocol. */
 export const BUCKETS = 16;
 
-/** Maximum number of lists in one message; the next comparison finds what is left out. */
+/** Maximum number of `NameList`s in one message; the next comparison finds what is left out. */
 const MAX_LISTS = 4_096;
 
 /** Makes and answers the messages of a comparison. */
@@ -113,7 +112,8 @@ export class AntiEntropy {
    * Answers a `names` message.
    *
    * @param wantsLists Whether the sender also wants the lists of this node.
-   * @returns The entries that the sender lacks, and those lists; `undefined` if there are none.
+   * @returns The names, with their actors, that the sender lacks, and those lists; `undefined` if
+   *   there are none.
    */
   answerNames(theirs: readonly NameList[], wantsLists: boolean): ClusterMessage | undefined {
     const entries: RegistryEntry[] = [];
@@ -142,6 +142,10 @@ export class AntiEntropy {
     return rows;
   }
 
+  /**
+   * What this node knows of one member's names: the numbers of the live ones, and the `floor`, the
+   * number up to which all changes are known.
+   */
   #list({ nodeId }: MemberRecord): NameList {
     return this.#registry.of(nodeId)?.list() ?? { owner: nodeId, floor: 0, versions: [] };
   }

@@ -1,12 +1,9 @@
 /**
- * The spreading of gossip: decides which updates about members, actor names and loads a node sends
- * to which other nodes, and when.
+ * The spreading of gossip: decides which updates a node sends to which other nodes, and when. An
+ * update is about a member, an actor's name, or a node's load (mainly its number of actors).
  *
  * Updates travel in two ways: in rounds of `gossip` messages to a few random members, and with all
  * other messages, such as probes.
- *
- * A node's load is mainly the number of its actors. The `ring` holds the other members that are
- * alive or suspect.
  *
  * @module
  */
@@ -29,6 +26,7 @@ const BACKLOG_SPEEDUP = 8;
 
 /** What the dissemination of updates depends on. */
 export interface DisseminationOptions {
+  /** Its `ring` holds the other members that are alive or suspect. */
   readonly membership: Membership;
   readonly reachability: Reachability;
   readonly limits: Limits;

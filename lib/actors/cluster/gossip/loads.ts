@@ -27,7 +27,9 @@ export interface Load extends InMemory {
   readonly actors: number;
 }
 
-/** A load is announced when it has changed by this part of the last one, and by 4 actors at least. */
+/**
+ * A load is announced when it has changed by this part of the last one, and by 4 actors at least.
+ */
 const ANNOUNCED_CHANGE = 0.25;
 
 /** The loads that one node knows, its own included. */

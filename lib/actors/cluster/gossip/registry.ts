@@ -1,12 +1,9 @@
 /**
  * The names of actors in the cluster, and the nodes on which these actors run.
  *
- * Only the node on which an actor runs changes the entry of its name, so entries are merged without
- * conflicts; {@link OwnedNames} explains how.
- *
- * That node is the entry's owner, and numbers its changes (`version`). The floor of an owner is the
- * number up to which all its changes are known. A `NameList` has the floor and the numbers of the
- * live names, so that two nodes can compare what they know.
+ * Only the node on which an actor runs, the owner, changes the entry of its name, and it numbers
+ * its changes (`version`). So entries are merged without conflicts, in whatever order they arrive;
+ * {@link OwnedNames} explains how.
  *
  * @module
  */
@@ -125,7 +122,8 @@ export class Registry {
   }
 
   /**
-   * Compares the names of an owner with another node's list.
+   * Compares the names of an owner with another node's list, which has the numbers of the names
+   * that are live there.
    *
    * Names that are stopped according to the list are marked as stopped here.
    *
@@ -148,7 +146,7 @@ export class Registry {
    *
    * If they are equal, everything that the other node knows about the owner is known here as well.
    *
-   * @param floor The other node's floor for this owner.
+   * @param floor The number up to which the other node knows all changes of this owner.
    * @param hash The other node's hash of the live names.
    * @returns Whether they are equal.
    */

@@ -11,14 +11,14 @@ import { type Random, randomInteger, shuffled } from "../../../base/platform/ran
 /**
  * The other members that are alive or suspect, in the order in which they are probed.
  *
- * In each round every member has exactly one turn, also if it joined during the round. So a dead
+ * In each round every member comes up exactly once, also if it joined during the round. So a dead
  * member is probed within two rounds, whichever members come and go.
  */
 export class ProbeRing {
   readonly #random: Random;
   #order: NodeId[] = [];
   readonly #known = new Set<NodeId>();
-  /** Index of the next member; those before it had their turn in this round. */
+  /** Index of the next member; those before it have come up in this round. */
   #next = 0;
 
   constructor(random: Random) {
@@ -50,7 +50,7 @@ export class ProbeRing {
     if (place < this.#next) this.#next--;
   }
 
-  /** The member whose turn it is; `undefined` if there is none. */
+  /** Returns the member to probe next; `undefined` if there is none. */
   next(): NodeId | undefined {
     if (this.#next >= this.#order.length) {
       this.#order = shuffled(this.#random, this.#order);

@@ -112,19 +112,20 @@ export class Prober {
   readonly #rechecks = new Set<NodeId>();
   /** Members that were rechecked because of a failed dial, and for no other reason since. */
   readonly #undialable = new Set<NodeId>();
-  #nextTurnAt: number;
+  /** When the next probe of the regular round begins. */
+  #nextRegularAt: number;
   #seq = 0;
 
-  constructor(settings: ClusterSettings, host: ProberHost, firstTurnAt: number) {
+  constructor(settings: ClusterSettings, host: ProberHost, firstRegularAt: number) {
     this.#settings = settings;
     this.#host = host;
     this.health = new LocalHealth(settings.healthMaxMultiplier);
-    this.#nextTurnAt = firstTurnAt;
+    this.#nextRegularAt = firstRegularAt;
   }
 
   /** When {@link Prober.tick} has to be called next. */
   get wakeAt(): number {
-    let wakeAt = this.#nextTurnAt;
+    let wakeAt = this.#nextRegularAt;
     for (const { askAt, endsAt } of this.#probes.values()) {
       wakeAt = Math.min(wakeAt, askAt, endsAt);
     }
@@ -141,15 +142,15 @@ export class Prober {
       if (probe.endsAt <= now) this.#fail(seq, probe);
       else if (probe.askAt <= now) this.#askHelpers(seq, probe);
     }
-    if (this.#nextTurnAt <= now) {
-      this.#nextTurnAt = now + this.#scaled(this.#settings.probeIntervalMs);
+    if (this.#nextRegularAt <= now) {
+      this.#nextRegularAt = now + this.#scaled(this.#settings.probeIntervalMs);
       const target = this.#host.nextTarget();
       if (target !== undefined && !this.#isProbed(target)) this.#begin(target, "turn", now);
     }
     this.#startRechecks(now);
   }
 
-  /** Probes a member before its turn, because it may be unreachable. */
+  /** Probes a member ahead of the regular round, because it may be unreachable. */
   recheck(nodeId: NodeId, now: number): void {
     this.#undialable.delete(nodeId);
     if (this.#isProbed(nodeId)) return;

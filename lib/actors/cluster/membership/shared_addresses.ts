@@ -64,7 +64,8 @@ export class SharedAddresses {
   }
 
   /**
-   * Whether a member has ended, given that nobody reaches it and another node answers at its address.
+   * Whether a member has ended, given that nobody reaches it and another node answers at its
+   * address.
    *
    * This is `false` if this node never had a link to the member, which may simply not accept dials.
    */

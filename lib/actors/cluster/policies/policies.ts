@@ -97,13 +97,13 @@ export interface Policy {
  * ```
  */
 export class RoundRobinPolicy implements Policy {
-  #turn = 0;
+  #position = 0;
 
   /** Chooses the next candidate. */
   choose<C extends Candidate>(candidates: readonly C[]): C | undefined {
     if (candidates.length === 0) return undefined;
-    const chosen = candidates[this.#turn % candidates.length];
-    this.#turn++;
+    const chosen = candidates[this.#position % candidates.length];
+    this.#position++;
     return chosen;
   }
 }

@@ -3,8 +3,8 @@
  * a node that learns all of this from one central node, the head, instead of by gossip.
  *
  * The head decides which members are dead, except for those that a new head does not know. The
- * follower tells the head about itself when they are linked and with every probe, and passes nothing
- * on to others. While the head is away, the follower keeps what the head last sent.
+ * follower tells the head about itself when they are linked and with every probe, and passes
+ * nothing on to others. While the head is away, the follower keeps what the head last sent.
  *
  * From time to time it also starts a comparison, to find what was lost: it sends hashes (`sync`),
  * the head answers with a `summary` of each bucket of members that differs, and `names` messages

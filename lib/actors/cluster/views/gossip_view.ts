@@ -2,13 +2,10 @@
  * What a node that gossips knows about the members and actor names of its cluster (its view), and
  * how it keeps that up to date.
  *
- * It combines the parts of the protocol: probes and suspicions (SWIM), the dissemination of
- * updates, and comparisons that find what gossip has missed.
- *
- * In a comparison, one node sends hashes (`sync`), the other answers with a `summary` of each
- * bucket of members that differs, and `names` messages fetch the missing actor names. A joining
- * node asks for everything, in a full comparison. A time `at` is that of the clock, and `now` is
- * the running time, which leaves out the pauses of this process.
+ * It combines the three parts of the protocol. Probes and suspicions detect failures, as in SWIM.
+ * Gossip spreads updates. And from time to time two nodes compare hashes of their state, to fetch
+ * what gossip has missed (`../gossip/anti_entropy.ts`). A joining node sends no hashes, and so gets
+ * everything.
  *
  * @module
  */
@@ -42,7 +39,12 @@ const HEALING_MS = 10_000;
 /** In large clusters, the number of nodes that dial a dead member in `deadProbeIntervalMs`. */
 const DEAD_PROBERS = 8;
 
-/** One node's view of its cluster, known by gossip. */
+/**
+ * One node's view of its cluster, known by gossip.
+ *
+ * A parameter `at` is a time of the clock. `now` is the running time, which leaves out the pauses
+ * of this process, so that a pause does not end all timeouts at once.
+ */
 export class GossipView extends ViewTables implements ClusterView {
   readonly #random: Random;
   readonly #dissemination: Dissemination;

@@ -16,8 +16,9 @@ import { splitMessage } from "../gossip/updates.ts";
 import { type ClusterMessage, wireMessageOf } from "../messages.ts";
 
 /**
- * The most messages that wait for a later turn. With more, all are sent at once. That fills the
- * outbox of a peer that asks faster than it reads, and its link then stops reading from it.
+ * The most messages that wait for a later turn of the event loop. With more, all are sent at once.
+ * That fills the outbox of a peer that asks faster than it reads, and its link then stops reading
+ * from it.
  */
 const MAX_WAITING = 64;
 

@@ -1,11 +1,8 @@
 /**
  * The base class of all views. A view is what one node believes about its cluster, and each has the
- * same three tables: members, actor names and loads. The subclasses (gossip, head, follower,
- * visitor) differ in how they keep the tables up to date.
- *
- * The names are entries of the `registry`, and the owner of a name is the node of its actor. A load
- * is mainly the number of a node's actors. In a comparison, two nodes check their tables against
- * each other. A node that shuts down withdraws its names: only the node itself still finds them.
+ * same three tables: the members, the names of their actors, and their loads (mainly their numbers
+ * of actors). The subclasses (gossip, head, follower, visitor) differ in how they keep the tables
+ * up to date.
  *
  * @module
  */
@@ -51,8 +48,10 @@ export abstract class ViewTables {
   readonly membership: Membership;
   readonly reachability: Reachability;
   readonly addresses: SharedAddresses;
+  /** The actor names, by their owner: the node on which the actor runs. */
   readonly registry: Registry;
   readonly loads: Loads;
+  /** Makes and answers comparisons, in which two nodes check their tables against each other. */
   readonly antiEntropy: AntiEntropy;
   readonly fullComparisons: FullComparisons = new FullComparisons();
   /** Owners of names that were not members at the last cleanup. */
@@ -63,7 +62,10 @@ export abstract class ViewTables {
   #gone: MemberRecord[] = [];
   readonly #losses = new WeakMap<MemberRecord, string>();
   #ignored: Ignored | undefined = undefined;
-  /** The names that only this node knows; `undefined` until its names are withdrawn. */
+  /**
+   * The names that this node has withdrawn from the cluster because it shuts down. Only the node
+   * itself still finds them. `undefined` until then.
+   */
   #withdrawn: WithdrawnNames | undefined = undefined;
 
   constructor({ self, limits, settings, random, silenceOf = () => undefined }: ViewOptions) {

@@ -2,14 +2,14 @@
  * What a visitor knows about the members and actor names of a cluster (its view). A visitor is a
  * node that uses a cluster without being a member of it.
  *
- * A visitor has no address, so members neither list it nor send it updates. It asks one of them
- * with the messages of a comparison, which every version answers, and copies what that member
- * believes. It never says anything about a member: a laptop on a bad network must not make a node
- * suspect.
+ * A visitor has no address, so members neither list it nor send it updates. It polls one of them,
+ * its contact, and copies what that member believes. It never says anything about a member: a
+ * laptop on a bad network must not make a node suspect.
  *
- * In a comparison, the visitor sends a `sync`. The member, its contact, answers with 16 `summary`
- * messages, one for each bucket into which members are divided by their ids. The visitor then asks
- * for the actor names that differ, in one `names` message for each bucket.
+ * A poll uses the messages with which members compare their state (`../gossip/anti_entropy.ts`),
+ * since every version answers those. The visitor sends a `sync`. The contact answers with 16
+ * `summary` messages, each with the members whose ids begin with the same hex digit. The visitor
+ * then asks for the actor names that differ, in at most one `names` message for each summary.
  *
  * @module
  */
@@ -24,7 +24,9 @@ import { ViewTables } from "./view_tables.ts";
 
 /** What a member has answered to one question so far. */
 interface Answer {
+  /** The members in each `summary`, by its bucket: the first digit of their ids. */
   readonly summaries: Map<number, readonly SummaryRow[]>;
+  /** How many `names` messages the member has yet to answer. */
   missingNames: number;
 }
 

@@ -1,9 +1,10 @@
 /**
- * Finds a member from which a visitor can get the cluster's members and actor names. A visitor is a
- * node that uses a cluster without being a member, and the member that it polls is its contact.
+ * Finds a contact for a node that uses a cluster without being a member (a visitor). The contact is
+ * the member that the visitor polls for the cluster's members and actor names.
  *
  * The search tries the members that the visitor knows, then the seeds and the addresses that
- * `discovery` lists.
+ * `discovery` lists. The attempts overlap, and the first member that answers completely becomes the
+ * contact.
  *
  * @module
  */
@@ -32,8 +33,9 @@ export interface Entrances {
   /** Reads the addresses that the database of `discovery` lists now. */
   readonly discover: ((signal: AbortSignal) => Promise<readonly string[]>) | undefined;
   /**
-   * Asks a follower for the cluster's members, to find its head among them. A follower does not
-   * answer the visitor's polls; only the head does.
+   * For a cluster in which a central node, the head, replaces gossip: asks one of the other nodes
+   * (a follower) for the members, to find the head among them. A follower does not answer the
+   * visitor's polls; only the head does.
    */
   membersOf(follower: Link, signal: AbortSignal): Promise<readonly Member[]>;
 }

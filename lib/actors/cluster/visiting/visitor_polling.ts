@@ -1,7 +1,7 @@
 /**
  * Keeps a visitor's copy of the cluster's members and actor names, its {@link VisitorView}, up to
  * date. A visitor is a node that uses a cluster without being a member, so it gets no gossip. It
- * polls one member instead, and searches for another if that one fails.
+ * polls one member instead, its contact, and searches for another if that one fails.
  *
  * @module
  */

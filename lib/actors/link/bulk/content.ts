@@ -3,9 +3,9 @@
  * The bytes are cut into pieces, or kept as whole buffers if the connection can hand those over to
  * the other side.
  *
- * A message consists of its body (the encoded value) and the large buffers that are sent beside it.
- * A part with `isOwn` was given away with `transfer()`, and so need not be copied. Any other part
- * is borrowed: its owner may still write to it.
+ * A message consists of its encoded value (the body) and the large buffers that are sent beside it.
+ * A buffer that the user gave away with `transfer()` need not be copied. Any other must be, since
+ * the user may still write to it.
  *
  * @module
  */
@@ -39,7 +39,8 @@ export interface WholeBuffers {
 /**
  * Cuts a message into pieces, which are sent in chunks.
  *
- * Copies the body, since its memory is about to be reused. The buffers are not copied yet.
+ * Copies the body, since its memory is about to be reused. The buffers are not copied yet: those
+ * without `isOwn` are marked as `"borrowed"`, and the sender copies them.
  *
  * @param parts The body, then its buffers.
  */

@@ -11,10 +11,9 @@
  * drop   = id                                 the rest of the message is not sent
  * ```
  *
- * The body is the encoded value, and its out-of-band buffers are the large ones that are sent
- * beside it. Until they leave as chunks, the bytes are held as pieces (`content.ts`), whose copies
- * lie in pooled buffers, the slabs. The window limits the bytes that are sent and not yet
- * acknowledged.
+ * A message consists of its encoded value (the body) and the large buffers that are sent beside it.
+ * Chunks are sent only while few enough bytes are unacknowledged (`window.ts`), so that a small
+ * call does not wait behind megabytes in the socket.
  *
  * @module
  */
@@ -66,8 +65,8 @@ export interface BulkTransfer {
 interface Sending extends BulkTransfer {
   readonly id: number;
   /**
-   * The unsent content. It is released as it is sent, since the owner may keep the transfer for a
-   * long time.
+   * The unsent bytes, as pieces or as whole buffers (`content.ts`). The content is released as it
+   * is sent, since the owner may keep the transfer for a long time.
    */
   content: BulkContent;
   readonly onSettled: ((isSent: boolean) => void)[];
@@ -96,6 +95,7 @@ const MAX_JOINED_BYTES = HEAD_ROOM / 2;
 /** The parts of a link and its node that large messages need. */
 export interface BulkSenderParts {
   readonly outbox: Outbox;
+  /** The reusable buffers into which the pieces of messages are copied. */
   readonly slabs: SlabPool;
   readonly limits: Limits;
   readonly counters: ByteCounters;
@@ -115,8 +115,8 @@ export class BulkSender {
   readonly #active: Sending[] = [];
   /** Messages above `limits.maxBulkTransfers`. */
   readonly #waiting: Sending[] = [];
-  /** The index in `#active` of the message whose turn is next. */
-  #turn = 0;
+  /** The index in `#active` of the message that sends the next chunk. */
+  #nextIndex = 0;
   #lastId = 0;
   #queuedBytes = 0;
   readonly #onIdle: (() => void)[] = [];
@@ -131,7 +131,8 @@ export class BulkSender {
   }
 
   /**
-   * Prepares a message, which must be passed to {@link BulkSender.send} in the same turn.
+   * Prepares a message, which must be passed to {@link BulkSender.send} in the same turn of the
+   * event loop.
    *
    * The body is copied here, the buffers when they are sent or queued.
    *
@@ -199,11 +200,11 @@ export class BulkSender {
   /** Sends chunks while the window is open and the connection has room. */
   pump(): void {
     while (this.#active.length > 0 && this.#hasRoom) {
-      this.#turn %= this.#active.length;
-      const sending = this.#active[this.#turn] as Sending; // the turn is below the length
+      this.#nextIndex %= this.#active.length;
+      const sending = this.#active[this.#nextIndex] as Sending; // it is below the length
       this.#sendNext(sending);
       if (sending.bytesLeft === 0) this.#remove(sending, true);
-      else this.#turn++;
+      else this.#nextIndex++;
     }
   }
 

@@ -2,8 +2,8 @@
  * The receiving side of calls over a link. It delivers the calls that another node or thread (the
  * peer) sends to actors of this node, and sends their answers back.
  *
- * An ask is a call with an answer, and a tell one without. A refusal tells the caller that no actor
- * has handled its call, so it can be sent elsewhere; after a failure, it may have been handled.
+ * A call that no actor has handled, for example because its actor has stopped, is answered with a
+ * refusal instead of a failure. The caller then knows that it is safe to send the call elsewhere.
  *
  * @module
  */

@@ -2,9 +2,9 @@
  * The sending side of calls over a link. It sends calls to the actors of another node or thread
  * (the peer), and settles their promises when the answers arrive.
  *
- * An ask is a call with an answer, and a tell one without. `from` is the message whose handler
- * makes the call, if an actor calls. A call is refused if certainly no actor has handled it; its
- * `onRefused` may then send it elsewhere.
+ * The peer may answer that no actor has handled a call, for example because the actor has stopped.
+ * Only after such a refusal is it safe to send the call elsewhere, which the caller's `onRefused`
+ * may do.
  *
  * @module
  */
@@ -88,7 +88,7 @@ export class CallSender {
   /** Sends an ask; resolves with the answer. */
   ask(message: RemoteMessage, options?: CallOptions, onRefused?: OnRefused): Promise<unknown> {
     // The rare cases are methods of their own: a closure here would make every call allocate.
-    const from = currentEnvelope();
+    const from = currentEnvelope(); // the message whose handler calls, if an actor calls
     if (options !== undefined || from?.isCancellable === true) {
       return this.#askWithin(message, options, onRefused, from);
     }
@@ -259,8 +259,9 @@ export class CallSender {
   /**
    * Writes an ask. It is pending first, since the write may end the link.
    *
-   * @param mayHurry Whether it may be written before this turn ends. Not if it can be cancelled in
-   *   this turn: the peer then reads both frames together, and does not run the call.
+   * @param mayHurry Whether it may be written before this turn of the event loop ends. Not if it
+   *   can be cancelled in this turn: the peer then reads both frames together, and does not run the
+   *   call.
    */
   #send(callId: number, call: OutboundCall, mayHurry: boolean, pending: PendingCall): void {
     const isLone = mayHurry && this.#pending.size === 0;
@@ -295,7 +296,10 @@ const OUTSIDE: CallOrigin = { from: undefined, remainingMs: 0 };
 /** The origin of a relayed message. It marks the answer as awaited. */
 const RELAYED = new Envelope(undefined, undefined);
 
-/** Whether the sender of a message can give up at any moment. A peer's cancel has its own turn. */
+/**
+ * Whether the sender of a message can give up within this turn of the event loop. A caller behind a
+ * link cannot: its cancel arrives in a turn of its own.
+ */
 function canEndInThisTurn(message: Envelope | undefined): boolean {
   return message !== undefined && !(message instanceof InboundCall) && message.isCancellable;
 }

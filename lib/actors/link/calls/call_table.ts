@@ -25,7 +25,10 @@ export class CallTable<T> {
   /** The id of the call in each slot. Kept apart, so that adding a call allocates nothing. */
   #ids: number[] = filled(FIRST_SLOTS, NO_ID);
   #slots: (T | undefined)[] = filled(FIRST_SLOTS, undefined);
-  /** Turns half of an id into the index of its slot. Applied in place, since each call does so often. */
+  /**
+   * Turns half of an id into the index of its slot. Applied in place, since each call does so
+   * often.
+   */
   #mask = FIRST_SLOTS - 1;
   readonly #others = new Map<number, T>();
   #size = 0;

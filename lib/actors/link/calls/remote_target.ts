@@ -2,8 +2,8 @@
  * What a reference does with its calls when its actor is on another node or thread: it sends them
  * over the link to that node or thread, which it opens first if necessary.
  *
- * `GatedTarget` calls `askNow` and `tellNow` once a message may leave. `onRefused` is the caller's
- * fallback for a message that certainly no actor has handled: it may send the message elsewhere.
+ * If the link cannot be opened, certainly no actor has handled the message. The caller's fallback,
+ * `onRefused`, may then send it elsewhere.
  *
  * @module
  */
@@ -79,7 +79,12 @@ export interface RemoteTargetNode {
   unwatch(actor: RemoteActor, watcher: Watcher): void;
 }
 
-/** Sends messages over the link to the actor's node, which the first message opens. */
+/**
+ * Sends messages over the link to the actor's node, which the first message opens.
+ *
+ * The base class holds back the messages of an entity until its changes are stored, and calls
+ * `askNow` or `tellNow` once a message may leave.
+ */
 export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee {
   readonly actorId: ActorId;
   readonly nodeId: NodeId;

@@ -3,14 +3,11 @@
  * rejections that a new dial can solve.
  *
  * - `duplicate`: both nodes dialled at once, and the other dial has precedence. Waits for its link.
- * - `dead`: the other node believes that this one is dead. Raises the incarnation and dials again.
+ * - `dead`: the other node believes that this one is dead. Refutes that by raising this node's
+ *   incarnation number, as in SWIM, and dials again.
  *
- * A dial ends as soon as any link to its node is up. The node may be one that can dial out but cannot
- * be dialled, and a connection that comes late must not replace a link that is in use.
- *
- * The handshake begins with a `hello`, which carries this node's introduction: its id, address and
- * incarnation (a counter that it raises to refute its death). With `isOnlyLink`, the `hello` tells
- * the other node to replace any link that it still has to this one.
+ * A dial ends as soon as any link to its node is up. The node may be one that can dial out but
+ * cannot be dialled, and a connection that comes late must not replace a link that is in use.
  *
  * @module
  */
@@ -46,7 +43,10 @@ export interface DiallerHost {
   readonly clock: Clock;
   /** The certificates for encrypted connections; connections are plain when absent. */
   readonly certificates: NodeCertificates | undefined;
-  /** Makes the introduction of this node. */
+  /**
+   * Makes what this node says about itself in `hello`, the first message of the handshake: among
+   * others its id, address and incarnation.
+   */
   introduce(): Introduction;
   /** Called when another node believes that this one died, at an incarnation. */
   onDeclaredDead(incarnation: number): void;
@@ -67,7 +67,10 @@ export interface DiallerOptions {
   ): Promise<Link>;
 }
 
-/** The fields of an introduction that are set for one dial. */
+/**
+ * The fields of an introduction that are set for one dial. With `isOnlyLink`, the other node
+ * replaces any link that it still has to this one.
+ */
 type DialFields = Partial<Pick<Introduction, "isOnlyLink" | "expects">>;
 
 /** A dial in progress. */

@@ -1,6 +1,7 @@
 /**
  * The write buffer of a link to another node or thread. It collects the frames of one turn of the
- * event loop, and writes them to the connection together. Calls that come one at a time do not wait.
+ * event loop, and writes them to the connection together. Calls that come one at a time do not
+ * wait.
  *
  * @module
  */
@@ -24,7 +25,9 @@ const HEAD_START_CALLS = 128;
 /** Rounds of the microtask queue for which a write waits at most. */
 const MAX_ROUNDS = 8;
 
-/** Rounds for which a write waits for the next item of a stream. Each generator takes about four. */
+/**
+ * Rounds for which a write waits for the next item of a stream. Each generator takes about four.
+ */
 const ITEM_ROUNDS = 24;
 
 /**
@@ -94,7 +97,10 @@ export class Outbox {
     if (this.#isInBurst) this.hurry();
   };
 
-  /** @param onRoom Called after each write that has waited, and each drain: there may be room for more. */
+  /**
+   * @param onRoom Called after each write that has waited, and each drain: there may be room for
+   * more.
+   */
   constructor(connection: Connection, onRoom: () => void) {
     this.#connection = connection;
     this.#onRoom = onRoom;

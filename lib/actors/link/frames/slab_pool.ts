@@ -31,7 +31,7 @@ export interface Piece {
   readonly bytes: Uint8Array;
   /**
    * Whose memory it is: a copy in a slab, a buffer that was given to this node, or a buffer of the
-   * sender, who may write to it as soon as this turn is over.
+   * sender, who may write to it as soon as this turn of the event loop is over.
    */
   readonly kind: "copy" | "own" | "borrowed";
 }

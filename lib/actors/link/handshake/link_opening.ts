@@ -56,7 +56,7 @@ export interface OpeningOptions {
   refuseHello(peer: Introduction): Rejection | undefined;
   /** Refuses either side for reasons that came up since, immediately before the link is up. */
   refuseLink(peer: Introduction): Rejection | undefined;
-  /** Whether the node has other links or handshakes, which also need their turn to be read. */
+  /** Whether the node has other links or handshakes, whose connections must be read too. */
   hasOtherLinks(): boolean;
   /** Called when the link is up, before anything that it brings is handled. */
   onUp(link: Link): void;
@@ -89,7 +89,8 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   readonly #resolve: (link: Link) => void;
   readonly #reject: (error: Error) => void;
   readonly #reader: FrameReader;
-  readonly #turns: ReadBudget;
+  /** Limits how much is read in one turn of the event loop, so that other links are read too. */
+  readonly #budget: ReadBudget;
   readonly #timer: Timer;
   readonly #onAbort = (): void => {
     if (this.#isOver || this.#link !== undefined) return;
@@ -123,7 +124,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     this.#reader = reader;
     const { connection, hasOtherLinks } = options;
     const isReadPaused = () => this.#link?.isReadPaused === true;
-    this.#turns = new ReadBudget({ clock, connection, reader, hasOtherLinks, isReadPaused });
+    this.#budget = new ReadBudget({ clock, connection, reader, hasOtherLinks, isReadPaused });
     this.#timer = (options.silenceClock ?? clock).setTimer(
       () =>
         this.#fail(this.#unreachable("it did not answer in time, or is not a Pulsing node"), "cut"),
@@ -146,12 +147,12 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   onBytes(bytes: Uint8Array): void {
     if (this.#isOver) return;
     this.#link?.heard();
-    this.#turns.arrived(bytes, this.#readOutsideCalls);
+    this.#budget.arrived(bytes, this.#readOutsideCalls);
   }
 
   onFrame(kind: number, bytes: Uint8Array, start: number, end: number): void {
     if (this.#link !== undefined) {
-      this.#turns.frame(kind, end - start);
+      this.#budget.frame(kind, end - start);
       return this.#link.onFrame(kind, bytes, start, end);
     }
     if (this.#isOver) return;
@@ -165,7 +166,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
 
   onChunkPart(bytes: Uint8Array, start: number, end: number, left: number): void {
     if (this.#link !== undefined) {
-      this.#turns.chunkPart(end - start);
+      this.#budget.chunkPart(end - start);
       return this.#link.onChunkPart(bytes, start, end, left);
     }
     if (!this.#isOver) throw this.#unexpected("chunk");
@@ -174,7 +175,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   onHanded(buffers: readonly ArrayBuffer[]): void {
     if (this.#link === undefined) return this.#fail(this.#unexpected("buffers"));
     this.#link.heard();
-    this.#turns.arrived(buffers, () => this.#link?.onHanded(buffers));
+    this.#budget.arrived(buffers, () => this.#link?.onHanded(buffers));
   }
 
   onDrain(): void {
@@ -182,11 +183,11 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   }
 
   onClose(error?: Error): void {
-    this.#turns.arrived(error, () => this.#ended(error));
+    this.#budget.arrived(error, () => this.#ended(error));
   }
 
   #ended(error: Error | undefined): void {
-    this.#turns.end();
+    this.#budget.end();
     this.#options.onEnded();
     if (this.#link !== undefined) return this.#link.onClose(error);
     this.#fail(this.#unreachable("the connection ended before the handshake", error));
@@ -204,7 +205,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
       const frames = this.#magicSeen < MAGIC.length ? this.#skipMagic(bytes) : bytes;
       const taken = this.#reader.push(frames);
       if (taken === frames.length) return frames === bytes && this.#reader.canRelease;
-      this.#turns.putBack(() => {
+      this.#budget.putBack(() => {
         this.#read(frames.subarray(taken));
       });
     } catch (error) {

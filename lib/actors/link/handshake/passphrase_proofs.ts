@@ -33,7 +33,8 @@ export interface PassphraseProofs {
   /**
    * Makes the proof of this node, which is on the given side, for one handshake.
    *
-   * @param isForFormer Whether the other node is an older one that derives its key with line breaks.
+   * @param isForFormer Whether the other node is an older one that derives its key with line
+   *   breaks.
    */
   prove(side: Side, opening: Opening, isForFormer?: boolean): Uint8Array;
   /**
@@ -47,8 +48,8 @@ export interface PassphraseProofs {
 /**
  * What the secret of a cluster is derived from.
  *
- * Line breaks at the end of a passphrase do not count: a secret that comes from a file often has one.
- * Older nodes derive their keys with them, so those keys are valid as well.
+ * Line breaks at the end of a passphrase do not count: a secret that comes from a file often has
+ * one. Older nodes derive their keys with them, so those keys are valid as well.
  */
 export interface Passphrases {
   /** The passphrase that this node proves. */

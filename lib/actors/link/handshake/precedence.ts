@@ -3,9 +3,9 @@
  *
  * If both nodes dial each other at the same time, the dial of the node with the smaller id wins.
  *
- * A link that is up stays: the `hello` may have been delayed in the network, or may have come through
- * an alias or a load balancer. A dialler that has really lost the link says so with its next dial,
- * by setting `isOnlyLink`. A `hello` has a `nonce` only if its node has a passphrase.
+ * A link that is up stays: the `hello` may have been delayed in the network, or may have come
+ * through an alias or a load balancer. A dialler that has really lost the link says so with its
+ * next dial, by setting `isOnlyLink`. A `hello` has a `nonce` only if its node has a passphrase.
  *
  * The functions are named after the message of the handshake that they refuse. Each returns the
  * rejection, or `undefined` to accept.

@@ -168,7 +168,7 @@ export class InboundStream implements StreamSource<unknown> {
   }
 
   /**
-   * Takes an item, when it is its turn.
+   * Takes an item, after all earlier items of the stream, which it may have had to wait for.
    *
    * @throws {PulsingRuntimeError} kind `"protocol-violation"`: out of order.
    */

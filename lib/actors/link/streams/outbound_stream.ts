@@ -157,8 +157,8 @@ export class OutboundStream {
    * Decides when an item is written.
    *
    * The first item is written before the producer continues, since it may then compute for a long
-   * time. The first item after a wait leaves with the other frames of its turn, and the following
-   * ones are batched.
+   * time. The first item after a wait leaves with the other frames of that turn of the event loop,
+   * and the following ones are batched.
    */
   #batch(now: number): void {
     const { writer } = this.#link;

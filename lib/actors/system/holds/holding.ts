@@ -3,8 +3,9 @@
  * cluster. A _hold_ is an operator's order that keeps steps, jobs, timers and schedules from
  * starting. Backups also use this file to wait until the running work has ended.
  *
- * Two kinds of processes are not members, and learn of a hold by polling: a _visitor_ uses the
- * cluster without joining it, and a _replica_ shares only the storage.
+ * Processes that are not members learn of a hold only by polling: those that use the cluster
+ * without joining it, and replicas that share only the storage. So `hold` waits five seconds more
+ * if there may be any.
  *
  * @module
  */
@@ -30,8 +31,8 @@ import { restoringNodes } from "./hold_notice.ts";
 import { type HoldAnswer, NodeHolds } from "./node_holds.ts";
 
 /**
- * The time within which a change reaches the processes that are not members: visitors, and
- * replicas, which share only the storage.
+ * The time within which a change reaches the processes that are not members: visitors, which use
+ * the cluster without joining it, and replicas, which share only the storage.
  */
 const SPREAD_MS = 5_000;
 /** How long a member may take to store a change. */

@@ -3,13 +3,13 @@
  * schedules from starting. Code that starts such work checks here first, which reads only memory.
  *
  * ```text
- * system.hold ─► each member ─► its storage ─► the members and replicas that poll it
+ * system.hold ─► each member ─► its storage ─► the members and replicas that share and poll it
  *                     └───────► its notice ──► visitors, worker threads, members without a storage
  * ```
  *
- * A _member_ has joined the cluster, a _visitor_ only uses it, and a _replica_ shares only the
- * storage. A member's _notice_ is a named actor whose metadata is its list of holds, so the list
- * spreads with the cluster's names.
+ * The notice in the diagram is a named actor whose metadata is the member's list of holds. So the
+ * list spreads with the cluster's names, also to visitors, which use the cluster without joining
+ * it.
  *
  * @module
  */
@@ -155,7 +155,9 @@ export class NodeHolds {
     return this.answer;
   }
 
-  /** Like {@link change}, for any change. `change` may be called repeatedly. Returns the new list. */
+  /**
+   * Like {@link change}, for any change. `change` may be called repeatedly. Returns the new list.
+   */
   async update(change: (list: HoldList) => HoldList): Promise<HoldList> {
     this.followStorage();
     if (this.#stored === undefined) this.#adopt(change(this.#list));

@@ -123,8 +123,8 @@ export class StoredHolds {
   }
 
   /**
-   * Warns once for each series of failures. After the first reading, the outage of a database server
-   * is left to its client, which logs it.
+   * Warns once for each series of failures. After the first reading, the outage of a database
+   * server is left to its client, which logs it.
    */
   #onFailure(error: unknown): void {
     const isOutage = this.#options.storage.backend !== "sqlite" && isPulsingError(error) &&

@@ -3,7 +3,7 @@
  * another node. Each restart gets a fresh copy, unaffected by later changes to the originals.
  *
  * The snapshot is made with the codec of messages. References and streams cannot be copied, so the
- * codec's hooks swap each for its index in `shared` (`detach`), and back (`attachStream`).
+ * snapshot has only a number for each of them, and all copies share the originals.
  *
  * @module
  */

@@ -2,9 +2,9 @@
  * The local half of an actor system: spawns and stops the actors of one thread, and holds what they
  * share, such as the dispatcher, the clock and the dead letters.
  *
- * A _cell_ is the runtime's side of one actor: its id, mailbox and state. A _body_ is the adapter
- * through which the cell calls the user's object. A _public_ actor has a name that is announced to
- * other nodes.
+ * It keeps an `ActorCell` for each actor, with its id, mailbox and state. It knows nothing of the
+ * network: whatever involves other nodes or threads, such as announcing an actor's name, goes
+ * through the callbacks in {@link LocalNodeOptions}.
  *
  * @module
  */
@@ -78,7 +78,10 @@ export interface LocalNodeOptions {
   readonly reserve?: (actorId: ActorId, options: SpawnCellOptions) => Promise<void>;
   /** Called when a name was reserved for an actor that then did not start. */
   onUnused?(actorId: ActorId): void;
-  /** Announces a public actor that has started; callers find it once this has settled. */
+  /**
+   * Announces to other nodes that an actor with a public name has started; callers find it once
+   * this has settled.
+   */
   onNamed(cell: ActorCell, metadata: Metadata): void | Promise<void>;
   /** Called when a public actor has ended. */
   onReleased(cell: ActorCell): void;
@@ -167,7 +170,10 @@ export class LocalNode implements CellNode {
     if (options.onBlock === undefined) this.loop.stop();
   }
 
-  /** Cached for one turn: on Deno, reading the clock takes a tenth of the time of a spawn. */
+  /**
+   * The time, cached for one turn of the event loop: on Deno, reading the clock takes a tenth of
+   * the time of a spawn.
+   */
   get roughTime(): number {
     if (this.#roughTime === undefined) {
       this.#roughTime = Math.floor(this.clock.now());
@@ -268,8 +274,8 @@ export class LocalNode implements CellNode {
   /**
    * Makes an actor and starts it.
    *
-   * @param makeBody Runs the user's constructor, at the start and at each restart. It is not called
-   * before the actor has its name.
+   * @param makeBody Runs the user's constructor, at the start and at each restart, and returns the
+   * adapter through which the object is called. It is not called before the actor has its name.
    * @param actorId The id, if another thread has registered the actor already, with its name.
    * @returns The actor, once its `onStart` has run. No promise if that was synchronous.
    * @throws {PulsingRuntimeError} Kind `"actor-exists"`: this node has an actor of that name. Kind
@@ -392,7 +398,7 @@ export class LocalNode implements CellNode {
   stopActors(isStopped: (cell: ActorCell) => boolean): Promise<unknown> | undefined {
     this.#isStopping = true;
     const cells = [...this.#actors.cells()].reverse();
-    if (cells.length > STOPS_AT_ONCE) return this.#stopInTurns(cells, isStopped);
+    if (cells.length > STOPS_AT_ONCE) return this.#stopInGroups(cells, isStopped);
     return stopAll(cells.filter(isStopped));
   }
 
@@ -400,7 +406,7 @@ export class LocalNode implements CellNode {
    * Stops actors in groups. It does not wait between groups, since a hook may wait for the stop of
    * any other actor.
    */
-  async #stopInTurns(
+  async #stopInGroups(
     cells: readonly ActorCell[],
     isStopped: (cell: ActorCell) => boolean,
   ): Promise<void> {

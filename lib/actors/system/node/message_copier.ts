@@ -1,8 +1,8 @@
 /**
  * Copies messages between actors of one node, for the option `isolate: "clone"`.
  *
- * It encodes and decodes them as a connection would, so that the actors share no objects. The
- * codec's hooks swap references and streams for records and ids (`detach`), and back (`attach…`).
+ * It encodes and decodes them as a connection would, so that the actors share no objects.
+ * References arrive as they would from another node. Streams are passed on without a copy.
  *
  * @module
  */

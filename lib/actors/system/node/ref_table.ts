@@ -2,8 +2,9 @@
  * Lets references to actors and entities travel in messages. It turns a reference or a proxy into a
  * plain record that can be sent, and such a record back into a reference on this node.
  *
- * The codec calls these two directions `detach` and `attach`. A reference's _target_ delivers its
- * messages: to an actor of this thread, to one elsewhere, or to none if the actor has ended.
+ * The codec calls these two directions `detach` and `attach`. A reference that arrives is bound to
+ * wherever its actor is: in this thread, in another thread, or on another node. If it was an actor
+ * of this node that has ended, its calls fail.
  *
  * @module
  */

@@ -61,8 +61,8 @@ export interface InitOptions {
    *
    * The node lists its address there, and joins all nodes of its `cluster` that it finds, now or
    * later. The first node waits for nobody. `init` rejects if running nodes are listed and none can
-   * be reached within `joinTimeoutMs`. With `seeds` as well, the node joins through those first, which
-   * lets a running cluster switch to discovery.
+   * be reached within `joinTimeoutMs`. With `seeds` as well, the node joins through those first,
+   * which lets a running cluster switch to discovery.
    *
    * @default none
    */

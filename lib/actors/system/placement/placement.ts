@@ -189,7 +189,7 @@ export class Placement {
    * Sends the request on behalf of a handler, so that call cycles can be detected.
    *
    * The other node is told which actors wait for the spawn. Whether the handler awaits the spawn is
-   * known only one turn later.
+   * known only in the next turn of the event loop.
    */
   async #askDuring<R>(from: Envelope, ask: () => Promise<R>): Promise<R> {
     const begun = beginWait(from);

@@ -58,7 +58,8 @@ export function poolPlaceOf(cell: ActorCell): PoolPlace | undefined {
 /**
  * Stops a new member of this node when its anchor ends, or when the anchor's node is lost.
  *
- * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: it cannot be watched. The member is stopped.
+ * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: it cannot be watched. The member is
+ *   stopped.
  */
 export function tieToPool(
   node: LocalNode,

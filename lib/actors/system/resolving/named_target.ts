@@ -2,9 +2,8 @@
  * Delivers the messages of a reference that was resolved by name. Such a reference leads to
  * whichever actor has the name now, so it keeps working when that actor is replaced.
  *
- * A _target_ is the object inside a reference that sends its messages. Several nodes can each have
- * an actor of one name, and a load-balancing _policy_ chooses among them. `steps` are the options
- * of the lookup, such as the only node to look on.
+ * Several nodes can each have an actor of one name. A load-balancing policy then chooses among
+ * them, once or for each call.
  *
  * @module
  */
@@ -29,7 +28,7 @@ import type { Resolver } from "./resolver.ts";
 /** Which actors a reference can lead to, and how it chooses one of them. */
 export interface NameQuery {
   readonly path: ActorPath;
-  /** Conditions for the actors of the name. */
+  /** The options of the lookup, such as the only node to look on. */
   readonly steps: ResolveSteps;
   readonly policy: Policy;
   /** Whether the policy chooses an actor for each call, or one that gets all calls. */
@@ -56,15 +55,16 @@ interface Attempt {
 }
 
 /**
- * Sends messages to one actor of the name. When that actor is gone, it switches to another one.
+ * The object inside a reference that sends its messages, here to one actor of the name. When that
+ * actor is gone, it switches to another one.
  *
  * A message is sent to another actor only if it is certain that no actor has handled it. A call
  * that may have been handled fails with a retryable error, and the next call finds the new actor. A
  * tell to another node is lost if the actor is gone by the time it arrives; later messages go to
  * the new actor as soon as this node knows of it.
  *
- * If no actor has the name, a call with a deadline waits for one. It does not wait for an actor that
- * has the name but cannot be reached: later calls would overtake it once the link is back.
+ * If no actor has the name, a call with a deadline waits for one. It does not wait for an actor
+ * that has the name but cannot be reached: later calls would overtake it once the link is back.
  */
 export class NamedTarget extends GatedTarget implements ActorTarget {
   /** The first actor, or the name if a policy chooses one for each call. */

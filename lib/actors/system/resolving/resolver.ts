@@ -2,9 +2,7 @@
  * Finds actors by name or id, on this node and on others, and makes references to them. This is the
  * code behind `system.resolve`, `system.refer` and `system.resolving()`.
  *
- * Several nodes can each have an actor of one name, and a load-balancing _policy_ chooses among
- * them. `steps` are the options of a lookup, as `system.resolving()` collects them: the policy, the
- * only node to look on, and how long to wait.
+ * Several nodes can each have an actor of one name, and a load-balancing policy chooses among them.
  *
  * @module
  */
@@ -52,7 +50,12 @@ interface Threads {
   retryIfFailing(nodeId: NodeId): Promise<boolean>;
 }
 
-/** Makes references to the actors of a name. */
+/**
+ * Makes references to the actors of a name.
+ *
+ * Its methods take the options of a lookup as `steps`, the form in which `system.resolving()`
+ * collects them: the policy, the only node to look on, and how long to wait.
+ */
 export class Resolver implements Resolving {
   readonly #node: LocalNode;
   readonly #refs: RefTable;

@@ -2,7 +2,8 @@
  * Remembers the named actors that `spawn` has started or found on other nodes, until gossip brings
  * their names. So this node can resolve such a name as soon as `spawn` has returned.
  *
- * Each one is watched meanwhile, since gossip never reports an actor that ends before it has spread.
+ * Each one is watched meanwhile, since gossip never reports an actor that ends before it has
+ * spread.
  *
  * @module
  */

@@ -52,8 +52,8 @@ export class WaitingCalls {
    * Calls that wait for the same actor are sent in their order, before any later one.
    *
    * @param send Sends the call if an actor has the name now, and returns whether it did. The
-   * argument is the payload as it is at this moment, for actors that get a copy: the caller may go on
-   * changing its own.
+   * argument is the payload as it is at this moment, for actors that get a copy: the caller may go
+   * on changing its own.
    * @returns Whether the call was sent.
    * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`, retryable: too many calls wait already.
    * @throws Why the caller has given up.

@@ -36,7 +36,7 @@ export interface HandledCall extends MethodName {
   readonly kind: "handled";
   readonly actorId: ActorId;
   readonly waitMs: number;
-  /** `undefined` if the message was refused or given up before its turn. */
+  /** `undefined` if the message was refused or given up before its handling began. */
   readonly handleMs: number | undefined;
   readonly isStream: boolean;
   readonly error: string | undefined;

@@ -9,7 +9,7 @@
  *
  * Nothing in this folder is loaded until reports, metrics or traces are requested.
  *
- * Calls are measured only on demand. Each report renews a _lease_, which keeps the counts by actor
+ * Calls are measured only on demand. Each report renews a lease, which keeps the counts by actor
  * going for a minute. Once metrics have been requested, measuring goes on until the node ends.
  *
  * @module

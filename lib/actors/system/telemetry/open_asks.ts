@@ -2,9 +2,9 @@
  * Works out which actors a running call or job is waiting for, from the node's unanswered asks.
  * `pulsing calls` shows the result in its column WAITS FOR.
  *
- * An _ask_ is a call that expects an answer, and its `from` is the message (`Envelope`) whose
- * handler sent it. Open asks are found at this node's actors (_cells_), and on its links to other
- * nodes.
+ * The asks are found in the mailboxes and running calls of this node's actors, and on its links to
+ * other nodes. Each names the message whose handler sent it (`from`), and that is the call which
+ * waits for it.
  *
  * @module
  */

@@ -1,8 +1,8 @@
 /**
  * The only file that imports `@opentelemetry/api`; loaded only with the option `telemetry`.
  *
- * The dependency is kept at an old minor version on purpose. A copy of the API works with the SDKs of
- * its own and of later minor versions, and silently does nothing with earlier ones.
+ * The dependency is kept at an old minor version on purpose. A copy of the API works with the SDKs
+ * of its own and of later minor versions, and silently does nothing with earlier ones.
  *
  * @module
  */

@@ -4,7 +4,7 @@
  *
  * All of it is read from what the node holds anyway, so calls pay nothing until somebody asks.
  *
- * A call or stream belongs to an actor (a _cell_), a job to a queue, and a step to a workflow.
+ * A call or stream belongs to an actor, a job to a queue, and a step to a workflow.
  *
  * @module
  */

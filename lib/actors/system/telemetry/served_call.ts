@@ -2,8 +2,8 @@
  * Measures and traces one message to an actor, from its arrival at the mailbox to its end: how long
  * it waited, how long it ran, and whether it failed.
  *
- * A monitoring tool can _follow_ an actor: the node then records a sample of its calls, and the
- * calls that these lead to. Each such call carries a _mark_ with its depth and parent in that tree.
+ * A monitoring tool can _follow_ an actor: the node then also records a sample of its calls one by
+ * one, together with the tree of calls that each leads to.
  *
  * @module
  */
@@ -39,6 +39,7 @@ export interface Observation {
   /** `undefined` for runtime actors, which only pass on the trace and the follow mark. */
   readonly sink: MeasurementSink | undefined;
   readonly span: OpenSpan | undefined;
+  /** For a followed call: its depth and its parent in the tree of followed calls. */
   readonly mark: FollowMark | undefined;
   /** On the monotonic clock of the thread. */
   readonly arrivedAt: number;

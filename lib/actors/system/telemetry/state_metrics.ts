@@ -278,7 +278,9 @@ function byServer(read: (instance: ModelServerFigures) => number): Read {
   };
 }
 
-/** A server that is down can still have instances, which finish their answers. It counts as down. */
+/**
+ * A server that is down can still have instances, which finish their answers. It counts as down.
+ */
 function upOrDown({ models, downServers }: NodeState): ReturnType<Read> {
   const up = models.flatMap(({ servers }) => servers).map((one) => [serverLabels(one), 1] as const);
   const down = downServers.map((one) => [serverLabels(one), 0] as const);

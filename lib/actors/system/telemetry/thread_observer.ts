@@ -5,9 +5,9 @@
  * Actors of the runtime get neither: their calls are long polls and batches of many senders. Queues
  * and topics describe their work with {@link ThreadObserver.begin} instead.
  *
- * A monitoring tool can _follow_ an actor, to record its calls and those that they lead to. Such a
- * call carries a _mark_ with its place in that tree. Between threads and nodes the mark travels in
- * a reserved header, the _notes_.
+ * A monitoring tool can _follow_ an actor, to record its calls and those that they lead to. Each of
+ * these calls carries its place in that tree, between threads and nodes in a reserved header
+ * (`call_notes.ts`).
  *
  * @module
  */
@@ -60,6 +60,7 @@ export const openTelemetry: LateModule<typeof import("./open_telemetry.ts")> = n
   import("./open_telemetry.ts")
 );
 
+/** The place of the first call in a tree of followed calls. */
 const FIRST_MARK: FollowMark = { depth: 0, parentId: undefined };
 
 type Send<R> = (options: CallOptions | undefined, onRefused: OnRefused | undefined) => Promise<R>;

@@ -73,7 +73,7 @@ export class UniqueSpawns {
   readonly #resolver: Resolver;
   readonly #cluster: NodeCluster;
   /** Local locks, so that only one call of this system for each name locks the members. */
-  readonly #turns = new NameLocks();
+  readonly #localLocks = new NameLocks();
 
   constructor(placement: Placement) {
     this.#placement = placement;
@@ -170,7 +170,7 @@ export class UniqueSpawns {
     if (this.#node.isClosed) throw shutDown(path);
     const known = await this.#findKnown(search);
     if (known !== "free") return known;
-    unlocks.push(await this.#turns.take(path, signal));
+    unlocks.push(await this.#localLocks.take(path, signal));
     this.#hearOf(membersOf(this.#cluster), search);
     const members = [...heardOf.values()].sort(byNodeId);
     for (const member of members) {

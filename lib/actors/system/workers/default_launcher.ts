@@ -1,6 +1,6 @@
 /**
- * Loads the _launcher_, which starts the worker threads of actors, and the thread that renews the
- * leases of queue jobs.
+ * Loads the _launcher_, the code that starts threads: the workers of actors, and the lease keeper,
+ * which renews the leases of queue jobs.
  *
  * The launcher lies in `transports/`, which `lib/` may not import. So `transports/wiring.ts`
  * provides it, and it is loaded when the first thread is needed.

@@ -3,9 +3,8 @@
  * actors in the workers, routes the messages that workers send, and keeps the workers informed of
  * the cluster's members and names.
  *
- * An actor in a worker has a _cell_ (its id, mailbox and name) in the main thread, which _relays_
- * its messages to the _instance_, the user's object in the worker. `SERVICE` is the address of the
- * requests between the two threads themselves.
+ * Such an actor keeps its id, name and a mailbox in the main thread. The user's object lives in the
+ * worker, and the main thread relays its messages there.
  *
  * @module
  */
@@ -78,7 +77,7 @@ export class NodePool {
     void link.calls.tell({ target: SERVICE, method: "observe", payload });
   }
 
-  /** Chooses a worker, and starts the instance of an actor in it. */
+  /** Chooses a worker, and starts an actor's instance (the user's object) in it. */
   async start(
     actorId: ActorId,
     actor: RelayedActor,
@@ -94,7 +93,7 @@ export class NodePool {
     try {
       const { node } = this.#parts;
       if (node.cellWithId(actorId)?.waits !== undefined) {
-        // After one turn it is known whether the spawn is awaited.
+        // After one turn of the event loop it is known whether the spawn is awaited.
         await new Promise<void>((resolve) => node.clock.defer(resolve));
       }
       signal.throwIfAborted();
@@ -118,6 +117,7 @@ export class NodePool {
       );
     return {
       ...threadHost(node, refs),
+      // `SERVICE` is the address of the requests between the two threads themselves.
       cellWithId: (target) => target === SERVICE ? handler() : this.#targetNamed(target),
       onTerminated: (_link, end) => worker.terminated(end),
       onControl: () => {}, // a worker sends no cluster messages

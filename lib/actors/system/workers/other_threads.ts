@@ -5,9 +5,6 @@
  * has an `ActorSystem`. In the first thread this interface is implemented by {@link Workers}, in a
  * worker by {@link ParentNode}.
  *
- * A _cell_ is the runtime's side of one actor, and a _target_ is the object inside a reference that
- * sends its messages. The node's _view_ is what it knows of the cluster's members and names.
- *
  * @module
  */
 
@@ -67,7 +64,9 @@ export interface OtherThreads {
   onNamed(cell: ActorCell, metadata: Metadata): void | Promise<void>;
   /** Called when a public actor has ended. */
   onReleased(cell: ActorCell): void;
-  /** In a worker: makes the copy of the node's view that the system uses. */
+  /**
+   * In a worker: makes the system's copy of what the node knows of the cluster's members and names.
+   */
   readonly view?: () => ClusterView;
   /**
    * What references to actors of other nodes use.
@@ -75,7 +74,10 @@ export interface OtherThreads {
    * @param own The links of this system, which a worker does not use.
    */
   remoteTargetNode(own: RemoteTargetNode): RemoteTargetNode;
-  /** Where a reference to an actor in another thread sends to; `undefined` when there is none. */
+  /**
+   * The object that sends a reference's messages to an actor in another thread; `undefined` when
+   * there is none.
+   */
   targetOf(actor: RemoteActor): ActorTarget | undefined;
   /** Returns the receiver that forwards messages from other nodes to an actor in another thread. */
   addressee(actorId: ActorId): Addressee | undefined;

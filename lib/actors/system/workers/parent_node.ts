@@ -1,11 +1,7 @@
 /**
- * Connects the actor system in a worker thread to the node's main thread. It spawns and stops
- * actors on the node's request, and asks the node for what only that can do, such as reserving a
- * name.
- *
- * Here "the node" means that main thread. A _cell_ is the runtime's side of one actor. `SERVICE` is
- * the address of the requests between the two threads themselves. The worker's _routes_ send each
- * call through the node, or straight to another worker.
+ * Connects the actor system in a worker thread to its node's main thread, which this file calls
+ * "the node". It spawns and stops actors on the node's request, and asks the node for what a worker
+ * cannot do itself, such as reserving a name.
  *
  * @module
  */
@@ -68,6 +64,7 @@ export class ParentNode implements OtherThreads {
   /** Metadata of actors that the node places here, until it is sent with the answer. */
   readonly #placed = new Map<ActorId, Metadata>();
   #openParts: ThreadParts | undefined = undefined;
+  /** Sends each call through the node, or straight to another worker. Made on first use. */
   #openRoutes: WorkerRoutes | undefined = undefined;
   #parent: Link | undefined = undefined;
   #shutdown: ThreadShutdown | undefined = undefined;
@@ -387,6 +384,7 @@ export class ParentNode implements OtherThreads {
     const host = this.#linkHost();
     return {
       ...host,
+      // `SERVICE` is the address of the requests between the two threads themselves.
       cellWithId: (target) => target === SERVICE ? service : host.cellWithId(target),
       onTerminated: (_link, end) => this.#routes.terminated(end),
       onControl: (link, message) => {

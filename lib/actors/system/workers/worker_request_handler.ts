@@ -2,9 +2,10 @@
  * Runs in a node's main thread and answers the requests of one worker thread, such as to reserve a
  * name, to locate an actor or to write a log entry. `parent_node.ts` sends them.
  *
- * A named actor that a worker spawns also gets a _cell_ (an id, a mailbox and the name) in the main
- * thread. That cell _relays_ its messages to the _instance_, the user's object in the worker. The
- * worker sends `reserve` first, and then `started`, or `release` if the start has failed.
+ * Only the main thread knows which names are free. So a worker that spawns an actor with a public
+ * name sends `reserve` first, and then `started`, or `release` if the start has failed. The
+ * reservation makes an `ActorCell` here, which holds the name and relays messages to the user's
+ * object in the worker.
  *
  * @module
  */
@@ -23,6 +24,7 @@ import { writeEntry } from "../../../base/platform/logger.ts";
 
 /** A named actor that starts in the worker, while its cell on the node waits for it. */
 interface StartingActor {
+  /** Settles when the user's object has started in the worker, or has failed to. */
   readonly instance: PromiseWithResolvers<StartedInstance>;
   /** Settles when the cell has started and its name is registered. */
   readonly registered: Promise<unknown>;

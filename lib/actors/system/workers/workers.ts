@@ -2,14 +2,14 @@
  * The main thread's side of a node's worker threads. It starts the actors that have
  * `placement: "worker"` in them, and finds the actors that code in a worker has spawned.
  *
- * A placed actor has a _cell_ (its id, mailbox and name) in both threads, and the one here relays
- * messages through a `RelayBody`. An actor that a worker has spawned is found by its id, which
- * begins with the worker's id. That in turn begins with the node's random _prefix_.
+ * An actor with `placement: "worker"` has an `ActorCell`, with its id and a mailbox, in both
+ * threads. The one here relays its messages through a `RelayBody`. An actor that a worker has
+ * spawned is found by its id, which begins with the worker's id.
  *
  * The system calls this class through `OtherThreads`, which a worker's own system implements in
  * another way; hooks that matter only there are empty here. Every name and restart of the node's
- * actors passes through it too, since the workers must learn of them as well as the cluster.
- * `NodePool` is the part that is loaded for the first worker, and its `WorkerPool` has the threads.
+ * actors passes through this class too, since the workers must learn of them as well as the
+ * cluster.
  *
  * @module
  */
@@ -53,6 +53,7 @@ export class Workers implements OtherThreads {
   /** Takes the measurements of the workers; `undefined` while the node does not measure. */
   record: ((measurement: Measurement) => void) | undefined = undefined;
   #openParts: ThreadParts | undefined = undefined;
+  /** The part that is loaded for the first worker. Its `WorkerPool` has the threads. */
   #nodePool: NodePool | undefined = undefined;
   #drawnPrefix: string | undefined = undefined;
   #isShuttingDown = false;
@@ -222,6 +223,7 @@ export class Workers implements OtherThreads {
     return this.#nodePool?.pool;
   }
 
+  /** The random digits with which the ids of this node's workers begin. */
   get #nodePrefix(): string {
     this.#drawnPrefix ??= newNodePrefix(this.#parts.node.random);
     return this.#drawnPrefix;
