@@ -1,6 +1,7 @@
 /**
- * The work behind `checkReplay`: replays the runs of a workflow's export against new code, to find
- * those that the code would pause or fail. It uses the same `Execution` as a node does.
+ * Implements `checkReplay`, which tests new workflow code before a deploy. It replays the
+ * unfinished runs of an export against that code, to find those that would pause or fail. It uses
+ * the same `Execution` as a node does.
  *
  * Each replay is stopped as soon as `ReplayGate` has decided whether the code fits the journal. No
  * step may begin, and no record is written or sent.
@@ -90,7 +91,7 @@ async function replay(
     attempts: { has: isRunning, begin: beyondGate, abort: () => {} },
     end,
     beginRound: () => finish(undefined),
-    onMatch: () => inMicrotask(() => finish(undefined)), // the same turn may still end the run
+    onMatch: () => inMicrotask(() => finish(undefined)), // this iteration may still end the run
     pause: ({ message }) => finish(message),
   }, undefined);
   const stuck = `Cannot replay ${env.label}: it awaits something outside of its steps`;
@@ -118,6 +119,7 @@ function environmentOf(
   };
 }
 
+/** Stands in for the operations that an execution uses only after its replay has been checked. */
 function beyondGate(): never {
   throw new Error("Cannot change a run: it is only being checked");
 }

@@ -1,6 +1,6 @@
 /**
- * The errors of workflow runs and their steps, and the limits of a run's size. A `label` names a
- * run, as in `run "7" of workflow "refund"`.
+ * Builds the errors of workflow runs and their steps, and defines the limits of a run's size that
+ * some of them report. A parameter `label` names a run, as in `run "7" of workflow "refund"`.
  *
  * @module
  */
@@ -133,7 +133,10 @@ export function leftOut(label: string, step: string): Error {
   return wrongState("retry", label, why);
 }
 
-/** The error that fails a run whose repaired item asks for a step of a later item. */
+/**
+ * The error that fails a run after the retry of one item of a batch, if that item asks for a step
+ * without a `key` whose stored result belongs to a later item; see `Entry.follows`.
+ */
 export function takesLaterStep(label: string, { step, kind, follows }: Entry): Error {
   const why = `it asks for "${step}" before "${follows}", so the repaired item would get the ` +
     `result of a later one; deploy code that gives this ${kind} another name for the repaired ` +
@@ -141,7 +144,9 @@ export function takesLaterStep(label: string, { step, kind, follows }: Entry): E
   return wrongState("retry", label, why);
 }
 
-/** What is added to the error of a run that has failed again, although its retry ran nothing. */
+/**
+ * Returns the advice that is added to a run's error if its retry ran no step, and it failed again.
+ */
 export function idleRetryAdvice({ step }: Entry): string {
   return "the retry ran no step, since a later step may be the clean-up of a failed item; repeat " +
     `one with retry({ from: ${JSON.stringify(step)} })`;
@@ -213,8 +218,11 @@ export function childNeedsUpgrade(workflow: string): Error {
 }
 
 /**
- * The refusal of a child that was deleted. Starting one child anew is no way out for a parent that
- * fails with the error of the next one, since that failure cancels the first.
+ * The error that refuses the retry of a child that was deleted.
+ *
+ * The message advises retrying a single child only if the parent catches the error. Otherwise the
+ * parent would fail with the error of the next deleted child, and that failure would cancel the
+ * child that has just started anew.
  *
  * @param step The child's id in its parent.
  */

@@ -1,9 +1,10 @@
 /**
- * The methods of a workflow run's handle (`run_handle.ts`) that need more than one plain call of
- * the run's entity, such as `output` and `result`.
+ * Implements those methods of a workflow run's handle (`run_handle.ts`) that need more than one
+ * plain call of the run's entity, such as `output` and `result`.
  *
  * Some are repeated when the run's node crashes or the run moves to another node. Others have to
- * notice that the run's node has an older version of this package, which lacks an option.
+ * notice that the run's node has an older version of this package, which lacks an option. They are
+ * apart from the handle so that they are loaded only on first use.
  *
  * @module
  */
@@ -186,7 +187,8 @@ export async function statusWithValues(
  * Repeats a failed call until it succeeds, its error is not worth repeating, or time is up.
  *
  * A `start` or `send` that was cut off may have taken effect. If its repetition is refused, as by a
- * host that lacks `startAgain`, the caller gets the earlier error, which does not deny that.
+ * host that lacks `startAgain`, the caller gets the earlier error. The refusal would wrongly tell
+ * the caller that nothing has happened.
  */
 export async function repeat<R>(
   { proxy, options: { timeoutMs } }: RunAccess,

@@ -1,9 +1,9 @@
 /**
- * The reasons for which a workflow run pauses, with their messages. Each is a way in which the
- * workflow's code does not fit the run's journal (the stored record of its steps), usually after a
- * deploy.
+ * Describes the reasons for which a workflow run pauses, and builds their messages. Each reason is
+ * a way in which the workflow's code does not fit the run's journal (the stored record of its
+ * steps), usually after a deploy.
  *
- * A `label` names a run, as in `run "7" of workflow "refund"`.
+ * A parameter `label` names a run, as in `run "7" of workflow "refund"`.
  *
  * @module
  */
@@ -17,7 +17,7 @@ const MAX_QUOTE = 500;
 /** A way in which the code of a workflow does not fit a run's journal. */
 export interface Mismatch {
   readonly kind: "version" | "throw" | "unasked" | "changed-kind" | "result";
-  /** A text that is the same for the runs that one mistake has paused. */
+  /** A text that is the same for all runs that one mistake has paused, so it is logged once. */
   readonly cause: string;
   /** The text of `status().paused.error`. */
   readonly message: string;
@@ -25,6 +25,7 @@ export interface Mismatch {
   readonly thrown?: unknown;
 }
 
+/** The run was started under a higher `version` of the workflow than this host has. */
 export function newerVersion(label: string, versions: { run: number; host: number }): Mismatch {
   const cause =
     `it was started under version ${versions.run} and its host has version ${versions.host}`;
@@ -32,7 +33,11 @@ export function newerVersion(label: string, versions: { run: number; host: numbe
   return { kind: "version", cause, message };
 }
 
-/** @param next The entry with which the stored run went on. */
+/**
+ * The replay has thrown at a place where the stored run had gone on.
+ *
+ * @param next The step, sleep, wait or child with which the stored run went on.
+ */
 export function threwEarly(label: string, next: Entry, thrown: unknown): Mismatch {
   const error = asError(thrown);
   const cause = `${error.name}: ${error.message}`.slice(0, MAX_QUOTE);
@@ -41,7 +46,11 @@ export function threwEarly(label: string, next: Entry, thrown: unknown): Mismatc
   return { kind: "throw", cause, message, thrown };
 }
 
-/** @param instead The id of the first new entry that the replay has asked for, if any. */
+/**
+ * The replay has not asked for a stored step, sleep, wait or child.
+ *
+ * @param instead The id of the first new one that the replay has asked for, if any.
+ */
 export function leftUnasked(label: string, entry: Entry, instead: string | undefined): Mismatch {
   const action = instead === undefined ? "leaves out" : `calls "${instead}" without reaching`;
   const message = `Cannot replay ${label}: its code ${action} the stored ${entry.kind} ` +
@@ -50,7 +59,11 @@ export function leftUnasked(label: string, entry: Entry, instead: string | undef
   return { kind: "unasked", cause: nameOf(instead ?? entry.step), message };
 }
 
-/** @param change The id of a stored step or child, and the one that the code has in its place. */
+/**
+ * The code has added the option `key` to a step or child, or has removed it.
+ *
+ * @param change The id of the stored step or child, and the id that the code has in its place.
+ */
 export function changedKey(label: string, change: { stored: string; asked: string }): Mismatch {
   const message =
     `Cannot replay ${label}: its code calls "${change.asked}" without reaching the stored ` +
@@ -60,12 +73,14 @@ export function changedKey(label: string, change: { stored: string; asked: strin
   return { kind: "unasked", cause: nameOf(change.asked), message };
 }
 
+/** The code uses a stored id for something else, such as a sleep in place of a step. */
 export function otherKind(label: string, { step, kind }: Entry, now: Entry["kind"]): Mismatch {
   const message = `Cannot replay ${label}: "${step}" was a ${kind} and is a ${now} now; roll the ` +
     "change back or put it behind run.version";
   return { kind: "changed-kind", cause: nameOf(step), message };
 }
 
+/** The code cannot use the stored result of a step; see `RunControl.refuseResult`. */
 export function refusedResult(
   label: string,
   { step }: Entry,

@@ -1,7 +1,10 @@
 /**
- * What the parts of a workflow run may use of the `LoadedRun` that owns them, their _home_.
- * `ReplayableRun` is for the execution, which is one call of the workflow's function. `OwningRun` is
- * for the other parts, such as those for running steps and child runs.
+ * Declares the interfaces through which the parts of a workflow run call back into the `LoadedRun`
+ * that owns them.
+ *
+ * `ReplayableRun` is the smaller one. It is for the `Execution`, which calls the workflow's
+ * function, and which `checkReplay` also runs without a node. `OwningRun` is for the other parts,
+ * such as those that track running steps and child runs.
  *
  * @module
  */
@@ -26,7 +29,7 @@ export interface ReplayableRun {
   readonly attempts: Pick<OpenAttempts, "has" | "begin" | "abort">;
   /**
    * Whether steps may begin: the replay is over, the run lacks no slot under `concurrency`, it is
-   * neither held nor moving, and its node is not shutting down.
+   * neither under an operator's hold nor moving to another node, and its node is not shutting down.
    */
   readonly mayBegin: boolean;
   /** Whether the run's steps have to wait for a slot. */
@@ -44,7 +47,7 @@ export interface ReplayableRun {
   writeSoon(): void;
   /** Reads the output from an index on. Never rejects: a failure stops the run, as for `write`. */
   readOutput(from: number): Promise<StoredOutput[]>;
-  /** Advances a step again, because its rate limit has answered it, or its turn has come. */
+  /** Lets a waiting step try again, because its rate limit has answered it or has room for it. */
   wakeStep(step: string): void;
   /** Tells the run that its replay is over, and that the process has survived it. */
   onReplayed(): void;
@@ -58,8 +61,8 @@ export interface ReplayableRun {
   /** Records the end of the run, stops its code, aborts its attempts, and writes it. */
   end(ending: Ending): void;
   /**
-   * Stops the run's code, aborts its attempts, and replaces its journal. The next round runs once
-   * that is written.
+   * Carries out `continueWith`: stops the run's code, aborts its attempts, and replaces its
+   * journal. The workflow is called with the new arguments once that is written.
    */
   beginRound(args: Uint8Array): void;
 }

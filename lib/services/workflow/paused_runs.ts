@@ -2,9 +2,10 @@
  * Counts and logs the workflow runs that pause on one node, for the operator. A run pauses when its
  * code does not fit its stored journal, and its replay is then tried again from time to time.
  *
- * A run is counted in the memory of the node that has tried it last, also while it sleeps or after
- * its key has moved. That node is not notified of a try on another node, so its entry expires soon
- * after the next try is due. If the node restarts, the run is counted again at that try.
+ * A run is counted in the memory of the node that has tried it last, even while the run is unloaded
+ * or after it has moved to another node. A node is not notified of tries elsewhere, so it stops
+ * counting a run soon after the next try is due. If the node restarts, the run is counted again at
+ * that try.
  *
  * @module
  */

@@ -1,8 +1,9 @@
 /**
- * `rateLimit`, which declares how fast the workflow steps of a whole cluster may call a provider,
- * such as a model's API.
+ * Defines `rateLimit`, which declares how fast the workflow steps of a whole cluster may call a
+ * provider, such as a model's API.
  *
- * Every program loads this file, so it has only the checks and the entity class that stores a limit.
+ * Every program loads this file, so it has only the checks of options and the entity class that
+ * stores a limit. The `RateLimiter` that does the work is loaded on first use.
  * `rates/rate_messages.ts` explains how steps and their limit work together.
  *
  * @module
@@ -122,31 +123,32 @@ export function rateLimit(name: string, options: RateLimitOptions): StepRateLimi
 
 /**
  * Makes the entity class of a limit, which has one key. Its fields are stored and other nodes call
- * its methods, so all their names are fixed.
+ * its methods, so all their names are fixed. `line` is the queue of waiting steps, and `RateState`
+ * explains the rest.
  */
 function limitClass(rule: RateRule) {
   class Limit {
     state: RateState = { usage: [], heldUntil: 0, turns: [], waiting: 0, lastPlace: 0 };
     line = storedMap<Waiter>();
-    #keeper!: RateLimiter;
+    #limiter!: RateLimiter;
 
     onStart() {
       const start = ({ RateLimiter }: NonNullable<typeof code.loaded>) => {
-        this.#keeper = new RateLimiter(this, rule);
+        this.#limiter = new RateLimiter(this, rule);
       };
       return code.loaded === undefined ? code.load().then(start) : start(code.loaded);
     }
     onStop() {
-      this.#keeper?.stop();
+      this.#limiter?.stop();
     }
     exchange(batch: RateBatch) {
-      return this.#keeper.exchange(batch);
+      return this.#limiter.exchange(batch);
     }
     dismiss(place: number) {
-      return this.#keeper.dismiss(place);
+      return this.#limiter.dismiss(place);
     }
     wake() {
-      return this.#keeper.wake();
+      return this.#limiter.wake();
     }
   }
   return Object.defineProperties(Limit, {

@@ -1,9 +1,10 @@
 /**
- * The entity class in which a workflow stores its runs, with one entity for each run.
+ * Builds the entity class in which a workflow stores its runs, with one entity for each run. Two
+ * reserved keys of the same class hold the workflow's concurrency limiter and its scheduler.
  *
- * Its methods only forward calls to code that is loaded when the first run wakes: to a `RunController`
- * for a run, and under two reserved keys to the `ConcurrencyLimiter` of `concurrency` and the `Scheduler` of
- * `schedule`.
+ * The methods only forward their calls: to a `RunController` for a run, and to the
+ * `ConcurrencyLimiter` or the `Scheduler` for a reserved key. Those classes are loaded when the
+ * first entity wakes, so a program that uses no workflow does not load them.
  *
  * @module
  */
@@ -50,7 +51,8 @@ export const workflowCode: LateModule<typeof import("./node_workflows.ts")> = ne
 /**
  * Makes the entity class of a workflow's runs, its limiter and its scheduler. Its fields are stored
  * and other nodes call its methods, so all their names are fixed, such as `obey` and
- * `confirmOrders`.
+ * `confirmOrders`, with which a parent and its child exchange commands. Only the limiter uses
+ * `tickets`, the runs' requests for slots.
  *
  * @param runAt Returns the handle of a run, to which a stored request is then delivered.
  */

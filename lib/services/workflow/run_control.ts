@@ -1,6 +1,7 @@
 /**
- * The internal interface between workflows and `lib/ai`: the operations on a run and the step
- * options that `durable` and `chat` need beyond the public `WorkflowContext`.
+ * Declares the internal interface between workflows and `lib/ai`. There, `durable` and `chat` run
+ * the AI SDK's model and tool calls as workflow steps, and need operations and step options beyond
+ * the public `WorkflowContext`.
  *
  * For example, they need their own ways to pause or fail a run. The AI SDK catches the errors of
  * tools and hands them to the model, so a throw cannot stop its loop.
@@ -14,7 +15,10 @@ import { type Clock, systemClock, type Timer } from "../../base/platform/clock.t
 import type { LogFields } from "../../base/platform/logger.ts";
 import type { StepOptions, WorkflowContext } from "./workflow_types.ts";
 
-/** The key of the control in a context. A bundler may give `durable` another copy of this file. */
+/**
+ * The key under which a `WorkflowContext` has its {@link RunControl}. It is a registered symbol,
+ * since a bundler may give `durable` another copy of this file.
+ */
 export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
 
 /**
@@ -25,7 +29,7 @@ export const SAVES: unique symbol = Symbol.for("pulsing.saves");
 
 /**
  * The kind of data that a step saves. A `"draft"` is the partial result after a failure or a
- * cancel. A retry forgets the step that saved a draft, so that the step runs again.
+ * cancel. A retry drops the step that saved a draft, so that the step runs again.
  */
 export type Saved = "draft" | "result";
 
@@ -37,7 +41,8 @@ export interface StepWatcher {
   /** Is called with the step's id, such as `"model#1"`, when the workflow asks for the step. */
   onAsked(step: string): void;
   /**
-   * Is called if a cancel ends the step after it has emitted, a turn before `run.signal` aborts.
+   * Is called if a cancel ends the step after it has emitted output. The call comes one iteration
+   * of the execution's loop before `run.signal` aborts.
    */
   beforeCancel(): void;
 }
@@ -49,11 +54,12 @@ export interface EmittedItem {
 }
 
 /**
- * The key of a step option that makes the run keep its slot in short pauses, as with `retryForMs`.
+ * The key of a step option that makes the run keep its `concurrency` slot during a short backoff,
+ * as `retryForMs` does.
  */
 export const KEEPS_SLOT: unique symbol = Symbol.for("pulsing.keepsSlot");
 
-/** The key of the step option with the {@link Callee}, which is recorded for the live page. */
+/** The key of the step option with the {@link Callee}, which is recorded for the dashboard. */
 export const CALLS: unique symbol = Symbol.for("pulsing.calls");
 
 /** The model or the tool that a step calls. */
@@ -86,8 +92,9 @@ export const ARGUMENT_RULES: unique symbol = Symbol.for("pulsing.argumentRules")
  */
 export interface ArgumentRules<Args extends unknown[] = unknown[]> {
   /**
-   * Adds what is stored elsewhere, before each execution but those of `checkReplay`. It has to
-   * outlast outages until the signal aborts or the node shuts down.
+   * Adds the parts that are stored elsewhere, before each call of the workflow's function except in
+   * `checkReplay`. During an outage it has to keep trying, until the signal aborts or the node
+   * shuts down.
    */
   complete(
     stored: Args,
@@ -106,7 +113,10 @@ export interface RecordedTimeout {
   readonly fired: Promise<never>;
 }
 
-/** The journal entry for a timeout that ends a loop of the SDK. */
+/**
+ * The place in the journal for a timeout that ends the AI SDK's loop of model and tool calls.
+ * Recording the timeout lets a replay end the loop at the same point.
+ */
 export interface TimeoutPlace {
   readonly recorded?: RecordedTimeout;
   record(reason: unknown): void;
@@ -114,7 +124,10 @@ export interface TimeoutPlace {
   onLoopEnd(): void;
 }
 
-/** Stops a run in ways that its code cannot catch, and paces its output. Each execution has one. */
+/**
+ * Stops a run in ways that its code cannot catch, and reads and paces its output. Each execution
+ * (one call of the workflow's function) has its own.
+ */
 export interface RunControl {
   /**
    * Pauses the run, because the code does not fit the result of the step that has just settled.
@@ -124,7 +137,8 @@ export interface RunControl {
    */
   refuseResult(why: string, advice: string): Promise<void>;
   /**
-   * Lets a retry repeat the step that has just settled, if the workflow throws because of its result.
+   * Lets a retry repeat the step that has just settled, if the workflow later throws because of
+   * that step's result.
    *
    * @param fitOf Says how well an error or one of its causes fits that result; 0 if not at all. The
    * step with the best fit is blamed, or the last of those.
@@ -138,8 +152,8 @@ export interface RunControl {
    */
   stepsWithOutput(): string[];
   /**
-   * Removes and returns the items of some of the `stepsWithOutput`. No entry settles meanwhile, so
-   * all replays agree.
+   * Removes and returns the items of some of the `stepsWithOutput`. No step, sleep, wait or child
+   * settles meanwhile, so all replays see the same order.
    */
   takeOutput(steps: readonly string[]): Promise<EmittedItem[]>;
   /**
@@ -164,7 +178,7 @@ export interface RunControl {
   isReplaying(): boolean;
   /** Calls back when the workflow's function is abandoned or has ended. */
   onStop(callback: () => void): void;
-  /** The journal's entry for a timeout that follows the step that has just settled. */
+  /** Returns the journal's place for a timeout that follows the step that has just settled. */
   timeoutAfterResult(): TimeoutPlace;
 }
 

@@ -1,8 +1,10 @@
 /**
- * The handle of one run of a workflow, as `Refund.at(id)` returns it.
+ * Builds the handle through which a program controls one workflow run. For a workflow `Refund`,
+ * `Refund.at(id)` returns it, with methods such as `start`, `send` and `result`.
  *
- * It checks the user's arguments, calls the run's entity, and repeats the calls that a move or a
- * crash has interrupted.
+ * The handle checks the user's arguments, and calls the entity that stores the run. If a crash or a
+ * move to another node interrupts a call that is safe to repeat, the handle repeats it. The code
+ * for that is in `handle_calls.ts`, which is loaded on first use.
  *
  * @module
  */
@@ -33,14 +35,18 @@ import type {
   WorkflowRun,
 } from "./workflow_types.ts";
 
-/** The key under which a handle has the `status` of its entity, for `run/inspection.ts`. */
+/**
+ * The key under which a handle has its entity's `status` method with all parameters, for the
+ * requests in `run/inspection.ts`.
+ */
 export const RAW_STATUS: unique symbol = Symbol.for("pulsing.rawStatus");
 
 const START_NEW: unique symbol = Symbol.for("pulsing.startNew");
 
 /**
- * Like `run.start`, and two round trips faster, for an id that the caller has just made up. The key
- * is not loaded, and the first attempts are stored with the start.
+ * Like `run.start`, and two round trips faster, for an id that the caller has just made up. The
+ * storage is not searched for an existing run, and the attempts of the first steps are stored in
+ * the same write as the start.
  *
  * If the run exists after all, the answer is still `false`. But the workflow may then have run up
  * to its first step with these arguments, as it does when two replicas start one run at once.

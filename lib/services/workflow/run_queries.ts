@@ -59,8 +59,9 @@ export async function* listRuns(
 /**
  * Yields the runs that match, the newest first.
  *
- * No index knows of pauses, so `paused` reads the records of waiting runs. A paused run has a timer
- * for its next try, which lets an index pass over the runs that wait for longer.
+ * A paused run (one whose code does not fit its journal) has the state `"waiting"`. No index knows
+ * of pauses, so `paused` reads the records of waiting runs. A paused run has a timer for its next
+ * try, which lets an index pass over the runs that wait for longer.
  */
 export async function* findRuns(
   search: RunSearch,
@@ -120,7 +121,7 @@ export async function* runKeys(
   }
 }
 
-/** ExecutionLoop checked options into the query that hosts get. */
+/** Converts checked options into the query that is sent to the workflow's hosts. */
 export function queryOf({ prefix, state = RUN_STATES, after, limit }: RunFilter): RunQuery {
   return {
     prefix: prefixText(prefix),

@@ -46,7 +46,8 @@ import {
 import type { SleepOptions, StepContext, StepOptions, WaitForOptions } from "./workflow_types.ts";
 
 /**
- * The longest pause in which a run may keep its slot, and the longest backoff under `retryForMs`.
+ * The longest backoff during which a run may keep its `concurrency` slot. It is also the default of
+ * `maxBackoffMs` for a step with `retryForMs`.
  */
 export const SHORT_PAUSE_MS = 60_000;
 
@@ -100,8 +101,8 @@ export interface CheckedStepOptions
   /** The name of the step's rate limit. */
   readonly rateLimit: string | undefined;
   /**
-   * Whether the run keeps its slot in short pauses, so that a queued run does not start and fail in
-   * the same outage.
+   * Whether the run keeps its `concurrency` slot during a short backoff, so that a queued run does
+   * not start and fail in the same outage.
    */
   readonly keepsSlot: boolean;
   readonly saves: Saved | undefined;
@@ -135,7 +136,7 @@ export interface CheckedChildOptions {
   readonly signal: AbortSignal | undefined;
 }
 
-/** Returns the name of an entry, or throws a `TypeError` if it is missing. */
+/** Returns the name of a step, sleep, wait or child, or throws a `TypeError` if it is missing. */
 export function checkName(kind: keyof typeof FORMS, name: unknown): string {
   if (typeof name === "string" && name !== "") return name;
   throw new TypeError(`Cannot begin a ${kind} without a name: call ${FORMS[kind]}`);
@@ -192,7 +193,7 @@ export function checkSleepOptions(
   if ((afterMs === undefined) === (at === undefined)) {
     throw new TypeError(`Cannot begin ${what}: expected either { afterMs } or { at }`);
   }
-  // The error quotes the text, not NaN.
+  // Check a string before it is converted, so that the error quotes the string and not NaN.
   if (typeof at === "string") checkOption(what, "at", at, TIME);
   const time = afterMs === undefined ? Number(at) : now + Math.max(0, afterMs);
   return { dueAt: checkOption(what, "at", time, TIME), signal };
@@ -209,8 +210,9 @@ export function checkWaitOptions(
 }
 
 /**
- * The name of a wait with a list, such as `"approve|reject"`. It is sorted, so that the order of the
- * list may change between replays. {@link checkWaitNames} refuses a list that is not valid.
+ * The name of a wait with a list of events, such as `"approve|reject"`. It is sorted, so that the
+ * order of the list may change between replays. {@link checkWaitNames} refuses a list that is not
+ * valid.
  */
 export function nameOfList(names: readonly unknown[]): string {
   return [...new Set(names.filter(isText))].sort().join("|");

@@ -1,6 +1,7 @@
 /**
- * Carries out the requests to start a run or to send it an event that programs without a node have
- * left in the storage of a workflow.
+ * Delivers stored requests to workflow runs. A program that runs no node cannot call a run, so it
+ * leaves its request to start the run, or to send it an event, in the workflow's storage. A node
+ * that hosts the workflow picks the request up, and passes it to `deliverToRun`.
  *
  * @module
  */
@@ -19,7 +20,11 @@ const ENDED: readonly RunState[] = ["done", "failed", "cancelled"];
 const REFUSALS: readonly ErrorKind[] = ["limit-exceeded", "not-encodable", "actor-error"];
 
 /**
- * Delivers a stored request. A repeated start finds its run, and a repeated event has the same id.
+ * Delivers a stored request. Doing so twice is harmless: a repeated start finds its run, and a
+ * repeated event has the same id.
+ *
+ * @returns The error if the request is refused for good. An error that is worth another try is
+ * thrown instead.
  */
 export async function deliverToRun(
   request: StoredRequest,
@@ -38,8 +43,8 @@ export async function deliverToRun(
 }
 
 /**
- * Sends an event. If the run refuses it, this returns the error if the run has ended, and throws
- * the error if the run has not started yet.
+ * Sends an event. The refusal of a run that has ended is final, and is returned. The refusal of a
+ * run that has not started yet is thrown, so that the request is tried again.
  */
 async function sendEvent(run: Run, request: StoredRequest): Promise<Error | undefined> {
   const refusal = await trySend(run, request);

@@ -2,7 +2,8 @@
  * Counts the workflow runs that have paused or failed on one node, so that the node's status report
  * can include them without reading the storage.
  *
- * The node is not notified when a run changes on another node, so each entry expires.
+ * The node is not notified when a run changes on another node, so it counts each run only for a
+ * limited time.
  *
  * @module
  */

@@ -1,5 +1,7 @@
 /**
- * The warnings about mistakes in a workflow that do not stop its run.
+ * The texts that are logged when a workflow's code makes a mistake that does not stop its run, such
+ * as returning while a step is still open. Code all over the engine detects these mistakes, and
+ * takes the text from here.
  *
  * @module
  */

@@ -84,8 +84,8 @@ export interface WorkflowSchedule {
   readonly timeZone?: string;
   /**
    * What happens at a planned time while the schedule's last run has not ended: `"allow"` starts
-   * another run, and `"skip"` leaves that time out and logs a warning. A run that is queued, waiting
-   * or paused has not ended.
+   * another run, and `"skip"` leaves that time out and logs a warning. A run that is queued,
+   * waiting or paused has not ended.
    *
    * `"skip"` does not wait for an earlier run that you retry, or for a run with an id of your own.
    * Skipped times are not caught up, and further ones within a minute are not logged.
@@ -96,7 +96,8 @@ export interface WorkflowSchedule {
 }
 
 /**
- * The limits of a workflow. A run has a slot only while it works, not while it waits.
+ * How many runs of a workflow may work at once. Each of them has a slot. A run has it only while it
+ * works, not while it waits.
  *
  * Within a key, runs that have begun go first, and then the oldest. Runs that were started while
  * the workflow had no limits need no slot.
@@ -232,7 +233,8 @@ export interface WorkflowContext {
       : [options: ChildOptions<NoInfer<Args>>]
   ): Promise<Result>;
   /**
-   * Ends this round of the run, and begins the function anew: `return run.continueWith(memory)`.
+   * Ends this round of the run, and calls the workflow's function again with new arguments:
+   * `return run.continueWith(memory)`.
    *
    * The run keeps its id, its output, its untaken events and the ids of its last 1 024 events. It
    * drops its stored steps, and gets the `version` of its host. Open steps are aborted and open
@@ -343,9 +345,9 @@ export interface StepOptions {
    * count of its name, as in `"charge#=ann"`. It has at most 1 024 characters, and a run may use it
    * only once under a name.
    *
-   * `retry` gives a failed step with a key fresh attempts, even if the workflow has caught the error
-   * and gone on to other keys. It does not if a step with the same key or with none began after the
-   * failure, since that may be a clean-up.
+   * `retry` gives a failed step with a key fresh attempts, even if the workflow has caught the
+   * error and gone on to other keys. It does not if a step with the same key or with none began
+   * after the failure, since that may be a clean-up.
    *
    * @default none: the step is identified by its count
    */
@@ -364,7 +366,8 @@ export interface StepOptions {
    * `attempts` then counts only attempts that die with their process. The run keeps its slot during
    * pauses of up to a minute, so queued runs do not meet the outage.
    *
-   * The log repeats its warning only now and then, and counts the rest as `unsaid`.
+   * The warning about a failed attempt is logged only now and then. Its field `unsaid` counts the
+   * warnings that were left out.
    *
    * @default none: `attempts` bounds all failures
    */
@@ -377,8 +380,8 @@ export interface StepOptions {
    *   and toward the AI SDK's timeouts.
    * - The line is stored, and has no bound. A run whose step waits in it is `"running"`, but is
    *   unloaded.
-   * - If a step's turn comes while its run has no slot, the limit keeps room for it for one
-   *   `perMs`, within 2 to 60 s. A step that misses its turn is next in line, and its run keeps the
+   * - If the limit has room for a step whose run has no slot, it keeps that room for one `perMs`,
+   *   within 2 to 60 s. A step that comes too late for it is next in line, and its run keeps the
    *   slot for up to five minutes.
    */
   readonly rateLimit?: StepRateLimit;
@@ -440,20 +443,21 @@ export interface ForceOptions {
  */
 export interface RetryOptions extends ForceOptions {
   /**
-   * The id of a step, such as `"model#3"`, to run again with each one that began after it had ended.
-   * They get new `stepId`s. It may also be the id of a sleep, a wait or a child.
+   * The id of a step, such as `"model#3"`. That step runs again, and so does each one that began
+   * after it had ended. They get new `stepId`s. It may also be the id of a sleep, a wait or a
+   * child.
    *
-   * The run may be failed or done. If other finished steps would run again, the retry needs `force`.
-   * The waits among them take their events again, but approvals are asked for anew.
+   * The run may be failed or done. If other finished steps would run again, the retry needs
+   * `force`. The waits among them take their events again, but approvals are asked for anew.
    *
    * Without `force`, a retry from a failed step with a `key` keeps the steps that followed it if
-   * other items are among them, and a failed child with a `key` goes on at its own failed step. That
-   * needs version 0.6.0 on all hosts of the workflow. Once a retry has found that such a child is
-   * gone, `force` starts only that item anew.
+   * other items are among them, and a failed child with a `key` goes on at its own failed step.
+   * That needs version 0.6.0 on all hosts of the workflow. Once a retry has found that such a child
+   * is gone, `force` starts only that item anew.
    *
-   * A child refuses, since its parent has its outcome, so retry the parent from that child. The done
-   * run of a chat's answer refuses too. A stream of `chatTransport` ends with an error if a retry
-   * goes back before the model's latest call.
+   * A child refuses, since its parent has its outcome, so retry the parent from that child. The
+   * done run of a chat's answer refuses too. A stream of `chatTransport` ends with an error if a
+   * retry goes back before the model's latest call.
    *
    * @default the step whose failure has ended the run
    */
@@ -578,8 +582,8 @@ export interface RunStatus {
 }
 
 /**
- * @internal What a run's stream `follow` tells of its status. `steps` has only the newest ones. While
- * the run works and after its end, only `state` and `outputLength` are filled in.
+ * @internal The short status that a run's stream `follow` yields. `steps` has only the newest ones.
+ * While the run works and after its end, only `state` and `outputLength` are filled in.
  */
 export type RunProgress = Pick<
   RunStatus,
@@ -640,7 +644,8 @@ export interface StepStatus {
   /** The message of the entry's last error, unless the entry is done. */
   readonly error?: string;
   /**
-   * Present while the step waits for its turn, because it has died with its process more than once.
+   * Present while the step is delayed because it has died with its process more than once. Such
+   * steps run in small groups, to find the one that causes the crashes.
    */
   readonly isHeldBack?: true;
   /** The name of the rate limit for which the step waits. Such a step has no `dueAt`. */
@@ -692,9 +697,9 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
   /**
    * Starts the run. Resolves with `true` once it is stored, or `false` if it was started before.
    *
-   * If the run's node dies, the call is repeated on the next one, until its timeout or for a minute.
-   * It can still fail with `"node-lost"`, and the run may then have started. A run that is deleted
-   * during that time starts again.
+   * If the run's node dies, the call is repeated on the next one, until its timeout or for a
+   * minute. It can still fail with `"node-lost"`, and the run may then have started. A run that is
+   * deleted during that time starts again.
    */
   start(...args: Args): Promise<boolean>;
   /**
@@ -749,7 +754,8 @@ export interface WorkflowRun<Args extends unknown[] = unknown[], Result = unknow
    * The failed step is the one whose error ended the run, directly or as a `cause`. Otherwise it is
    * the last step that failed, if no step, sleep or wait was called afterwards. Without one, the
    * run is just replayed. Whatever the failure has aborted gets fresh attempts too, and so do the
-   * failed steps that have a `key`. If a child is gone because of its `keepMs`, the run fails again.
+   * failed steps that have a `key`. If a child is gone because of its `keepMs`, the run fails
+   * again.
    *
    * @param options With `force`, the run forgets the steps that began after the failure. It also
    * continues without the stored steps that its code leaves out, which keep their results. Work

@@ -1,9 +1,10 @@
 /**
  * Tracks the child runs of a workflow run, according to the parent's journal: the state that the
- * parent wants each child to have, and the state that the child has reported.
+ * parent wants each child to have, and the state that the child has reported. `History` updates the
+ * table, and `ChildRuns` sends the resulting commands to the children.
  *
- * A child stays here when a forced retry forgets its entry or `continueWith` drops it, since the
- * child still has to be cancelled.
+ * A child stays in the table when a retry or `continueWith` drops it from the parent's steps, since
+ * the child still has to be cancelled.
  *
  * @module
  */
@@ -16,15 +17,24 @@ import type { ChildState } from "../workflow_types.ts";
  */
 export type DesiredState = "run" | "forceRun" | "cancel" | "forceCancel";
 
-/** One child, as its parent sees it. The record `leftChild` stores these fields, so they are fixed. */
+/**
+ * One child, as its parent sees it. The record `leftChild` stores these fields, so they are fixed.
+ */
 export interface Child {
   readonly step: string;
   readonly workflow: string;
-  /** The index of the record that has asked for the child. The name is fixed by `ChildId`. */
+  /**
+   * The index of the parent's journal record that has asked for the child. The name is sent in
+   * `ChildId`, and so is fixed.
+   */
   readonly birth: number;
-  /** The index of the last retry that has asked for the child again; before that, `birth`. */
+  /**
+   * The index of the record of the parent's last retry that has asked for the child again, or
+   * `birth` if there was none. Each such retry begins a new round of the child, which has nothing
+   * to do with the rounds of `continueWith`.
+   */
   round: number;
-  /** The state that the parent desires. The name is fixed by `ChildCommand`. */
+  /** The state that the parent desires. The name is sent in `ChildCommand`, and so is fixed. */
   wish: DesiredState;
   /** Whether the parent had cancelled the child before this round. */
   wasCancelled: boolean;
@@ -32,8 +42,8 @@ export interface Child {
   phase: "unconfirmed" | "started" | "ended";
   /**
    * What the parent knows of the child's work: `"real"` if the child has run until it was done or
-   * failed, and `"void"` if it was refused at its start or has ended as cancelled. A later round
-   * keeps this until the child accepts that round.
+   * failed, and `"void"` if it was refused at its start or has ended as cancelled. After a retry of
+   * the parent, the value stays until the child reports that it has started again.
    */
   work?: "real" | "void" | undefined;
   /** The child's encoded arguments, until it is done. */
@@ -65,7 +75,7 @@ export class ChildTable {
     return this.#open.values();
   }
 
-  /** The children that have changed since the last call. */
+  /** Returns the children that have changed since the last call of this method. */
   takeChanged(): Child[] {
     const changed = [...this.#changed];
     this.#changed.clear();
@@ -90,7 +100,10 @@ export class ChildTable {
     this.#changed.add(added);
   }
 
-  /** Notes the state that a child has reported. A refusal is a failure without a start. */
+  /**
+   * Notes the state that a child has reported. A child that has refused its command is reported as
+   * failed, without a `"started"` before.
+   */
   takeState(step: string, state: ChildState): void {
     const { phase, birth, round } = this.#children.get(step) ?? {};
     if (state === "started") return this.update(step, { phase: state, work: undefined });

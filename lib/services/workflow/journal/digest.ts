@@ -1,7 +1,9 @@
 /**
- * The _digest_ of a workflow run's journal: a short summary, such as the number of steps and the
- * awaited events. A `status` without steps is answered from it, and so need not read the journal.
- * How a run has failed is not part of it, since the journal's last record says that.
+ * Summarizes the journal of a workflow run in a few fields, such as the number of steps and the
+ * awaited events. This summary is the _digest_. It lets `status({ lastSteps: 0 })` answer without
+ * reading the whole journal.
+ *
+ * The error of a failed run is not in the digest, since the journal's last record has it.
  *
  * @module
  */
@@ -18,12 +20,14 @@ const MAX_CHARACTERS = 2_048;
  */
 export interface Digest {
   /**
-   * The length of the journal for which the digest holds. A working run and a host of 0.4.0 add
-   * records without renewing the stored digest.
+   * The length of the journal for which the digest holds. A stored digest with another length is
+   * outdated: a run that is working, or is on a host of version 0.4.0, adds records without
+   * renewing it.
    */
   readonly length: number;
   readonly steps: number;
   readonly waitingFor?: readonly string[];
+  /** The names of the events that have arrived, and that no wait has consumed. */
   readonly untaken?: readonly string[];
   readonly cancelledAt?: number;
 }

@@ -2,7 +2,8 @@
  * Preserves the parts of an error that the codec drops when a workflow run stores or sends it: its
  * class name and its own small fields.
  *
- * The errors of SDKs have their details in such fields, such as `status` in an `APIError`.
+ * A workflow needs them to handle the errors of SDKs, which keep their details in such fields. One
+ * example is `status` in an `APIError`.
  *
  * @module
  */

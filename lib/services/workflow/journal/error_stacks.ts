@@ -17,8 +17,8 @@ const MAX_HEADING = 200;
 export type ErrorStacks = readonly string[];
 
 /**
- * Returns the stacks to store for an error; `undefined` if they have no useful frames, and the
- * runtime has lost none. Never throws.
+ * Returns the stacks to store for an error; `undefined` if they have no useful frames, unless the
+ * reason is that the runtime has lost the frames. Never throws.
  */
 export function stacksOf(error: Error): ErrorStacks | undefined {
   try {
@@ -47,7 +47,7 @@ export function maxBytesOf(stacks: ErrorStacks = []): number {
 
 /**
  * Whether an error's stack is only its name, as that of a Zod error is after a tail call on Bun.
- * The live page then explains how to make Bun record the frames.
+ * The dashboard then explains how to make Bun record the frames.
  */
 function hasLostFrames({ name, stack }: Error): boolean {
   return stack === name;

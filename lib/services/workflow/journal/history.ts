@@ -1,16 +1,13 @@
 /**
  * Computes the state of a workflow run from its journal, the stored list of all that has happened
- * to the run. `History` applies the records one by one, and keeps the run's steps, waits, events
- * and end. Replays, live runs and `status` all use it.
+ * to the run. `History` applies the records one by one, and keeps the run's steps, received events
+ * and end. Replays, live runs and `status` all use it, so they agree on what a journal means.
  *
- * Some terms that the rules for retries and crashes use:
+ * An _entry_ is a step, sleep, wait or child run. Several records add up to one entry: `attempt`,
+ * `backoff`, `attempt` and `done` make a step that has succeeded in its second attempt.
  *
- * - The _culprit_ is the step or child whose failure has ended the run.
- * - An _item_ is a step or child with the option `key`, such as one customer of a batch.
- * - A _draft_ is the partial result that a step saves after a failure or a cancel.
- * - A _suspect_ is a step that was running when its process died.
- * - A _round_ of a run lasts from its start or a `continueWith` to the next. A child begins a new
- *   round with each retry that asks for it again.
+ * No record is ever taken back. A retry of a failed run appends a `retry` record, and applying that
+ * record reopens the failed entries. `retry_rules.ts` explains which retries are safe.
  *
  * @module
  */
@@ -46,19 +43,26 @@ export interface Entry {
   firstFailedAt: number | undefined;
   /** How many attempts have died with their process, whether they count in `attempts` or not. */
   deaths: number;
-  /** The token of the step's last attempt. */
+  /** The number that identifies the step's last attempt on its node. */
   token: number | undefined;
-  /** How many suspects ran together at most in the last attempt, if that is known. */
+  /**
+   * Set if the step has died with its process before: the most steps under suspicion of such a
+   * crash that ran together in its last attempt, if known. See `execution/crash_isolation.ts`.
+   */
   group: number | undefined;
-  /** What the step saves, if it does nothing else. Such a step undoes no earlier work. */
+  /**
+   * Set if the step does nothing but save a result, or a draft (the partial result after a failure
+   * or a cancel). Such a step undoes no earlier work.
+   */
   saves: Saved | undefined;
-  /** Whether the step is a suspect that waits for its turn. */
+  /** Whether crash isolation delays the step's next attempt, since it has died with its process. */
   isHeldBack: boolean;
   /** Set while the step waits for a rate limit. */
   limited: LimitedWait | undefined;
   history: AttemptStatus[];
   /**
-   * When a sleep, timeout or backoff ends; `undefined` otherwise, and where `retry` has reset it.
+   * When the entry's sleep, timeout or backoff ends; `undefined` if it has none, or a retry has
+   * reset it.
    */
   dueAt: number | undefined;
   /** The length of the timeout of a wait or a child, for its error. */
@@ -71,13 +75,18 @@ export interface Entry {
   /** Whether a replay has gone on without the entry, since the code has changed. */
   isSkipped: boolean;
   /**
-   * Whether the entry began after the failure of an item that a retry has reopened. A replay may
-   * reach it only after that item has run again.
+   * Whether the entry began after the failure of a step or child with a `key`, which a retry has
+   * reopened since. A replay may reach the entry only after that step or child has run again.
    */
   isAhead: boolean;
   /**
-   * For a step, child or wait without a key that a repair has kept: the item after whose end it
-   * began. A repaired item that asks for it before that item means another call of the same name.
+   * Keeps a retry from mixing up the items of a batch. It is set on a step, child or wait without a
+   * `key` that a repair (see `History.repairs`) has kept, and is the id of the step or child with a
+   * key that had ended last when this entry began.
+   *
+   * Say that `"charge#=ann"` has failed, and `"mail#1"` follows `"charge#=bob"`. After the repair,
+   * Ann's mail would be the first one, and get Bob's stored result. The replay fails instead,
+   * because it asks for `"mail#1"` before `"charge#=bob"`.
    */
   follows: string | undefined;
   /** Whether a child has refused its last retry because it was deleted. */
@@ -96,9 +105,11 @@ export interface Entry {
 /** A step's wait in the queue of a rate limit. `since` is the wall time at which it began. */
 interface LimitedWait {
   readonly rateLimit: string;
+  /** The step's place in the queue. */
   readonly place: number;
   readonly since: number;
   readonly keepsSlot: boolean;
+  /** Whether the limit has notified the step that it has room for it. */
   readonly isCalled: boolean;
 }
 
@@ -109,7 +120,7 @@ export type PendingEvent = RecordOf<"event"> & { readonly index: number };
 
 /** The state of a run that results from the records that have been applied so far. */
 export class History {
-  /** The index of the first record. It is above 0 if the records of earlier rounds are deleted. */
+  /** The index of the first record. It is above 0 once `continueWith` has deleted earlier ones. */
   readonly firstIndex: number;
   /** The index that the next record gets. */
   length: number;
@@ -133,13 +144,19 @@ export class History {
   retry: "usual" | "forced" | undefined = undefined;
   /** The index of the record of the last retry; 0 if there was none. */
   retryIndex = 0;
-  /** The items that retries have repaired, each with the index of its retry's record. */
+  /**
+   * The repairs so far. A repair is a retry from a failed step or child with a `key` that keeps the
+   * work on the other keys. Each has the id of that step or child, and the index of its record.
+   */
   readonly repairs: { readonly step: string; readonly index: number }[] = [];
-  /** How often each step was forgotten. */
+  /**
+   * How often each step was dropped by a `forgotten` record, so that it runs anew. The count goes
+   * into its `stepId`, so that other services do not take the new call for a duplicate.
+   */
   readonly generations: Map<string, number> = new Map();
   /** The run's children; `undefined` until it has asked for one. */
   children: ChildTable | undefined = undefined;
-  /** The tokens that the steps and children of earlier rounds have used. */
+  /** The model tokens that the run had used before its last `continueWith`. */
   earlierTokens: Tokens | undefined = undefined;
 
   constructor(firstIndex = 0) {
@@ -163,7 +180,8 @@ export class History {
   }
 
   /**
-   * The steps that have saved a draft because of the failure or the cancel that has ended the run.
+   * The steps that have saved a draft (a partial result) because of the failure or the cancel that
+   * has ended the run. A retry drops them, so that they can save the next draft.
    */
   get lastDrafts(): string[] {
     const entries = [...this.entries.values()];
@@ -186,7 +204,7 @@ export class History {
     return !entries.values().some((entry) => entry.begunIndex > cancelled.index && mayUndo(entry));
   }
 
-  /** The number of the round, from 1. */
+  /** The number of the run's round, from 1. Each `continueWith` begins a new one. */
   get round(): number {
     return this.start?.round?.number ?? 1;
   }
@@ -403,7 +421,7 @@ export class History {
     const { birth, round } = this.children?.get(step) ?? {};
     if (birth !== undefined && birth < this.firstIndex) {
       this.earlierTokens = sumOfTokens([{ tokens }, { tokens: this.earlierTokens }]);
-    } else if (birth === round) this.retry = undefined; // something new has begun, as with an attempt
+    } else if (birth === round) this.retry = undefined; // new work has begun, as with an attempt
     this.children?.takeState(step, state);
   }
 
@@ -446,8 +464,9 @@ export class History {
   }
 
   /**
-   * Reopens the failed step, the steps that failed concurrently with it, the failed items of a
-   * batch, and the entries that the failure has aborted.
+   * Applies a `retry` record. It reopens the entry whose failure has ended the run (the `culprit`),
+   * the steps that failed concurrently with it, the failed steps and children with a `key`, and the
+   * entries that the failure has aborted.
    */
   #retry({ isForced, abortIndex = Infinity, rewound, repaired }: RecordOf<"retry">): void {
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
@@ -495,7 +514,10 @@ export class History {
     this.#resumeChildren(isForced ? "forceRun" : "run");
   }
 
-  /** Marks and returns the entries that began after the failure of an item that is repaired. */
+  /**
+   * For a repair: returns the entries that began after the repaired step or child had failed, and
+   * sets their `isAhead` and `follows`.
+   */
   #keepAfter(failedIndex: number): Set<Entry> {
     const kept = new Set(this.entries.values().filter((one) => one.begunIndex > failedIndex));
     const items = itemEndsAfter(failedIndex, this);
@@ -524,7 +546,7 @@ export class History {
     }
   }
 
-  /** Begins a new round for each child whose entry is open. */
+  /** Asks again for each child whose entry is open, so that a failed or cancelled child goes on. */
   #resumeChildren(wish: "run" | "forceRun"): void {
     for (const { step, kind, end } of this.entries.values()) {
       if (kind !== "child" || end !== undefined) continue;
@@ -534,7 +556,7 @@ export class History {
   }
 }
 
-/** Whether an entry does something, as opposed to waiting. */
+/** Whether an entry is a step or a child, which do work, as opposed to a sleep or a wait. */
 export function hasEffects({ kind }: Pick<Entry, "kind">): boolean {
   return kind === "step" || kind === "child";
 }

@@ -1,11 +1,13 @@
 /**
- * The journal of a workflow run that is in memory. A journal is the list of records, such as the
- * results of steps, from which a run is replayed. This class has the _history_, which is the state
- * that the records add up to, and buffers the records and the output that are not written yet.
+ * Holds the journal of a loaded workflow run: the list of records, such as the results of steps,
+ * from which the run is replayed. `Journal` applies each new record to the run's `History` (the
+ * state that the records add up to), and buffers the records and the output until `LoadedRun`
+ * writes them.
  *
- * A new record changes the history at once, so the workflow gets a result before it is durable.
- * Everything else waits for the write: the next step begins, and readers get new data, only
- * afterwards. The end of one step and the start of the next therefore share one commit.
+ * A new record changes the history at once, so the workflow gets a step's result before it is
+ * durable. That is safe because everything else waits for the write: the next step begins, and
+ * readers get new data, only afterwards. The end of one step and the start of the next therefore
+ * share one commit.
  *
  * @module
  */
@@ -25,7 +27,9 @@ import { firstRecordsOfRound } from "./rounds.ts";
 export class Journal {
   /** The history since the start, or since the last `continueWith`. `beginRound` replaces it. */
   history: History;
+  /** The records that are not written yet. */
   readonly records: JournalRecord[] = [];
+  /** The output events that are not written yet. */
   readonly output: StoredOutput[] = [];
   /** The length of the run's output, including what is not written yet. */
   outputLength: number;
@@ -34,7 +38,10 @@ export class Journal {
    * were added since the run was loaded, and no execution has received their results.
    */
   firstUnseen: number = Infinity;
-  /** Whether `admitFormat3` has admitted a feature since the run was loaded. */
+  /**
+   * Whether the run has used a feature of journal format 3 since it was loaded. The next write then
+   * raises its entity version; see `journal_format.ts`.
+   */
   hasNewFormat = false;
   readonly #clock: Clock;
 
@@ -81,7 +88,8 @@ export class Journal {
   }
 
   /**
-   * Restores the results that an execution has dropped from the history after it decoded them.
+   * Restores the results of steps, which an execution drops from the history once it has decoded
+   * them. Another replay needs them again.
    *
    * @param stored A history to which all written records have been applied.
    */

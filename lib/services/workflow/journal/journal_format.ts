@@ -1,13 +1,13 @@
 /**
- * Protects workflow runs in a cluster of mixed releases. Some features, such as `continueWith`,
- * need format 3 of a run's journal, which came with 0.5.0. A host of an earlier release would
- * misread such a journal.
+ * Keeps older releases of this package from misreading the journal of a workflow run, during a
+ * rolling upgrade or after a rollback.
  *
- * So these features are refused while the workflow has a host before 0.5.0. A run that has used one
- * gets entity version 3, which such a host refuses to load after a rollback.
+ * For example, `continueWith` needs journal format 3, which came with 0.5.0. It is refused while
+ * any node that hosts the workflow is older. A run that has used it is stored with entity version
+ * 3, which an older node refuses to load.
  *
- * Format 4 and entity version 4 came with 0.6.0, and do the same for the repair of an item; see
- * `retry_rules.ts`.
+ * Format 4 and entity version 4 came with 0.6.0. They protect in the same way a retry of a single
+ * failed item of a batch; see `retry_rules.ts`.
  *
  * @module
  */

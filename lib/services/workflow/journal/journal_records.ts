@@ -1,15 +1,16 @@
 /**
- * The stored records of a workflow run: its journal, from which it is replayed, and the output that
- * its steps emit. Both lists only grow, and every prefix of them is a valid run. Only a chat's run
- * replaces items: at its end, it shrinks its arguments and packs its output. And `continueWith`
- * begins a new _round_, which drops the journal records of the round before; see `rounds.ts`.
+ * Defines the stored records of a workflow run: its journal, from which it is replayed, and the
+ * output that its steps emit. These shapes are a stored format, so the spelling of all kinds and
+ * fields is fixed. `history.ts` gives the journal's records their meaning.
  *
- * These shapes are a stored format, so the spelling of all kinds and fields is fixed.
+ * Both lists only grow, and every prefix of them is a valid run. There are two exceptions. A chat's
+ * run shrinks its arguments and compresses its output when it ends. And `continueWith` begins a new
+ * _round_ of the run, which deletes the journal records of the round before.
  *
- * Version 0.2.0 ignores fields and records of steps that it does not know, and mistakes any unknown
- * record of a run for a retry. A run that 0.2.0 would misread is stored with entity version 2,
- * which 0.2.0 refuses to load. `journal_format.ts` does the same for format 3, which 0.5.0 has
- * introduced and 0.4.0 would misread, and for format 4 of 0.6.0.
+ * "In format 3" marks what release 0.5.0 has introduced. Format 2 came with 0.4.0, and format 4
+ * with 0.6.0. A run that an older release would misread is stored with a higher entity version,
+ * which that release refuses to load; see `journal_format.ts`. For example, 0.2.0 ignores fields
+ * and records of steps that it does not know, and mistakes any unknown record of a run for a retry.
  *
  * @module
  */
@@ -31,7 +32,10 @@ export interface StoredError {
   readonly stacks?: ErrorStacks;
 }
 
-/** A record of the journal. `at` is the wall time, and `step` is such as `"add#3"`. */
+/**
+ * A record of the journal. `at` is the wall time, and `step` is the id of an entry (a step, sleep,
+ * wait or child), such as `"add#3"`.
+ */
 export type JournalRecord =
   & { readonly at: number }
   & (
@@ -52,7 +56,7 @@ export type RunRecord =
     readonly traceparent: string | undefined;
     /** The option `version` of the host that has started the run, if it had one. */
     readonly version?: number;
-    /** In format 3, from the second round on. The record then has the time of the run's start. */
+    /** In format 3, from the second round on. `at` is still the time of the run's first start. */
     readonly round?: StoredRound;
     /** In format 3: the time for which the workflow's schedule has started the run. */
     readonly plannedAt?: number;
@@ -76,11 +80,14 @@ export type RunRecord =
     readonly value?: Uint8Array;
     readonly error?: StoredError;
     /**
-     * The step whose failure `retry` undoes, or whose result the workflow has rejected. The name is
-     * stored, and so is fixed.
+     * The step or child that has failed the run, and at which `retry` goes on. It may also be a
+     * finished step whose result the workflow has rejected.
      */
     readonly culprit?: string | undefined;
-    /** The index of the first abort that the workflow made as it threw. */
+    /**
+     * The journal index of the first entry that the workflow has aborted while it threw, as in a
+     * `finally`. A retry reopens such entries.
+     */
     readonly abortIndex?: number;
     /** Whether a forced cancel has ended the run. The children are then cancelled by force too. */
     readonly isForced?: true;
@@ -89,17 +96,21 @@ export type RunRecord =
   | {
     readonly kind: "retry";
     readonly isForced?: true;
-    /** In format 2: the `abortIndex` of the end, from which on the retry undoes aborts. */
+    /**
+     * In format 2: the `abortIndex` of the end record. The retry reopens the entries that were
+     * aborted from this index on.
+     */
     readonly abortIndex?: number;
     /**
-     * In format 3: the retry is from a step, which is forgotten with all that followed it. Of the
-     * other failures, it undoes only that of this `culprit`, with those beside it.
+     * In format 3: marks a `retry({ from })`. The `forgotten` records before it have dropped the
+     * chosen step and all that followed it. Of the remaining failures, the retry reopens only this
+     * `culprit` and the steps that failed concurrently with it.
      */
     readonly rewound?: { readonly culprit?: string };
     /**
-     * In format 4, with `rewound`: the failed step with a `key` that the retry repairs. The entries
-     * of other items that began after `abortIndex` are not forgotten, and stay as they have ended.
-     * A child that is not forgotten either goes on at its failed step.
+     * In format 4, with `rewound`: the failed step or child with a `key` that is retried alone. The
+     * entries with other keys that began after `abortIndex` stay as they have ended. If this is a
+     * child that no `forgotten` record has dropped, it goes on at its own failed step.
      */
     readonly repaired?: string;
   };
@@ -144,7 +155,10 @@ export type StepRecord =
     readonly nodeId: string;
     /** The attempt's number, which is unique on its node. Version 0.2.0 has not stored it. */
     readonly token?: number;
-    /** How many suspects run together at most, if the step is one. */
+    /**
+     * Set if the step has died with its process before: how many steps under suspicion of such a
+     * crash run together at most. See `execution/crash_isolation.ts`.
+     */
     readonly group?: number;
     /**
      * The kind of data that the step saves, if it does nothing else. Version 0.3.0 treats such a
@@ -167,29 +181,35 @@ export type StepRecord =
     readonly dueAt: number;
     /**
      * Whether the run keeps its `concurrency` slot meanwhile, because the step came too late for
-     * its last turn at the limit.
+     * the room that the limit had reserved for it.
      */
     readonly keepsSlot?: true;
   }
-  /** In format 3: the rate limit has notified the queued step that its turn has come. */
+  /** In format 3: the rate limit has notified the queued step that it has room for it. */
   | { readonly kind: "called" }
-  /** A _suspect_, a step that was running when its process died, waits for its turn. */
+  /** Crash isolation delays the next attempt of a step that has died with its process. */
   | { readonly kind: "held" }
-  /** Another suspect has joined the running attempt, which began alone. */
+  /**
+   * The running attempt began alone after a crash, and another step that had died with its process
+   * has begun beside it. So a further crash does not prove this step guilty.
+   */
   | { readonly kind: "joined" }
   /**
    * The running attempt has emitted output. A later attempt has to mark that output as obsolete.
    */
   | { readonly kind: "emitted" }
   | { readonly kind: "backoff"; readonly error: StoredError; readonly dueAt: number }
-  /** The attempt has died. With `isShared` it died beside other suspects, and does not count. */
+  /**
+   * The attempt has died with its process. With `isShared` it ran beside other steps under
+   * suspicion of the crash, and does not count toward `attempts`.
+   */
   | { readonly kind: "lost"; readonly isShared?: true }
   | { readonly kind: "interrupted" }
   /** A replay has gone on without the entry, since the code has changed. */
   | { readonly kind: "skipped" }
   /**
-   * A retry has dropped the step. Only in a run of version 2. In format 3, a wait with
-   * `returnsEvent` puts its event back into the inbox.
+   * A retry has dropped the entry, so that it runs anew. Only a run of entity version 2 or higher
+   * has this record. In format 3, a wait with `returnsEvent` puts its event back into the inbox.
    */
   | { readonly kind: "forgotten"; readonly returnsEvent?: true }
   /** The entry has succeeded. A wait has no `value`: it consumes the oldest event of its name. */
@@ -222,7 +242,8 @@ export type StoredOutput =
   };
 
 /**
- * In format 3: all events of the output up to its own index. Earlier indexes have no items.
+ * In format 3: the compressed output of a chat's run that has ended. It has the index of the last
+ * event and replaces all events, so the stored list has no items before it.
  */
 export interface PackedOutput {
   readonly kind: "packed";

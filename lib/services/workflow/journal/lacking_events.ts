@@ -1,13 +1,14 @@
 /**
- * Finds the names of the events that a workflow run still waits for. A wait does not count if its
- * event has already arrived in the run's inbox, and only has yet to be consumed.
+ * Finds the names of the events that a workflow run still waits for, which `status` shows as
+ * `waitingFor`. A wait does not count if its event has already arrived in the run's inbox, and only
+ * has yet to be consumed.
  *
  * @module
  */
 
 /**
- * Gives each wait the oldest event that no earlier wait gets, as an execution would. Returns the
- * names of the waits that get none.
+ * Returns the event names of the waits that the inbox cannot satisfy. As the running workflow
+ * would, it gives each wait the oldest matching event that no earlier wait gets.
  *
  * @param waits The names that each open wait accepts, the oldest wait first.
  * @param inbox The events by name, the oldest first.

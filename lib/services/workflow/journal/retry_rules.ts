@@ -1,16 +1,17 @@
 /**
- * The pure rules for retrying a failed workflow run: which steps get fresh attempts, and which ones
- * stand in the way of the retry.
+ * Decides what `retry` does with the recorded steps of a workflow run that has ended: which run
+ * again, and which make the retry unsafe. The functions are pure. They read the run's entries (its
+ * steps, sleeps, waits and child runs), and `run/run_retries.ts` and `History` act on the answers.
  *
- * A step that began after a failure may be its clean-up, such as a refund. The one exception is a
- * step with another `key` than the failed one, since that step works on another item of a batch.
+ * The danger is a _clean-up_: a step that began after the failure, and so may have undone earlier
+ * work. Say that `charge` succeeds, `ship` fails, and a `catch` runs `refund`. Going on at `ship`
+ * would send goods that are no longer paid for. So that retry is refused unless it is forced.
  *
- * An _entry_ is a step, sleep, wait or child run in the journal, and the _culprit_ is the one whose
- * failure has ended the run. A retry _forgets_ an entry by dropping it, so that it runs anew. A
- * step with `saves` only saves a result or a _draft_ (a partial result), and so undoes nothing.
+ * Steps with different values of the option `key` work on different items of a batch, and do not
+ * clean up after each other. If `charge` fails for the key `"ann"` and the loop goes on to `"bob"`,
+ * then Ann's step can run again while Bob's keeps its result.
  *
- * A _repair_ is a retry from a failed step with a `key` that keeps the later steps of the batch. A
- * repaired child goes on at its own failed step.
+ * To run a finished step again, a retry has to drop its result, which a `forgotten` record does.
  *
  * @module
  */
@@ -18,19 +19,28 @@
 import type { Entry, History } from "./history.ts";
 import { keyOf } from "./step_keys.ts";
 
-/** Whether a step or a child has begun its work. A cancel or an abort may end it before that. */
+/**
+ * Whether a step or a child has begun its work. A cancel or an abort may end its entry before that.
+ * A sleep or a wait does no work, so the answer for them is `false`.
+ */
 export function hasBegun({ kind, history, end }: Entry): boolean {
   return kind === "child" ? end?.kind !== "cancelled" : history.length > 0;
 }
 
-/** Whether an entry may have undone the work of earlier ones. */
+/**
+ * Whether an entry may have undone the work of earlier ones. A step with `saves` cannot have, since
+ * it only saves a result or a draft (the partial result after a failure or a cancel).
+ */
 export function mayUndo(entry: Entry): boolean {
   return entry.saves === undefined && hasBegun(entry);
 }
 
 /**
- * The steps and children that began after the failure that has ended a run, except those of other
- * items and of items that were repaired since. A forced retry forgets them.
+ * Returns the possible clean-ups of a failed run: the steps and children that began after the
+ * failure that has ended it. A forced retry drops them.
+ *
+ * If the failed step has a `key`, steps with another key do not count. Neither do the steps of a
+ * key that was retried alone since that failure; see {@link forgottenByRepair}.
  */
 export function cleanUpsOf({ entries, end, repairs }: History): Entry[] {
   const failed = entries.get(end?.culprit ?? "");
@@ -46,8 +56,9 @@ export function cleanUpsOf({ entries, end, repairs }: History): Entry[] {
 }
 
 /**
- * The failed steps and children that have a `key`, except those after which a step began that may
- * be their clean-up: one with the same key, or with none.
+ * Returns the failed steps and children with a `key` that a plain retry gives fresh attempts, even
+ * if the workflow has caught their errors. One is left out if a possible clean-up began after its
+ * failure: a step or child with the same key, or with none.
  */
 export function failedItems(entries: readonly Entry[]): Entry[] {
   const lastBegun = new Map(
@@ -61,8 +72,8 @@ export function failedItems(entries: readonly Entry[]): Entry[] {
 }
 
 /**
- * Of the entries that a retry forgets, returns the ids of those whose finished work would be done
- * again.
+ * Returns the ids of the finished work among the entries that a retry would drop. The user is told
+ * that this work would be done again.
  */
 export function repeatedOf(forgotten: readonly Entry[]): string[] {
   return forgotten.filter(hasFinishedWork).map(({ step }) => step);
@@ -78,8 +89,9 @@ function hasFinishedWork(entry: Entry): boolean {
 }
 
 /**
- * The entries that a retry from an entry forgets: that one, and those that began after its end. With
- * the wait for an approval goes the step that has asked for it, so that it asks again.
+ * Returns the entries that `retry({ from })` drops, so that they run anew: `from` itself, and those
+ * that began after it had ended. If one of them waits for the approval of a tool call, the step
+ * that has asked for the approval is dropped too, so that it asks again.
  */
 export function forgottenFrom(from: Entry, history: History): Entry[] {
   const endIndex = from.end?.index ?? Infinity;
@@ -87,7 +99,10 @@ export function forgottenFrom(from: Entry, history: History): Entry[] {
   return [...new Set(later.flatMap((one) => [askerOf(one, history) ?? one, one]))];
 }
 
-/** Whether an entry is a failed child with a `key`, which only a forced retry starts anew. */
+/**
+ * Whether an entry is a failed child with a `key`. A retry from such a child lets it go on at its
+ * own failed step, and only a forced retry starts it anew.
+ */
 export function isFailedChildItem({ kind, step, end }: Entry): boolean {
   return kind === "child" && end?.kind === "failed" && keyOf(step) !== undefined;
 }
@@ -98,12 +113,19 @@ export function isGoneItem(entry: Entry): boolean {
 }
 
 /**
- * The entries that a repair of a failed item forgets: those with its key, except a child that goes
- * on. Returns `undefined` if no other item has finished work since the failure, so that an ordinary
- * retry from the entry will do, or if the item itself has, since that may be its clean-up.
+ * Decides whether a retry from a failed step or child with a `key` is a repair, which runs only
+ * that item again and keeps the later work of the batch. If so, returns the entries to drop: `from`
+ * and the later ones with its key. A failed child is not dropped unless it was deleted, since it
+ * goes on at its own failed step.
  *
- * Steps without a key count as other items after a child whose failure has not ended the run. The
- * ordinary retry would need `force` for them, and so repeat the child's finished steps.
+ * Returns `undefined` if the ordinary rules of {@link forgottenFrom} apply instead:
+ *
+ * - No other item has finished work since the failure, so there is nothing to keep.
+ * - The item itself has finished work since the failure, which may be its clean-up.
+ *
+ * If `from` is a child whose error the workflow has caught, later steps without a key count as the
+ * work of other items too. An ordinary retry would need `force` to drop them, and `force` would
+ * also repeat the child's finished steps.
  */
 export function forgottenByRepair(from: Entry, history: History): Entry[] | undefined {
   const key = keyOf(from.step);
@@ -122,7 +144,10 @@ export function repeatedAfter(from: Entry, history: History): string[] {
   return repeatedOf(forgottenFrom(from, history).filter((one) => one !== from));
 }
 
-/** The ends of the steps and children with a `key` after an index of the journal, the last first. */
+/**
+ * Returns the steps and children with a `key` that have ended after the journal index `first`, each
+ * with the index of its end. The one that ended last comes first.
+ */
 export function itemEndsAfter(
   first: number,
   { entries }: History,
@@ -134,7 +159,10 @@ export function itemEndsAfter(
   );
 }
 
-/** If no entry has ended since the last retry, returns the first item that it has left failed. */
+/**
+ * Detects a retry that did nothing. If no entry has ended since the last retry, returns the first
+ * step or child with a `key` that is still failed.
+ */
 export function itemLeftByIdleRetry({ entries, retryIndex }: History): Entry | undefined {
   if (retryIndex === 0 || entries.values().some(({ end }) => end && end.index > retryIndex)) {
     return undefined;
@@ -146,7 +174,7 @@ export function itemLeftByIdleRetry({ entries, retryIndex }: History): Entry | u
 
 /**
  * If the entry waits for the approval of a tool call, returns the step that has asked for it.
- * `durable` puts that step's id into the name of the event.
+ * `durable` of `lib/ai` puts that step's id into the name of the event.
  */
 export function askerOf({ kind, step }: Entry, { start, entries }: History): Entry | undefined {
   if (kind !== "wait" || !step.startsWith(`approval:${start?.uid}`)) return undefined;

@@ -10,7 +10,7 @@
 /** The characters of a key that are percent-encoded in an id. */
 const ESCAPED = /[#%\p{Cc}]/gu;
 
-/** Returns the id of the step or child of a name and a key. */
+/** Returns the id of a step or child that has a key, such as `"charge#=ann"`. */
 export function keyedId(name: string, key: string): string {
   return `${name}#=${key.replace(ESCAPED, encodeURIComponent)}`;
 }
@@ -21,7 +21,10 @@ export function keyOf(step: string): string | undefined {
   return mark < 0 ? undefined : step.slice(mark + 1);
 }
 
-/** Percent-encodes all but visible ASCII in an id's key, since a `stepId` goes into headers. */
+/**
+ * Percent-encodes all but visible ASCII in an id's key. The id becomes part of the step's `stepId`,
+ * which users send as an idempotency key in HTTP headers.
+ */
 export function withAsciiKey(step: string): string {
   const key = keyOf(step);
   if (key === undefined) return step;

@@ -3,7 +3,7 @@
  * emitted items and errors.
  *
  * Each value is encoded by itself. So a value that cannot be stored fails where it arises, and a
- * replay gets the same copy as the first run.
+ * replay gets the same decoded copy as the workflow got the first time.
  *
  * @module
  */
@@ -99,7 +99,8 @@ export class Values {
 }
 
 /**
- * The largest value for a storage. With small items, as on NATS, the record gets less extra room.
+ * Returns the size of the largest value that fits into a storage's item, beside the other fields of
+ * its record. With small items, as on NATS, less room is reserved for those fields.
  */
 function maxValueBytes(maxItemBytes: number): number {
   const recordBytes = Math.min(RECORD_BYTES, Math.ceil(maxItemBytes / 32));

@@ -1,7 +1,8 @@
 /**
  * Bounds the memory of the workflow runs that a node has loaded and that only wait: for a time, an
  * event, a child, a slot under `concurrency`, or a deploy of code that fits their journal. Such a
- * run is in memory only to avoid a replay, so it can be unloaded when `idleRunBytes` is exceeded.
+ * run is in memory only to avoid a replay, so it can be unloaded when the node's
+ * `limits.idleRunBytes` is exceeded. Its stored timer or the next call loads it again.
  *
  * @module
  */
@@ -27,8 +28,8 @@ const RECORD_BYTES = 256;
  */
 const MIN_RUNS = 8;
 /**
- * How long a run that waits in a long queue for a slot stays loaded. A run that has begun goes
- * before new runs, so it may get the next slot.
+ * How long a run that waits in a long queue for a slot stays loaded. It is not unloaded at once,
+ * since runs that have begun go before new runs, so it may get the next slot.
  */
 const LONG_QUEUE_MS = 1_000;
 
@@ -80,8 +81,9 @@ export class IdleRuns {
   }
 
   /**
-   * Wakes an evicted run whose code has gone on. That run only seemed idle: it awaited a timer or
-   * I/O beside an open wait, so nothing that is stored would bring it back.
+   * Wakes an evicted run whose workflow function has gone on by itself. That run only seemed idle:
+   * besides an open wait, it awaited a timer or I/O outside of any step, so nothing that is stored
+   * would bring it back.
    *
    * The run then stays loaded as if there were no `idleRunBytes`.
    */

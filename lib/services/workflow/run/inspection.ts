@@ -1,10 +1,10 @@
 /**
- * Describes a workflow run in detail for the command line and the live page. They first read the
+ * Describes a workflow run in detail for the command line and the dashboard. Both first read the
  * run's _outline_, which has all steps but no arguments or results, and then the values that they
  * want to show.
  *
- * Both requests are sent as arguments of the run's method `status`, so that a host of 0.3.0 still
- * answers, with the fields that it supports.
+ * Both requests are sent as arguments of the run's method `status`, so that a node with version
+ * 0.3.0 still answers, with the fields that it supports.
  *
  * @module
  */
@@ -36,7 +36,7 @@ export type Sizes = Readonly<Record<"input" | "value", number>>;
 export interface Repetition {
   readonly count: number;
   readonly text: string;
-  /** Whether the retry is from a failed item of a batch, and keeps the steps that followed it. */
+  /** Whether the retry is from a failed step with a `key`, and keeps the steps that followed it. */
   readonly isRepair?: true;
 }
 
@@ -96,7 +96,11 @@ export function sizeOf(record: JournalRecord): number {
   return payloadOf(record)?.length ?? 0;
 }
 
-/** @param sizes The result of {@link sizeOf} for each record of the history. */
+/**
+ * Adds to a status the tokens, the sizes of values, and what a forced retry would repeat.
+ *
+ * @param sizes The result of {@link sizeOf} for each record of the history.
+ */
 export function outlineOf(status: RunStatus, history: History, sizes: readonly number[]): Outline {
   const { firstIndex, earlierTokens } = history;
   const sizesAt = (input = -1, value = -1) => ({
@@ -115,6 +119,7 @@ export function outlineOf(status: RunStatus, history: History, sizes: readonly n
   return { ...status, steps, forcedRetry, sizes: own, ...(earlierTokens && { earlierTokens }) };
 }
 
+/** Reads the values that a query has chosen from the stored journal. */
 export async function detailsOf(
   query: DetailQuery,
   history: History,

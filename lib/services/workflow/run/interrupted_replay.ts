@@ -1,12 +1,15 @@
 /**
- * Keeps an interrupted replay from counting as a crash.
+ * Keeps a replay of a workflow run from counting as a crash if it was only interrupted.
  *
- * The lease counts a replay as a crash until a write clears it. That write can fail, most often
- * because a replica has written the run first. If the lease then ran out, its next holder would
- * count a crash that never happened. So the node clears the count in a call of its own.
+ * A replay that kills its process cannot record that. So each replay is counted as a crash in the
+ * run's stored lease before it begins, and a later write clears the count. That write can fail,
+ * most often because a replica has written the run first. If the lease then ran out, its next
+ * holder would count a crash that never happened, and enough of those fail the run. So the
+ * surviving node clears the count with a separate call, `clearReplays`.
  *
- * That call neither replays the run nor renews the lease. A replica whose events interrupt every
- * replay must get the lease, and a run whose writes keep failing must not be replayed in a loop.
+ * That call neither replays the run nor renews the lease, for two reasons. A replica whose events
+ * interrupt every replay must be able to get the lease. And a run whose writes keep failing must
+ * not be replayed in a loop.
  *
  * @module
  */

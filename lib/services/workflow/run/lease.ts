@@ -1,10 +1,11 @@
 /**
- * The _lease_ of a workflow run: a heartbeat in the run's stored state, which a node renews while
- * it works on the run.
+ * Takes and renews the lease of a workflow run: a heartbeat in the run's stored state, which says
+ * that a node is working on the run.
  *
  * A lease has two uses. The run's stored timer is due when the lease ends, so the run continues if
- * its node dies. And a _replica_, a process that uses the same storage from outside of the holder's
- * cluster, leaves the run alone until the lease ends.
+ * its node dies. And a replica (a process that uses the same storage, but is not in the holder's
+ * cluster) leaves the run alone until the lease ends. Within a cluster, only one node owns the run
+ * at a time anyway.
  *
  * @module
  */
@@ -45,7 +46,7 @@ class NodeLeases {
   count = 0;
 }
 
-/** The lease of one run, as one instance sees it. */
+/** The lease of one run, as one instance of the run's entity sees it. */
 export class Lease {
   /** The lease that the next write stores. */
   stored: StoredLease | undefined;
@@ -81,7 +82,10 @@ export class Lease {
     this.#schedule(this.#extend(0));
   }
 
-  /** Sets how many replays count as dead, if this instance holds the lease. */
+  /**
+   * Sets how many replays count as crashes if the lease expires. Does nothing unless this instance
+   * holds the lease.
+   */
   setReplays(replays: number): void {
     if (this.#timer !== undefined && this.stored) this.stored = { ...this.stored, replays };
   }

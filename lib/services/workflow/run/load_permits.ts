@@ -1,10 +1,10 @@
 /**
- * Bounds how many runs of a workflow a node loads and replays at once. A call that has to load a
- * run first waits for a _permit_, as with a semaphore.
+ * Limits how many runs of a workflow a node loads and replays at once. It is a semaphore:
+ * `RunLoader` waits for a permit before it loads a run, and returns it when the replay is over.
  *
- * A call that resumes a run ends before the replay does. So without permits, timers and callers
- * would load runs faster than the storage and the limiter of `concurrency` can process them, and
- * the loaded runs would pile up in memory.
+ * Limiting the calls would not be enough, because a call that resumes a run ends before the replay
+ * does. Without permits, timers and callers would load runs faster than the storage and the
+ * concurrency limiter can process them, and the loaded runs would pile up in memory.
  *
  * @module
  */
@@ -22,7 +22,8 @@ import type { Clock, Timer } from "../../../base/platform/clock.ts";
  */
 export const PERMITS = { "usual": 128, "child-end": 512 } as const;
 /**
- * A permit ends after this long, so runs that wait as suspects or for a lost limiter block nobody.
+ * A permit expires after this long, so that a run blocks no others while crash isolation delays its
+ * replay, or the concurrency limiter does not answer.
  */
 const PERMIT_MS = 5_000;
 
@@ -41,7 +42,7 @@ export type ReturnPermit = () => void;
  */
 export class LoadPermits {
   readonly #clock: Clock;
-  readonly #lines = new Map<string, { held: Set<unknown>; waiting: Set<() => void> }>();
+  readonly #queues = new Map<string, { held: Set<unknown>; waiting: Set<() => void> }>();
 
   constructor({ clock }: ServiceHost) {
     this.#clock = clock;
@@ -50,26 +51,26 @@ export class LoadPermits {
   /**
    * Calls back when a run may be loaded, perhaps at once.
    *
-   * @returns A function that gives up the permit, or the place in line.
+   * @returns A function that gives up the permit, or the place in the queue.
    */
   request(workflow: string, reason: LoadReason, onPermit: () => void): ReturnPermit {
     const name = `${workflow} ${reason}`;
-    const line = this.#lines.get(name) ?? { held: new Set(), waiting: new Set() };
-    this.#lines.set(name, line);
+    const queue = this.#queues.get(name) ?? { held: new Set(), waiting: new Set() };
+    this.#queues.set(name, queue);
     let timer: Timer | undefined;
     const admit = () => {
-      line.waiting.delete(admit);
-      line.held.add(admit);
+      queue.waiting.delete(admit);
+      queue.held.add(admit);
       timer = outsideCalls(() => this.#clock.setTimer(giveBack, PERMIT_MS));
       onPermit();
     };
     const giveBack = () => {
       timer?.cancel();
-      line.waiting.delete(admit);
-      if (line.held.delete(admit)) line.waiting.values().next().value?.();
+      queue.waiting.delete(admit);
+      if (queue.held.delete(admit)) queue.waiting.values().next().value?.();
     };
-    if (line.held.size < PERMITS[reason]) admit();
-    else line.waiting.add(admit);
+    if (queue.held.size < PERMITS[reason]) admit();
+    else queue.waiting.add(admit);
     return giveBack;
   }
 }

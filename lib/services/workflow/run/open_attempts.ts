@@ -1,14 +1,16 @@
 /**
- * Tracks the running attempts of one workflow run, on whichever node they are. An attempt is one
- * call of a step's function. Only the attempts that are tracked here can add output and outcomes to
- * the run.
+ * Tracks the running attempts (calls of a step's function) of one workflow run, on whichever node
+ * they are. Only the attempts that are tracked here can add output and outcomes to the run's
+ * journal, so an attempt that was given up cannot overwrite the result of a later one.
  *
- * An attempt counts as lost only after its node has been silent for some time. How long depends on
- * the node: a member of the cluster is expected to report, while any other process proves that it
- * is alive by renewing the run's lease, the stored time until which it claims to work on the run.
+ * An attempt can outlive the instance of the run's entity that began it, as when the run moves to
+ * another node. It then sends its output and outcome to the new instance in a `Report`. Every
+ * attempt gets a `Receipt`, which says how much of its output is stored, or that the attempt is
+ * over.
  *
- * An attempt that an earlier instance of the run's entity began sends _reports_ with its output and
- * outcome. Every attempt gets _receipts_, which say how much of it is stored, or that it is over.
+ * An attempt counts as lost only after its node has been silent for some time. A member of the
+ * cluster is expected to report, and gets at least 30 seconds for that. Any other process proves
+ * that it is alive by renewing the run's lease, so its attempts are lost when that lease ends.
  *
  * @module
  */
@@ -28,8 +30,9 @@ import type { OwningRun } from "../owning_run.ts";
 import { isInCluster, SHORTEST_LEASE_MS } from "./lease.ts";
 
 /**
- * For how many renewals of the lease a member may stay silent about its attempt: at least 30
- * seconds. Renewals are counted, not time, because no report gets through while the storage hangs.
+ * For how many renewals of the lease a member of the cluster may stay silent about its attempt: at
+ * least 30 seconds. Renewals are counted, not time, because no report gets through while the
+ * storage hangs.
  */
 const SILENT_RENEWALS = 20;
 
@@ -106,7 +109,7 @@ export class OpenAttempts {
   /**
    * Adds an attempt on this node. Its function is called once the attempt is stored.
    *
-   * @param group The size of its group of suspects, if that is known.
+   * @param group If the step runs under crash isolation: how many steps run together, if known.
    * @param permit The permit of its rate limit, which the attempt ends.
    */
   begin(step: string, code: StepCode, group: number | undefined, permit?: RatePermit): Attempt {
@@ -187,7 +190,7 @@ export class OpenAttempts {
     for (const step of this.#open.keys()) this.abort(step, error);
   }
 
-  /** Ends the attempts that this instance began, so that they do not count. */
+  /** Interrupts the attempts that this instance began. They do not count toward `attempts`. */
   interruptLocal(reason: Error): void {
     for (const attempt of this.#locals) attempt.interrupt(reason);
   }
@@ -207,7 +210,7 @@ export class OpenAttempts {
   }
 
   /**
-   * Prepares the receipts of local attempts, in the turn that stores the journal.
+   * Prepares the receipts of local attempts, in the transaction that stores the journal.
    *
    * @returns A function that hands them out after the write; `undefined` if there are none.
    */

@@ -3,9 +3,9 @@
  * stored record of its steps), usually after a deploy. The replay is then tried again at growing
  * intervals.
  *
- * A pause is stored in the run's summary and not in the journal, so it leaves no trace in later
- * replays. It lasts through all tries, until a replay fits the journal or the run is ended from
- * outside.
+ * A pause is stored in the entity's `state` (a `RunSummary`) and not in the journal, so it leaves
+ * no trace in later replays. It lasts through all tries, until a replay fits the journal or the run
+ * is ended from outside.
  *
  * @module
  */
@@ -25,6 +25,7 @@ export class Pause {
   /** The pause that the next write stores; `undefined` if the run is not paused. */
   stored: StoredPause | undefined;
   readonly #env: RunEnvironment;
+  /** Whether the run has continued from a pause, and has not failed since. */
   #hasContinued: true | undefined;
 
   constructor(env: RunEnvironment, summary: RunSummary) {

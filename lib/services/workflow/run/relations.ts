@@ -1,11 +1,13 @@
 /**
  * Sends the messages of a loaded workflow run to the other entities that it deals with: its child
- * runs, its parent run, and the limiter that grants it a slot under `concurrency`.
+ * runs, its parent run, and the concurrency limiter, which grants it a slot to work.
  *
- * A run with any of these relations is stored with entity version 2, which 0.2.0 refuses.
+ * All three share one outbox. It sends each message only after the write that has caused it, and
+ * repeats the message until it is delivered. So no other entity acts on a change that a crash could
+ * still undo.
  *
- * The _outbox_ sends each message after the write that has caused it, and repeats it until it is
- * delivered. The _summary_ is the run's stored `state`.
+ * A run with any of these relations is stored with entity version 2, so that release 0.2.0, which
+ * knows none of them, refuses to load it.
  *
  * @module
  */
@@ -40,7 +42,8 @@ export class Relations {
   }
 
   /**
-   * Updates the summary in the entity's current turn, and sends new messages after its write.
+   * Updates the run's stored `state` in the current transaction, and sends new messages once that
+   * transaction is written.
    *
    * @returns When the stored timer has to wake the run, in case this instance dies before its
    * messages are delivered.

@@ -2,8 +2,8 @@
  * The changes that calls make to a workflow run whose journal is in memory: adding an event,
  * cancelling it, linking it anew to its parent, and granting it a slot under `concurrency`.
  *
- * These functions work in memory, and return how the run goes on. `RunController` loads the run before,
- * and continues and stores it afterwards.
+ * These functions work in memory, and return how the run goes on. `RunLoader.change` loads the run
+ * before it calls one of them, and continues and stores the run afterwards.
  *
  * @module
  */
@@ -85,7 +85,10 @@ export function cancelRun(run: LoadedRun, mode: ForceMode): Change {
   return RESUME;
 }
 
-/** Lets a child report to a new round of its parent. */
+/**
+ * Replaces a child's link to its parent, so that the child reports its end under the parent's
+ * latest command, as after a retry of the parent.
+ */
 export function followParent(run: LoadedRun, link: ParentLink): Change {
   run.relations?.parent?.follow(link);
   return RESUME;

@@ -1,9 +1,11 @@
 /**
  * Answers the calls that change a workflow run: `start`, `send`, `cancel` and `retry`, the stored
- * timer, and the messages from its parent, its children, its running steps and its limits.
+ * timer, and the messages from its parent, its children, its running steps, and its concurrency and
+ * rate limiters.
  *
- * Each run is an entity. This class only checks a call and passes it on: `RunLoader` holds the run
- * in memory, and `RunReader` answers the calls for its status and output.
+ * Each run is an entity, whose class (`run_class.ts`) forwards its calls to a `RunController`. The
+ * controller only checks a call and passes it on: `RunLoader` loads the run and holds it in memory,
+ * and `RunReader` answers the calls for its status and output.
  *
  * @module
  */
@@ -62,8 +64,9 @@ export class RunController implements BackgroundWork {
   readonly env: RunEnvironment;
   readonly fields: RunFields;
   /**
-   * The stored lease at the time when the entity woke. The key slot reads `isLeasedByReplica` during calls,
-   * and a read of the state there would count as a late change.
+   * The stored lease at the time when the entity woke. The key's activator reads
+   * `isLeasedByReplica` while calls are running, and a read of the entity's state from there would
+   * count as a change outside of a transaction.
    */
   readonly #leaseAtWake: StoredLease | undefined;
   readonly #loader: RunLoader;
@@ -90,6 +93,7 @@ export class RunController implements BackgroundWork {
     return replicaLease(this.env.services, this.#leaseAtWake) !== "none";
   }
 
+  /** Whether a replica holds the lease, and has time to renew it even if this node interrupts. */
   get mayFence(): boolean {
     return this.#replicaLease === "fresh";
   }
@@ -137,7 +141,8 @@ export class RunController implements BackgroundWork {
   }
 
   /**
-   * Answers, for each command that a child has received from this run, whether it is still valid.
+   * Tells children whether the commands that they have received from this run are still valid.
+   * Returns one answer for each command.
    */
   async confirmOrders(
     commands: readonly (ChildId & Pick<ChildCommand, "wish">)[],
@@ -159,8 +164,8 @@ export class RunController implements BackgroundWork {
   }
 
   /**
-   * Accepts the limiter's grant of a slot, and returns whether the ticket is the run's current
-   * ticket. If it is not, the limiter frees the slot.
+   * Accepts the concurrency limiter's grant of a slot. Returns whether the grant answers the run's
+   * current request for a slot (its ticket). If it does not, the limiter frees the slot.
    *
    * This call skips the entity's usual check that its state is current. Returning a refusal as a
    * promise makes the entity check that afterwards.
@@ -168,7 +173,8 @@ export class RunController implements BackgroundWork {
   grant(ticket: RunTicket): boolean | Promise<boolean> {
     const { slot } = this.fields.state;
     if (slot?.number !== ticket.number || slot.phase === "free") return Promise.resolve(false);
-    // A repeated grant must not interrupt another cluster. A later audit compares the `uid`.
+    // A repeated grant must not interrupt a replica that works on the run. The limiter repeats its
+    // grants from time to time, so a later one compares the `uid`.
     if (slot.phase === "held" && this.#replicaLease !== "none") return true;
     return this.#loader.changeNow("continue", (run) => {
       const hasTicket = run.journal.history.start?.uid === ticket.uid;
@@ -177,15 +183,15 @@ export class RunController implements BackgroundWork {
     });
   }
 
-  /** Wakes the steps that are queued at a rate limit, because their turn has come. */
+  /** Wakes the steps that are queued at a rate limit, because the limit has room for them. */
   callSteps(calls: readonly StepCall[]): Promise<CallAnswer[]> {
     if (!isOpen(this.fields.state)) return Promise.resolve(calls.map(() => "gone"));
     return this.#loader.change("continue", (run) => {
       const answer = calls.map((call) => takeCall(run, call, this.#replicaLease !== "none"));
       const next = answer.includes("coming") ? "resume" : undefined;
       if (!this.env.entity.isHeld) return { next, answer };
-      // During a hold, a step gives up its turn so that other workflows can use the rate limit. It
-      // asks again as soon as the hold is lifted.
+      // During an operator's hold, a step gives up its room so that other workflows can use the
+      // rate limit. It asks again as soon as the hold is lifted.
       return { next, answer: answer.map((one) => one === "coming" ? "gone" : one) };
     });
   }
@@ -218,7 +224,10 @@ export class RunController implements BackgroundWork {
     return this.#loader.change("retry", (run) => retryRunFrom(run, step, mode));
   }
 
-  /** Checks a condition and changes the run in one turn. Returns whether the condition was met. */
+  /**
+   * Checks a condition and changes the run in one transaction. Returns whether the condition was
+   * met.
+   */
   async changeIf({ verb, force, condition }: ConditionalChange): Promise<boolean> {
     checkArgument("verb", verb, oneOf("retry", "cancel", "delete"));
     if (!meetsCondition(this.fields.state, condition)) return false;
@@ -244,7 +253,10 @@ export class RunController implements BackgroundWork {
     return Promise.resolve();
   }
 
-  /** Clears the crashes in the lease of a node that is alive; see `interrupted_replay.ts`. */
+  /**
+   * Resets the count of crashed replays in a node's lease, because that node reports that it is
+   * alive; see `interrupted_replay.ts`.
+   */
   clearReplays(nodeId: string): void {
     const { state } = this.fields;
     if (this.#loader.current !== undefined) return; // a loaded run stores its own lease
@@ -264,6 +276,7 @@ export class RunController implements BackgroundWork {
     return Promise.resolve({ kind: "over", reason: reasonFor(this.env.label) });
   }
 
+  /** Counts an attempt of an earlier instance as alive while its node keeps this stream open. */
   async watchAttempt(id: AttemptId): Promise<void> {
     const { signal } = currentEnvelope() as Envelope; // a stream of the entity runs
     await this.#loader.current?.attempts.watch(id, signal);
@@ -273,6 +286,7 @@ export class RunController implements BackgroundWork {
     this.#loader.current?.onHoldLifted();
   }
 
+  /** Hands the run over, because it moves to another node or this node shuts down. */
   finish(): Promise<void> | undefined {
     this.#loader.beginMove();
     if (!this.#isLastHostWithAttempts) return this.#loader.current?.finish();
@@ -309,8 +323,8 @@ export class RunController implements BackgroundWork {
   }
 
   /**
-   * Like `RunLoader.change`, but postpones the call while another replica's lease is about to end,
-   * so that many calls cannot keep that replica from renewing it.
+   * Like `RunLoader.change`, but postpones the call while a replica's lease is about to end, so
+   * that many calls cannot keep that replica from renewing it.
    */
   #changeAfterRenewal(
     verb: string,

@@ -1,8 +1,8 @@
 /**
- * What is stored of a workflow run. Each run is an entity with three stored fields: a small summary
- * in `state`, the `journal` of its steps and events, and its output in `emitted`. This file has
- * their types, and functions that answer questions from the summary alone, such as whether the run
- * has ended.
+ * Defines what is stored of a workflow run. Each run is an entity with three stored fields: a small
+ * summary in `state`, the `journal` of its steps and events, and its output in `emitted`. This file
+ * has their types, and functions that answer questions from the summary alone, such as whether the
+ * run has ended.
  *
  * @module
  */
@@ -24,8 +24,8 @@ export const TIMER = "wake";
  * The `state` of the entity: the facts about a run that can be read without waking it. The names of
  * its fields are stored, and so are fixed.
  *
- * Fields are cleared and not deleted. After a `delete`, V8 compiles the check for changes again and
- * again, which costs 6 % of a short step.
+ * Fields are set to `undefined` and not deleted. After a `delete`, V8 compiles the entity's check
+ * for changed state again and again, which costs 6 % of a short step.
  */
 export interface RunSummary {
   state: RunState;
@@ -42,12 +42,18 @@ export interface RunSummary {
    * It may be out of date.
    */
   digest?: Digest | undefined;
-  /** The run that has started this one as its child. The fields from here on need version 2. */
+  /**
+   * The run that has started this one as its child. The fields from here on need entity version 2.
+   */
   parent?: RunAddress;
+  /** The parent's command that this child follows, and whether the parent has its outcome. */
   link?: ParentLink;
-  /** The run's latest ticket, if its workflow had limits when it started. */
+  /** The run's latest request for a slot, if its workflow had `concurrency` when it started. */
   slot?: StoredRunSlot;
-  /** Whether the run has messages for other entities. It is not deleted before they arrive. */
+  /**
+   * Whether the run has undelivered messages for its parent, its children or the concurrency
+   * limiter. The run is not deleted before they arrive.
+   */
   hasUnsent?: true | undefined;
   /**
    * Set after a `continueWith`: the number of the current round, and the index of its first record
@@ -58,7 +64,7 @@ export interface RunSummary {
 
 /**
  * The stored pause of a run whose code does not fit its journal. With `isForced`, the next replay
- * skips the entries that do not fit.
+ * skips the recorded steps and waits that do not fit.
  */
 export interface StoredPause extends RunPause {
   readonly isForced?: true;

@@ -1,11 +1,11 @@
 /**
- * The stored output of a workflow run that is in memory: the list of events that `output()`
- * streams, such as the items that its steps have emitted.
+ * Appends to and reads the stored output of a loaded workflow run: the list of events that
+ * `output()` streams, such as the items that its steps have emitted.
  *
  * A chat's streamed answer is stored as many small events, which take several times the size of its
- * text. So when a chat's run has ended for good, its output is _packed_: one compressed item at the
- * index of the last event replaces all events. The list keeps its length, and readers get the same
- * events at the same indexes as before.
+ * text. So when a chat's run has ended and cannot be retried, its output is _packed_: one
+ * compressed item at the index of the last event replaces all events. The list keeps its length,
+ * and readers get the same events at the same indexes as before.
  *
  * @module
  */
@@ -43,7 +43,7 @@ export class RunOutput {
     return this.#list.length;
   }
 
-  /** Adds an event. Call it in a turn of the entity, which stores the change. */
+  /** Adds an event. Call it in a transaction of the entity, which stores the change. */
   push(event: StoredOutput): void {
     this.#remember(this.#list.length, event);
     this.#list.push(event);
@@ -62,7 +62,7 @@ export class RunOutput {
 
   /**
    * Packs the output, if all its events are in memory and all hosts run 0.5.0 or later. Call it in
-   * a turn of the entity.
+   * a transaction of the entity.
    */
   pack(): void {
     const { entity } = this.#env;

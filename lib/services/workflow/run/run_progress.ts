@@ -14,11 +14,12 @@ import type { RunReader } from "./run_reader.ts";
 /** How many steps a progress lists at most. It lists the newest ones. */
 const NEWEST_STEPS = 256;
 
-type Step = IteratorResult<OutputEvent>;
+type OutputRead = IteratorResult<OutputEvent>;
 
 /**
  * Yields the stored output from an index on and the run's progress, and then each new event and
- * each change of the progress. The last event is the progress of a run that is not open.
+ * each change of the progress. The last event is a progress which says that the run has ended, or
+ * has not started.
  *
  * @param from With `Infinity` it yields no output.
  */
@@ -32,17 +33,17 @@ export async function* followRun(
    * The pending read of the output. It is kept when the progress changes, so that it gets new
    * events directly from the write that stores them.
    */
-  let next: Promise<Step> | undefined;
+  let next: Promise<OutputRead> | undefined;
   let count = from;
 
-  function take(step: Step): OutputEvent[] {
+  function take(read: OutputRead): OutputEvent[] {
     next = undefined;
-    if (step.done) {
+    if (read.done) {
       output = reader.output(count); // the output ended with the run, but a retry has reopened it
       return [];
     }
     count++;
-    return [step.value];
+    return [read.value];
   }
 
   try {
@@ -63,13 +64,13 @@ export async function* followRun(
         onChange();
       }, () => {}); // the read of the output fails too, and throws the error
       while (!isOutdated) {
-        const { promise, resolve, reject } = Promise.withResolvers<Step | undefined>();
+        const { promise, resolve, reject } = Promise.withResolvers<OutputRead | undefined>();
         onChange = () => resolve(undefined);
         next ??= output.next();
         next.then(resolve, reject);
-        const step = await promise;
-        if (step === undefined || hasChanged()) break;
-        yield* take(step);
+        const read = await promise;
+        if (read === undefined || hasChanged()) break;
+        yield* take(read);
       }
     }
   } finally {

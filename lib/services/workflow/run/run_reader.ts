@@ -1,6 +1,7 @@
 /**
  * Answers the calls `status`, `output` and `result` of a workflow run from what is stored. Reading
- * never loads the run for execution, and never replays the workflow's code.
+ * never replays the workflow's code, so it has no effect on the run. `RunLoader` also reads the
+ * journal through this class when it loads a run.
  *
  * @module
  */
@@ -33,8 +34,9 @@ import { obstacleToRetryFrom } from "./run_retries.ts";
 import { withValues } from "./status_values.ts";
 
 /**
- * How often `status` reads a run whose round ends during the read. The last read may lack steps and
- * values, so that a run of very short rounds still gets an answer.
+ * How often `status` reads a run if `continueWith` deletes the journal's records during each read.
+ * The last read may lack steps and values, so that a run that calls `continueWith` in quick
+ * succession still gets an answer.
  */
 const MAX_READS = 4;
 
@@ -142,7 +144,8 @@ export class RunReader {
       if (last?.kind !== "end") continue; // a retry has reopened the run meanwhile
       if (last.error === undefined) return { value: this.env.values.decode(last.value) };
       const { bytes, fields, stacks } = last.error;
-      // The frames are part of the error, so a link sends them only under `sendStacks`.
+      // The stack traces are put back into the error, and not sent beside it, so that they leave
+      // this node only under the option `sendStacks`.
       return { error: withStacks(this.env.values.decode(bytes), stacks), fields };
     }
   }
@@ -158,8 +161,8 @@ export class RunReader {
   }
 
   /**
-   * Applies the stored records that a history lacks, and stops if a new round deletes them. Several
-   * callers may do so at once.
+   * Applies the stored records that a history lacks, and stops if `continueWith` deletes them.
+   * Several callers may do so at once.
    */
   async catchUp(
     history: History,

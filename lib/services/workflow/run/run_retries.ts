@@ -1,14 +1,15 @@
 /**
  * Implements `retry` of a workflow run that has ended, with or without the option `from`. It checks
- * that the retry is safe, and adds the records that reopen the run to its journal. A `forgotten`
- * record drops a step, so that the step runs again.
+ * that the retry is safe by the rules in `journal/retry_rules.ts`, and appends the records that
+ * reopen the run: a `forgotten` record for each step that has to run anew, and then a `retry`
+ * record.
  *
- * Like those of `run_changes.ts`, these functions work in memory. `RunController` loads the run before,
- * and continues and stores it afterwards.
+ * A retry needs `force` if it could do harm. For example, `ship` has failed and a `catch` has run
+ * `refund`: going on at `ship` would send goods that are no longer paid for. A retry `from` an
+ * earlier step needs `force` if it would run other finished steps again.
  *
- * The `culprit` is the step whose failure has ended the run. A _clean-up_ is a step that began
- * after that failure, and so may have undone earlier work, as a refund does. A _draft_ is the
- * partial result that a step saves after a failure or a cancel.
+ * Like those of `run_changes.ts`, these functions work in memory. `RunLoader.change` loads the run
+ * before it calls one of them, and continues and stores the run afterwards.
  *
  * @module
  */
@@ -42,8 +43,9 @@ import { shrinksArguments } from "./stored_arguments.ts";
 export const RETRY_FROM = 'the option "from" of retry';
 
 /**
- * Reopens a failed run or a cancelled child. Throws if a step may have cleaned up after the failure,
- * unless the retry is forced. A step that only saves a draft or a result cleans nothing up.
+ * Reopens a failed run or a cancelled child. Unless the retry is forced, it throws if a step began
+ * after the failure, and so may have undone earlier work. A step that only saves a result or a
+ * draft (a partial result) undoes nothing.
  */
 export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { label, entity } = run.env;
@@ -93,8 +95,9 @@ export function obstacleToRetryFrom(
 }
 
 /**
- * Reopens a failed or done run at one of its entries. Throws if other finished steps would run
- * again, unless the retry is forced. The repair of a child that is gone needs `force` too.
+ * Reopens a failed or done run at one of its entries: a step, sleep, wait or child. Throws if other
+ * finished steps would run again, unless the retry is forced. A retry from a failed child with a
+ * `key` that has been deleted needs `force` too.
  */
 export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Change {
   const { journal, env: { label } } = run;
@@ -131,7 +134,12 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   return resumed(run);
 }
 
-/** Runs a failed item of a batch again. All other items stay as they have ended. */
+/**
+ * Retries one failed item of a batch, which is a step or child with a `key`. All other items stay
+ * as they have ended.
+ *
+ * @param ofItem The entries of that item that have to run anew.
+ */
 function repairItem(run: LoadedRun, from: Entry, ofItem: readonly Entry[]): Change {
   const { journal } = run;
   const { lastDrafts, length } = journal.history;
@@ -152,8 +160,9 @@ function admitRepair({ env: { entity, label } }: LoadedRun, { step }: Entry): vo
 }
 
 /**
- * The step that has failed the run, unless it failed before an entry began: that entry may be its
- * clean-up.
+ * Returns the step that has failed the run, so that a retry from another entry reopens it too.
+ * Returns `undefined` if that step had failed before `from` began, since `from` may then have
+ * undone its work.
  */
 function culpritBeside(from: Entry, { entries, end }: History): Entry | undefined {
   const failed = entries.get(end?.culprit ?? "");

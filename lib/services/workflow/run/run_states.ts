@@ -32,8 +32,7 @@
  * Steps begin only while the code is `running` and the instance is `active`. No instance becomes
  * `active` again: the run continues in a new `LoadedRun`.
  *
- * A replay's `guard` finds out whether the replay kills its process. A _suspect_ is a step or
- * replay that was running when its process died.
+ * "The key moves" means that another node takes the run's entity over.
  *
  * @module
  */
@@ -45,8 +44,10 @@ import type { ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
  * Whether the workflow's function runs here. It stays `running` while it awaits a sleep or an
  * event.
  *
- * `survivor` is the guard of a replay that the process has survived. That guard holds back other
- * suspects until the survival is stored or the instance stops, even if the code stops first.
+ * A replay's `guard` finds out whether the replay kills its process. Once the process has survived,
+ * that guard becomes the `survivor`. It goes on holding back the other steps and replays that are
+ * suspected of a crash, until the survival is stored or the instance stops, even if the code stops
+ * first.
  */
 export type CodeState =
   | { readonly kind: "not-running"; readonly survivor?: ReplayCrashGuard }

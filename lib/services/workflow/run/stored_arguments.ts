@@ -1,7 +1,9 @@
 /**
- * Lets a workflow run store less than its whole arguments, by the `ArgumentRules` of its workflow.
- * Only a chat's workflow has such rules: its runs store no attached files, and drop the chat's
- * history when they have ended for good.
+ * Keeps the stored arguments of a workflow run small, by the `ArgumentRules` of its workflow. Only
+ * a chat's workflow has such rules, since each of its runs gets the chat's history as an argument.
+ *
+ * Attached files are stored elsewhere, and are added to the arguments before the workflow is
+ * called. The history is dropped when the run has ended and cannot be retried (`hasEndedForGood`).
  *
  * @module
  */

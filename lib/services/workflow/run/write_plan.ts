@@ -1,6 +1,7 @@
 /**
- * Decides what each write of a workflow run stores besides the new records of its journal.
- * `LoadedRun` carries the decisions out. All functions here are pure.
+ * Decides what each write of a workflow run stores besides the new records of its journal: its
+ * lease, its public state and its timer. `LoadedRun` carries the decisions out. All functions here
+ * are pure.
  *
  * A write is planned in two stages. {@link planLease} and {@link activityOf} say what happens to
  * the run's lease (its claim that a process is working on it) and to its slot under `concurrency`.
@@ -113,8 +114,8 @@ function openState(run: RunFacts, { isPaused, isQueued }: WriteFacts): RunState 
 }
 
 /**
- * When an open run has to be woken: when a sleep, timeout, backoff or try is due, or its lease
- * ends.
+ * When an open run has to be woken: when a sleep, a timeout, a backoff or the next replay of a
+ * paused run is due, or its lease ends.
  *
  * A run whose code was stopped without a lease is woken at once, so that its next owner replays it.
  * That time is `now + 1`, since the entity removes a timer that has the same time as the running
