@@ -1,10 +1,13 @@
 /**
- * An attempt: one call of the function of a workflow's step. It belongs to its node, so it goes on
- * when its run moves away, and outlives the instance of the run's entity that began it.
+ * Runs one _attempt_ of a workflow step, which is one call of the step's function, with its
+ * timeout, its emitted items and its outcome.
  *
- * An attempt buffers its emitted items and its outcome until the run confirms with a _receipt_ that
- * they are stored. It passes them to the entity instance that began it, or to a {@link Reporter}
- * once that instance has ended.
+ * An attempt belongs to its node, and not to its run. So it goes on when the run moves to another
+ * node, and outlives the instance of the run's entity that began it.
+ *
+ * The attempt buffers its items and its outcome until the run confirms with a receipt that they are
+ * stored. It passes them to the entity instance that began it, or to a {@link Reporter} once that
+ * instance has ended.
  *
  * @module
  */
@@ -39,9 +42,11 @@ export interface StepCode {
 export interface AttemptPlan extends Pick<StepContext, "stepId" | "attempt" | "isRepeat"> {
   readonly id: AttemptId;
   readonly code: StepCode;
+  /** The permit of the step's rate limit; `undefined` if the step has no rate limit. */
   readonly permit: RatePermit | undefined;
   /** The wall time of the step's first failure, if it had one. */
   readonly firstFailedAt: number | undefined;
+  /** The length of the run's output when the attempt begins. */
   readonly outputLength: number;
   /** The user who has started the run, as JSON. */
   readonly user: string | undefined;
@@ -60,6 +65,7 @@ export class Attempt {
   readonly env: RunEnvironment;
   readonly id: AttemptId;
   readonly envelope: BackgroundEnvelope;
+  /** Gets the items and the outcome. A `Reporter` puts itself here when it takes over. */
   listener: AttemptListener;
   readonly #plan: AttemptPlan;
   readonly #context: StepContext;
@@ -102,12 +108,16 @@ export class Attempt {
     return this.#items.length > 0 || this.#outcome !== undefined;
   }
 
+  /** Calls back once the run needs nothing more from this attempt, perhaps at once. */
   whenClosed(callback: () => void): void {
     if (this.#onClosed === undefined) callback();
     else this.#onClosed.push(callback);
   }
 
-  /** Makes a report of the oldest unstored items, with the outcome if no item is left. */
+  /**
+   * Makes a report for the run with the oldest unstored items, and with the outcome if no further
+   * items are left.
+   */
   report(): Report {
     const items = this.#items.nextBatch();
     const outcome = items.length === this.#items.length ? this.#outcome : undefined;
@@ -115,8 +125,8 @@ export class Attempt {
   }
 
   /**
-   * Handles a receipt. The first receipt starts the step's function, since it proves that the
-   * attempt is stored.
+   * Handles the run's answer about what it has stored. The first receipt starts the step's
+   * function, since it proves that the start of the attempt is stored.
    */
   onReceipt(receipt: Receipt): void {
     if (receipt.kind === "over") return this.#close(receipt.reason);
@@ -138,7 +148,9 @@ export class Attempt {
     this.#abort(reason);
   }
 
-  /** Ends the step with a mistake in its code, which no further attempt would fix. */
+  /**
+   * Fails the step for good, because of a mistake in its code that no further attempt would fix.
+   */
   refuse(error: unknown): void {
     if (this.#outcome !== undefined) return;
     this.env.entity.warn("a step has failed", { step: this.id.step, error });
@@ -222,6 +234,7 @@ export class Attempt {
     if (pauseMs !== undefined) permit.client.pause(pauseMs);
   }
 
+  /** Ends the attempt with an error, and decides whether and when the step is tried again. */
   #fail(error: unknown): void {
     if (this.#outcome !== undefined) return;
     const { services: { clock, random, draining }, entity, values } = this.env;
@@ -243,6 +256,7 @@ export class Attempt {
     this.#abort(error);
   }
 
+  /** Implements `step.emit`. Resolves when the buffer has room for another item. */
   #emit(value: unknown): Promise<void> {
     const { envelope, id: { step }, env: { values, entity } } = this;
     if (this.#outcome !== undefined) {

@@ -16,7 +16,7 @@ import type { Attempt } from "./attempt.ts";
 export class NodeAttempts {
   readonly #services: ServiceHost;
   readonly #all = new Set<Attempt>();
-  /** The attempts by the label of their run. No set is empty. */
+  /** The attempts by the label that identifies their run. No set is empty. */
   readonly #byRun = new Map<string, Set<Attempt>>();
   #lastToken: number;
 
@@ -34,6 +34,7 @@ export class NodeAttempts {
     return this.#all.size;
   }
 
+  /** Returns a number for a new attempt that is unique on this node. */
   nextToken(): number {
     this.#lastToken++;
     return this.#lastToken;
@@ -51,6 +52,7 @@ export class NodeAttempts {
     });
   }
 
+  /** Whether this node has an attempt of the run with this label. */
   hasRun(label: string): boolean {
     return this.#byRun.has(label);
   }

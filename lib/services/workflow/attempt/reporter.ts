@@ -1,11 +1,12 @@
 /**
- * Connects a running attempt of a workflow step with its run, after the instance of the run's
- * entity that began the attempt has ended.
+ * Delivers the emitted items and the outcome of a workflow step's running attempt to its run, after
+ * the instance of the run's entity that began the attempt has ended, as when the run has moved to
+ * another node.
  *
- * A reporter calls the run like any caller, so it finds the run after a move or an outage. Reports
- * carry the items and the outcome. Between reports, an open stream proves to the run that the
- * attempt is alive. When that stream ends, the reporter sends another report: the run may have
- * moved, or given the attempt up.
+ * A reporter calls the run like any other caller, so it finds the run after a move or an outage.
+ * Between two reports, it holds a stream open (`watchAttempt`), which proves to the run that the
+ * attempt is alive. When that stream ends, the reporter sends another report, since the run may
+ * have moved again or given the attempt up.
  *
  * @module
  */
@@ -41,7 +42,8 @@ export class Reporter implements AttemptListener {
   /** Takes over as the listener of an attempt. */
   static start(attempt: Attempt): void {
     const reporter = new Reporter(attempt);
-    // The sender has the user of the run, but does not end when the attempt is aborted.
+    // The reports are sent in a call context of their own. It has the user of the run, but does not
+    // end when the attempt is aborted.
     const sender = new Envelope(undefined, undefined);
     sender.chain = attempt.envelope.chain;
     attempt.listener = reporter;
@@ -91,6 +93,7 @@ export class Reporter implements AttemptListener {
     if (isTooLarge && this.#attempt.hasNews) this.#attempt.refuseReport(error);
   }
 
+  /** Resolves when there is a reason for another report, or the attempt is closed. */
   async #untilNews(): Promise<void> {
     if (this.#attempt.isClosed) return;
     if (!this.#isWatching) void this.#watch();
@@ -100,6 +103,7 @@ export class Reporter implements AttemptListener {
     });
   }
 
+  /** Holds a stream to the run open, and triggers another report when the stream ends. */
   async #watch(): Promise<void> {
     const { id, env: { services: { clock } } } = this.#attempt;
     const beganAt = clock.now();

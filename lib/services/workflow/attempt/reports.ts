@@ -1,8 +1,8 @@
 /**
- * The messages between a running attempt of a workflow step and its run: the attempt sends
- * _reports_ with its output and outcome, and the run answers with _receipts_ for what it has
+ * The messages between a running attempt of a workflow step and its run. The attempt sends a
+ * `Report` with its output and outcome, and the run answers with a `Receipt` for what it has
  * stored. Reports are needed once the attempt has outlived the entity instance that began it, as
- * after a move.
+ * when the run has moved to another node.
  *
  * These shapes travel between nodes, so their fields are fixed. A report may arrive twice or late.
  *
@@ -35,6 +35,7 @@ export interface Progress {
 /** The items and the outcome that an attempt has produced since its last receipt. */
 export interface Report {
   readonly id: AttemptId;
+  /** How much was stored at the attempt's last receipt. `items` continues from there. */
   readonly since: Progress;
   readonly items: readonly Uint8Array[];
   /** The attempt's outcome. It is set only if no further items follow those in `items`. */

@@ -14,7 +14,7 @@ const MAX_BYTES = 1_048_576;
 /** The size at which a report to the run is full. Its last item may exceed it. */
 const BATCH_BYTES = 262_144;
 
-/** Buffers the items of an attempt until a receipt says that they are stored. */
+/** Buffers the items of an attempt until the run confirms with a receipt that they are stored. */
 export class UnstoredItems {
   /** How much of the output is stored, according to the latest receipt. */
   stored: Progress;

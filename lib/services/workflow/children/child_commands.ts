@@ -2,14 +2,13 @@
  * The messages between a workflow run and a child run that it has started, and the rule for how the
  * child handles a command of its parent.
  *
- * A command says what the parent wants, not what has changed, so it may be repeated. Before a
- * command starts or restarts a run, that run asks the parent whether the command is still valid. So
- * no late command starts a child twice, even if the first run of the child was deleted meanwhile.
+ * A command says what state the parent wants the child in, not what has changed, so it may be
+ * repeated. Before a command starts or restarts a run, that run asks the parent whether the command
+ * is still valid. For example, a child has finished and was deleted, and then a late copy of its
+ * start command arrives. The parent does not confirm that command, so the child does not run twice.
  *
- * Commands, answers and ends travel between nodes, and links are stored, so their fields are fixed.
- *
- * A child's `birth` is the index of the record in the parent's journal that has asked for it. Its
- * `round` is the same at first, and then the index of each retry that asks for the child again.
+ * Commands, answers and reports travel between nodes, and a child stores its `ParentLink`, so the
+ * fields of all these types are fixed.
  *
  * @module
  */
@@ -20,18 +19,24 @@ import type { StoredError } from "../journal/journal_records.ts";
 import type { Tokens } from "../journal/tokens.ts";
 import type { RunAddress, RunState } from "../workflow_types.ts";
 
-/** How long a new parent waits for the clean-up of an earlier parent's cancelled child. */
+/**
+ * How long a parent waits for its child's id to become free, while a cancelled child of an earlier
+ * parent with the same id is still cleaning up.
+ */
 const CLEAN_UP_MS = 10_000;
 
 /**
- * Identifies one round of one child. A retry of the parent begins a new round; see `Child`. The
- * names of the fields are fixed.
+ * Identifies one request of a parent for one child. A retry of the parent asks for the child again,
+ * in a new `round`. The names of the fields are fixed.
  */
 export interface ChildId {
   /** The `uid` in the start record of the parent. */
   readonly uid: string;
+  /** The id of the `run.child` call in the parent's journal, such as `"ship#1"`. */
   readonly step: string;
+  /** The index of the record in the parent's journal that has first asked for the child. */
   readonly birth: number;
+  /** The index of the parent's last retry that has asked for the child again; at first `birth`. */
   readonly round: number;
 }
 
@@ -45,8 +50,9 @@ export interface ChildCommand extends ChildId {
    */
   readonly wasCancelled?: boolean;
   /**
-   * After a retry, if the child may have finished steps: when the parent first asked for it, and
-   * whether the child has reported such work. Versions up to 0.5.0 neither send nor read it.
+   * Set after a retry of the parent, if the child may already have finished steps. `askedAt` is
+   * when the parent first asked for the child, and `isCertain` whether the child has reported such
+   * work. Versions up to 0.5.0 neither send nor read this field.
    */
   readonly earlier?: { readonly askedAt: number; readonly isCertain: boolean } | undefined;
   /** The child's arguments; left out once the child is known to have started. */
@@ -56,8 +62,9 @@ export interface ChildCommand extends ChildId {
 }
 
 /**
- * The answer to a command. After `"later"` the parent sends it again. After `"replaceable"` it does
- * so without `earlier`, since the stored run cannot go on, and the child has to start anew.
+ * A child's answer to a command. After `"later"`, the parent sends the command again. After
+ * `"replaceable"`, the parent sends it again without `earlier`, since the stored run cannot go on,
+ * and the child has to start anew.
  */
 export type CommandAnswer = "accepted" | "later" | "replaceable" | {
   readonly refusal: StoredError;
@@ -82,6 +89,7 @@ export interface ParentLink extends ChildId {
 /** The state of the run that is stored under the child's id. It may be an unrelated run. */
 export interface ExistingRun {
   readonly state: RunState;
+  /** The run's link to its parent; `undefined` if the run is nobody's child. */
   readonly link: ParentLink | undefined;
   readonly hasEnded: boolean;
   /** Whether the run has messages to deliver, which a delete would lose. */
@@ -121,10 +129,14 @@ export function decideCommand(
 }
 
 /**
- * Whether a command for a child that is not stored would repeat the child's finished steps without
- * `force`. A failed parent takes no reports, so it may not know how an expired child had ended.
+ * Whether a command would start a deleted child anew, and so repeat its finished steps, although
+ * the parent's retry was not forced.
  *
- * A cancel counts too. It would store a blank child, which the next retry would start anew.
+ * A failed parent accepts no reports, so it may not know that its child has ended and expired. That
+ * is assumed once `keepMs` has passed since the parent first asked for the child.
+ *
+ * A command to cancel counts too. It would store a blank child, which the next retry would start
+ * anew.
  */
 export function repeatsDeletedChild(
   { wish, earlier }: Pick<ChildCommand, "wish" | "earlier">,
@@ -134,7 +146,10 @@ export function repeatsDeletedChild(
   return earlier.isCertain || earlier.askedAt + keepMs <= now;
 }
 
-/** The id of a child: that of its parent, as an array, and the name of its entry. */
+/**
+ * The id of a child run: the parent's id as an array, followed by the id of the `run.child` call,
+ * such as `["order-7", "ship#1"]`.
+ */
 export function childKey(parent: EntityKey, step: string): string[] {
   return typeof parent === "string" ? [parent, step] : [...parent, step];
 }

@@ -1,11 +1,12 @@
 /**
  * The parent's side of `run.child`, with which a workflow run starts another run. It sends the
  * children their commands, such as to start or to cancel, through an outbox that repeats them until
- * they arrive. It also records the outcomes that the children report in the parent's journal.
+ * they arrive. It also records in the parent's journal the outcomes that the children report.
  *
- * For each child, the journal has the parent's `wish`, the state that it wants the child in, and
- * the `phase` that the child has reported. `birth` is the index of the record that has asked for
- * the child, and `round` that of the last retry that has asked for it again, or else `birth`.
+ * The commands are derived from the journal, which has for each child the state that the parent
+ * wants it in (`wish`) and the state that the child has reported (`phase`). A child gets a command
+ * while it has not confirmed its start, or is to be cancelled and has not ended. So a parent that
+ * is loaded again after a crash sends exactly the commands that may still be missing.
  *
  * @module
  */
@@ -27,8 +28,8 @@ import {
 } from "./child_commands.ts";
 
 /**
- * While its children report, a parent stays in memory for one `idleMs` per this many entries of its
- * journal.
+ * While its children report, a parent stays in memory for one `idleMs` per this many steps, sleeps,
+ * waits and children in its journal.
  */
 const ENTRIES_PER_IDLE_TIME = 10;
 
@@ -38,7 +39,9 @@ export class ChildRuns {
   readonly #outbox: Outbox;
   /** The commands whose child has answered `"replaceable"`. */
   readonly #replacing = new WeakSet<ChildCommand>();
+  /** Whether a child has reported its end since the run was loaded. */
   #hasReports = false;
+  /** Whether a command to continue a cancelled child has been put into the outbox. */
   #hasRevived = false;
 
   constructor(run: OwningRun, outbox: Outbox) {
@@ -150,6 +153,8 @@ export class ChildRuns {
     const parent = { workflow, id: entity.key };
     const startArgs = phase === "unconfirmed" ? args : undefined;
     const askedAt = journal.history.entries.get(step)?.startedAt ?? 0;
+    // `round` differs from `birth` once a retry has asked for the child again. `work` is `"void"`
+    // if the child was refused at its start or has ended as cancelled.
     const mayHaveWork = round !== birth && work !== "void";
     return {
       parent,
@@ -172,7 +177,10 @@ export class ChildRuns {
     }
   }
 
-  /** A refused retry is logged, since a loop over items catches the errors of its children. */
+  /**
+   * Records a child that has refused its command as failed. The refusal of a retry is also logged,
+   * since a workflow that loops over a batch catches the errors of its children, and would hide it.
+   */
   #takeRefusal(command: ChildCommand, { refusal, isGone }: Exclude<CommandAnswer, string>): void {
     const { step, birth, round, wish } = command;
     if (round !== birth && !isCancel(wish)) {
@@ -198,6 +206,10 @@ export class ChildRuns {
     this.#run.onChildEnd(step);
   }
 
+  /**
+   * Returns the child that a message is about; `undefined` if the child has ended, or the message
+   * is for another round (a retry begins a new one) or for an earlier parent with the same id.
+   */
   #openChild({ uid, step, round }: ChildId): Child | undefined {
     const { start, children } = this.#run.journal.history;
     const child = children?.get(step);

@@ -2,8 +2,9 @@
  * Reports the outcome of a child workflow run to the parent run that has started it. The report
  * goes through the child's outbox, which repeats it until it is delivered.
  *
- * The child's stored _link_ identifies the parent's request that it answers, and says whether the
- * parent has received the outcome.
+ * The child stores a `ParentLink`, which identifies the parent's request and says whether the
+ * parent has received the outcome. So a child that is loaded again after a crash knows whether it
+ * still has to report.
  *
  * @module
  */
@@ -17,6 +18,7 @@ import type { OwningRun } from "../owning_run.ts";
 import type { RunAddress } from "../workflow_types.ts";
 import { type ChildEnd, childIdOf, type ParentLink } from "./child_commands.ts";
 
+/** The report's topic in the outbox, which keeps only the latest message of each topic. */
 const TOPIC = "parent";
 
 /** Reports the end of one loaded run to its parent. */

@@ -1,9 +1,15 @@
 /**
- * Finds the step or other entry of the journal that has made a workflow throw, so that a retry of
- * the failed run knows where to continue.
+ * Finds the step, sleep, wait or child run (the "entry") that has made a workflow throw, so that a
+ * retry of the failed run knows where to continue. The run's last record stores it as the
+ * `culprit`.
  *
- * An _entry_ is a step, sleep, wait or child run, and the one that is blamed is the _culprit_. A
- * _draft_ is the partial result that a step saves after a failure or a cancel.
+ * The first of these that exists is blamed:
+ *
+ * 1. The entry whose error the workflow has thrown, perhaps as the `cause` of another error.
+ * 2. A step that has succeeded, but whose result explains the error, such as a model's answer that
+ *    does not fit its schema.
+ * 3. The step or child that failed last, if the workflow has asked for nothing since. This covers a
+ *    `catch` that throws a new error without a `cause`.
  *
  * @module
  */
@@ -15,11 +21,12 @@ import type { Ending } from "./run_end.ts";
 import { Step } from "./step.ts";
 
 /**
- * Tracks the errors and aborts of one execution. It ignores steps that only save a draft, so they
- * do not change where a retry continues.
+ * Tracks the errors and aborts of one call of a workflow's function. It ignores steps that only
+ * save a draft (a partial result after a failure or a cancel), so those steps do not change where a
+ * retry continues.
  */
 export class Blame {
-  /** The errors with which a signal has ended an entry. */
+  /** The reasons of the abort signals that have ended an entry. */
   readonly #abortReasons = new WeakSet<object>();
   /** Maps each error that the workflow has received to the id of the entry that ended with it. */
   readonly #origins = new WeakMap<object, string>();
@@ -32,6 +39,8 @@ export class Blame {
   #lastFailure: string | undefined = undefined;
   /**
    * The journal index at which a signal first aborted an entry since the workflow's last result.
+   * The workflow may have aborted such entries only because it is failing, as in a `finally`, so a
+   * retry can reopen them.
    */
   #abortIndex: number | undefined = undefined;
 
@@ -60,15 +69,20 @@ export class Blame {
   /** Notes an error that the workflow gets from the journal. */
   onStoredError(entry: Entry, error: unknown): void {
     if (entry.end?.kind === "aborted") this.addAbortReason(error);
-    // An abort that this execution has not made counts as a failure, which a retry can undo.
+    // An abort that is only known from the journal counts as a failure, which a retry can undo.
     if (entry.end?.kind !== "cancelled" && hasIdentity(error)) this.#origins.set(error, entry.step);
     if (entry.end?.kind === "failed" && hasEffects(entry)) this.#lastFailure = entry.step;
   }
 
+  /**
+   * Notes a step whose result may make the workflow throw. `fitOf` scores how well an error fits
+   * that result, with 0 for not at all.
+   */
   suspectResult(step: string, fitOf: (error: unknown) => number): void {
     this.#results.set(step, fitOf);
   }
 
+  /** Describes the end of a run whose workflow has thrown, including the entry to blame. */
   endingFor(error: unknown): Ending {
     const causes = causeChain(error);
     const origins = causes.map((one) => this.#origins.get(one));
@@ -76,6 +90,10 @@ export class Blame {
     return { outcome: { error }, culprit, abortIndex: this.#abortIndex };
   }
 
+  /**
+   * Returns the step whose result fits the error best, with a score of at least 1. Of equally good
+   * steps, the last one wins.
+   */
   #rejectedResult(causes: readonly unknown[]): string | undefined {
     let best: { step?: string; fit: number } = { fit: 1 };
     for (const [step, fitOf] of this.#results) {

@@ -1,10 +1,10 @@
 /**
- * Delivers a cancel without `force` to the running code of a workflow. An _entry_ is a step, sleep,
- * wait or child run that the workflow has asked for.
+ * Delivers a cancel without `force` to the running code of a workflow, and lets that code clean up
+ * before the run ends.
  *
- * 1. The pending entries are rejected, except for steps with `cancellable: false`. Once the cancel
- *    has rejected an entry, entries that are opened later are left alone, so the workflow can run
- *    steps to clean up.
+ * 1. The pending steps, sleeps, waits and child runs (the "entries") are rejected, except for steps
+ *    with `cancellable: false`. Once the cancel has rejected an entry, entries that are opened
+ *    later are left alone. So a `catch` or `finally` can run steps, such as a refund.
  * 2. `run.signal` aborts at a place that the journal fixes, so the place is the same in each
  *    replay.
  * 3. When the workflow returns or throws, the run still waits for its cancelled children, and for
@@ -72,10 +72,11 @@ export class Cancellation {
 
   /**
    * Makes the output of all cancelled steps readable to the workflow and notifies their watchers,
-   * before the first of these steps is settled.
+   * before the first of these steps is settled. This happens at most once in an execution.
    *
    * @param next The entry that would be settled now.
-   * @returns Whether the cancel was announced just now. The turn must then settle no entry.
+   * @returns Whether the cancel was announced just now. The execution's loop must then settle no
+   * entry in this iteration.
    */
   announce(next: PendingEntry | undefined): boolean {
     const { cancel, entries } = this.#run.journal.history;

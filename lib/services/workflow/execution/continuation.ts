@@ -1,10 +1,10 @@
 /**
- * Handles a workflow's calls of `run.continueWith`, which ends the current _round_ of the run, and
- * starts the workflow's function again with new arguments and a fresh journal.
+ * Handles a workflow's calls of `run.continueWith`, which starts the workflow's function again with
+ * new arguments and a fresh journal. Each such start begins a new _round_ of the run.
  *
- * The call returns a thenable, and the round ends when that is returned or awaited. So a `finally`
- * around `return run.continueWith()` runs as usual, with its steps. An exception would also reach
- * each `catch`, which would take it for a failure.
+ * The call returns a thenable, and the current round ends when the workflow returns or awaits that
+ * thenable. So a `finally` around `return run.continueWith()` runs as usual, with its steps. The
+ * call does not throw to end the round, since each `catch` would take the exception for a failure.
  *
  * @module
  */
@@ -18,6 +18,7 @@ import { WARNINGS } from "../warnings.ts";
 export class Continuation {
   readonly #run: ReplayableRun;
   readonly #endRound: (nextArgs: Uint8Array) => void;
+  /** Whether the workflow has neither returned nor awaited the result of its last call. */
   #isIgnored = false;
 
   /** @param endRound Gets the encoded arguments of the next round. */
@@ -26,7 +27,10 @@ export class Continuation {
     this.#endRound = endRound;
   }
 
-  /** Throws if the call is misplaced, or its arguments cannot be stored. */
+  /**
+   * Implements `run.continueWith`. Throws if it is called inside a step or in a chat's run, or if
+   * its arguments cannot be stored.
+   */
   readonly continueWith = (...args: unknown[]): never => {
     const { readArgs, env: { values, label, entity } } = this.#run;
     refuseInsideStep();
@@ -43,7 +47,10 @@ export class Continuation {
     return { then } as never; // it never resolves, so no code gets a value
   };
 
-  /** Throws if the workflow returns after a call whose result it has neither returned nor awaited. */
+  /**
+   * Is called when the workflow returns. Throws if the workflow has called `continueWith`, and has
+   * neither returned nor awaited the result.
+   */
   checkReturn(): void {
     if (!this.#isIgnored) return;
     throw new TypeError(

@@ -2,10 +2,13 @@
  * Finds the workflow step or replay that kills its process, without failing the other steps of the
  * node or running them one by one.
  *
- * Each step or replay that was running when its process died is a suspect. After one death, steps
+ * Each step or replay that was running when its process died is a _suspect_. After one death, steps
  * run again together and at once, since a crash is rarely their fault. After another death, the
- * suspects run in three rounds: the two halves of those with the most deaths, and then the rest. A
- * guilty step is thus in a smaller group each time, until it dies alone.
+ * suspects run in three rounds, one after another: the two halves of those with the most deaths,
+ * and then the rest. A guilty step is thus in a smaller group each time, until it dies alone.
+ *
+ * For example, eight steps that have died twice run as two groups of four. The four that die again
+ * run in pairs, and the pair that dies once more runs one by one.
  *
  * @module
  */
@@ -25,6 +28,7 @@ const GATHER_MS = 2_000;
 
 /** A step or a replay that has died with its process. */
 export interface Suspect {
+  /** How often the suspect has died with its process. */
   readonly deaths: number;
   /**
    * How many suspects may run together in this suspect's group, including itself. The number halves
@@ -43,12 +47,14 @@ export interface Suspect {
 /** The suspects of one node, of all its workflows. */
 export class CrashIsolation {
   readonly #clock: Clock;
+  /** The suspects that have arrived, and for which no round is planned yet. */
   readonly #gathered = new Set<Suspect>();
   #gathering: Timer | undefined = undefined;
   /** The rounds that wait, in their order. */
   readonly #rounds: Suspect[][] = [];
   /** The suspects in the waiting rounds that still want to run. */
   readonly #planned = new Set<Suspect>();
+  /** The running suspects, each with the timer after which it no longer delays later rounds. */
   readonly #running = new Map<Suspect, Timer>();
   /**
    * Whether the running suspects have all died only once, so that further suspects with one death
@@ -61,7 +67,7 @@ export class CrashIsolation {
   }
 
   /**
-   * Calls `begin` when it is the turn of a suspect, perhaps at once.
+   * Queues a suspect, and calls its `begin` when it may run, perhaps at once.
    *
    * @returns A function to call when the suspect's end is stored, or the suspect no longer needs to
    * run.
@@ -106,7 +112,8 @@ export class CrashIsolation {
     while (this.#running.size === 0 && this.#rounds.length > 0) {
       const round = this.#rounds.shift()?.filter((suspect) => this.#planned.delete(suspect)) ?? [];
       this.#isRoundOpen = false;
-      // The limit halves at each death, also if long steps keep a round from getting smaller.
+      // `group` is capped by the suspect's `limit`, so that the limit halves at each death even if
+      // long steps keep the rounds from getting smaller.
       for (const suspect of round) this.#begin(suspect, Math.min(round.length, suspect.limit));
     }
   }
@@ -123,7 +130,9 @@ export class CrashIsolation {
     this.#planned.delete(suspect);
     this.#gathered.delete(suspect);
     if (this.#gathered.size === 0) this.#gathering?.cancel();
-    inMicrotask(() => this.#beginRound()); // its run may be ending, and the next suspect with it
+    // The next round waits for a microtask: this suspect's run may be ending, and the next suspect
+    // may belong to that run too.
+    inMicrotask(() => this.#beginRound());
   }
 }
 

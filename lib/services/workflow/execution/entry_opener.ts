@@ -2,11 +2,12 @@
  * Handles a workflow's calls of `run.step`, `run.sleep`, `run.waitFor` and `run.child`.
  *
  * Each call gets an id, is compared with the run's journal, and becomes a pending _entry_, whose
- * promise the workflow awaits. Nothing here begins a step or settles an entry. `ExecutionLoop`, the loop
- * that drives the workflow's code, does that.
+ * promise the workflow awaits. Nothing here begins a step or settles a promise. `ExecutionLoop`
+ * does that later, in an order that each replay repeats.
  *
- * The `gate` decides whether replayed code fits the journal, and _holds_ new records back until
- * then. `blame` tracks which entry has made the workflow throw, and `mistakes` logs warnings.
+ * New records for the journal go through `gate.hold`, which defers them until the replayed code is
+ * known to fit the journal. So code that does not fit, as after a bad deploy, pauses the run before
+ * it has started a child or recorded a wait.
  *
  * @module
  */
@@ -34,11 +35,14 @@ import { neverSettled, StepPromise } from "./step_promise.ts";
 /** The parts of an execution that its opener uses. */
 export interface OpenerTarget {
   readonly entries: PendingEntries;
+  /** Gives each entry its id, and compares the entry with its record. */
   readonly replay: Replay;
+  /** Decides whether the code fits the journal, and defers new records until then. */
   readonly gate: ReplayGate;
+  /** Tracks which entry has made the workflow throw. */
   readonly blame: Blame;
-  readonly mistakes: UsageWarnings;
-  /** Whether no turn of the execution's loop is running or scheduled. */
+  readonly warnings: UsageWarnings;
+  /** Whether no iteration of the execution's loop is running or scheduled. */
   isIdle(): boolean;
   isStopped(): boolean;
   /** Reports that the workflow has asked for an entry after the execution has stopped. */
@@ -67,6 +71,10 @@ export class EntryOpener {
     return this.#hasNewChild;
   }
 
+  /**
+   * Opens an entry, and returns its promise. A call from inside a step's function fails that step,
+   * since a replay skips the code of steps.
+   */
   readonly ask: Ask = <T>(
     kind: Entry["kind"],
     name: string,
@@ -83,18 +91,18 @@ export class EntryOpener {
       this.#target.onLateCode();
       return neverSettled();
     }
-    const { entries, replay, blame, mistakes } = this.#target;
+    const { entries, replay, blame, warnings } = this.#target;
     try {
       const id = replay.nextId(checkName(kind, name), checkKey(kind, name, key));
       const { promise, resolve, reject } = StepPromise.pending();
-      const pending = { id, turn: entries.settledCount, promise, resolve, reject };
+      const pending = { id, iteration: entries.settledCount, promise, resolve, reject };
       const planned = plan(id);
       replay.count(name, id);
       blame.onAsked(planned);
       // If the loop is idle, no entry has resumed the workflow. So it has awaited something outside
       // of its steps, such as a timer or I/O.
       if (this.#target.isIdle()) this.#run.env.entity.warn(WARNINGS.awaitOutside, { step: id });
-      mistakes.checkAsk(name, id);
+      warnings.checkAsk(name, id);
       this.#open(kind, pending, planned);
       return promise as Promise<unknown> as Promise<T>; // the user has declared the type
     } catch (error) {
@@ -103,8 +111,11 @@ export class EntryOpener {
   };
 
   /**
-   * Returns whether all hosts know a feature. If not, it fails the run until a retry. Code that does
-   * not fit its journal pauses instead, since the retry would repeat a step that it has renamed.
+   * Returns whether all nodes that host the workflow are new enough for a feature. If not, the run
+   * fails, and can be retried after the upgrade.
+   *
+   * If the code also does not fit its journal, the run pauses instead, since the retry would repeat
+   * a step that the code has renamed.
    */
   admits(feature: string): boolean {
     try {
@@ -119,8 +130,8 @@ export class EntryOpener {
   /**
    * Makes an entry pending, and queues its recorded end or whatever will end it.
    *
-   * A wait or a child is recorded in the next turn, as a step is. So its record in an open run
-   * proves that the workflow has not thrown right after asking for it.
+   * A wait or a child is recorded only in the next iteration of the loop, as a step is. So if an
+   * open run has such a record, the workflow has not thrown right after asking for that entry.
    */
   #open(kind: Entry["kind"], pending: PendingEntry, planned: Plan): void {
     const { entries, replay, gate } = this.#target;
@@ -183,7 +194,7 @@ export class EntryOpener {
 
   /** Records a sleep or a wait unless the journal has it as open, and watches its time or event. */
   #openWait(kind: "sleep" | "wait", step: string, { dueAt, names }: CheckedWaitOptions): void {
-    const { entries, gate, mistakes } = this.#target;
+    const { entries, gate, warnings } = this.#target;
     const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
     const watch = () => this.#watch(step);
     const isRecorded = recorded !== undefined && !isSkipped;
@@ -192,7 +203,7 @@ export class EntryOpener {
     if (isRecorded) return gate.isHolding ? gate.hold(watch) : watch();
     if (kind === "wait" && recorded === undefined) {
       const earlier = (names ?? [nameOf(step)]).map((name) => entries.waits.oldest(name));
-      mistakes.checkWait(step, earlier.find(Boolean));
+      warnings.checkWait(step, earlier.find(Boolean));
     }
     gate.hold(() => {
       this.#run.journal.add({ kind, step, dueAt: recorded ?? dueAt, ...(names && { names }) });
@@ -205,6 +216,7 @@ export class EntryOpener {
     this.#target.entries.waits.add(this.#entry(step) as Entry); // a record has made the entry
   }
 
+  /** Ends an entry as aborted when the `signal` in its options aborts. */
   #rejectOnAbort(pending: PendingEntry, signal: AbortSignal): void {
     const { entries, gate } = this.#target;
     pending.onAbort = () => {

@@ -1,20 +1,20 @@
 /**
- * An execution: one call of a workflow's function, from the top. It replays the steps that the
- * run's journal has recorded, and then goes on with new ones.
+ * Calls a workflow's function once, from the top, on behalf of one run. Such a call is an
+ * _execution_. It first replays the results that the run's journal has recorded, and then goes on
+ * with new steps. A run gets another execution whenever its code has to start again, as after a
+ * crash or after the run has left memory.
+ *
+ * Each step, sleep, wait or child run that the workflow asks for (an "entry") takes this path:
  *
  * ```text
- * the workflow ─ run.step, … ─► EntryOpener ─► PendingEntries ─► ExecutionLoop ─ settles ─► the workflow
+ * run.step, … ─► EntryOpener ─► PendingEntries ─► ExecutionLoop ─► the workflow's promise settles
  * ```
  *
- * `Execution` connects these parts and calls the function. It alone stops the function, pauses the
- * run or ends it.
+ * `Execution` connects these parts and calls the function. The parts report back to it, since it
+ * alone stops the function, pauses the run or ends it.
  *
- * `ReplayGate` decides whether code that differs from its journal pauses the run, and `Replay` what
- * happens otherwise. `Cancellation` has the rules for cancels.
- *
- * An _entry_ is a step, sleep, wait or child run that the workflow has asked for. A _turn_ is one
- * pass of the execution's loop, which settles the promise of at most one entry. `run` is the run
- * that owns the execution.
+ * If the code differs from its journal, as after a deploy, `ReplayGate` decides whether the run
+ * pauses, and `Replay` decides what happens otherwise. `Cancellation` has the rules for cancels.
  *
  * @module
  */
@@ -45,11 +45,11 @@ import { ExecutionLoop } from "./execution_loop.ts";
 /** Runs a workflow's function once. After `stop`, none of the workflow's promises settles. */
 export class Execution {
   readonly #run: ReplayableRun;
-  /** The context of the workflow's own code. */
+  /** The call context in which the workflow's own code runs. It carries the run's user. */
   readonly #envelope: Envelope;
   readonly #blame = new Blame();
   readonly #entries: PendingEntries;
-  readonly #mistakes: UsageWarnings;
+  readonly #warnings: UsageWarnings;
   readonly #output: OwnOutput;
   readonly #replay: Replay;
   readonly #gate: ReplayGate;
@@ -60,12 +60,17 @@ export class Execution {
   #isStopped = false;
   #onLateCode: (() => void) | undefined = undefined;
 
-  /** Calls the workflow in a microtask. `guard` is `undefined` unless this is a replay. */
+  /**
+   * Calls the workflow's function in a microtask.
+   *
+   * @param run The run that owns this execution.
+   * @param guard Detects a replay that kills its process; `undefined` unless this is a replay.
+   */
   constructor(run: ReplayableRun, guard: ReplayCrashGuard | undefined) {
     this.#run = run;
     this.#envelope = run.env.entity.envelope(run.journal.history.start?.user);
     this.#entries = new PendingEntries(run, this.#blame, () => this.wake());
-    this.#mistakes = new UsageWarnings(run, this.#entries.byId);
+    this.#warnings = new UsageWarnings(run, this.#entries.byId);
     this.#output = new OwnOutput(run);
     this.#replay = new Replay(run);
     this.#gate = new ReplayGate(run, this.#replay);
@@ -93,17 +98,23 @@ export class Execution {
     return this.#entries.steps.hasPostponed;
   }
 
-  /** Whether the workflow awaits something that is not a step, a sleep or a wait. */
+  /**
+   * Whether the workflow awaits something that the run does not know of, such as a timer or I/O
+   * outside of any step.
+   */
   get awaitsOutside(): boolean {
     return this.#entries.byId.size === 0 && this.#loop.isIdle && !this.#cancellation.isHoldingEnd;
   }
 
-  /** Whether only sleeps, waits and children are open. */
+  /** Whether the workflow only waits for sleeps, events and child runs, and has no pending step. */
   get isWaiting(): boolean {
     return !this.isActive && !this.#entries.hasSteps;
   }
 
-  /** Whether a step is in a pause during which the run keeps its slot. */
+  /**
+   * Whether a step is in a pause between two attempts during which the run keeps its slot under the
+   * option `concurrency`.
+   */
   get keepsSlot(): boolean {
     return this.#entries.waits.keepsSlot;
   }
@@ -113,7 +124,7 @@ export class Execution {
     return this.#entries.waits.dueAt;
   }
 
-  /** Schedules a turn, unless one is scheduled already. */
+  /** Schedules an iteration of the execution's loop, unless one is scheduled already. */
   wake(): void {
     this.#loop.wake();
   }
@@ -143,7 +154,10 @@ export class Execution {
     this.wake();
   }
 
-  /** Advances a step again, because its rate limit has answered it, or its turn has come. */
+  /**
+   * Lets a waiting step try again to begin an attempt, because its rate limiter or `CrashIsolation`
+   * has answered it, or the rate limiter has room for it.
+   */
   wakeStep(id: string): void {
     const step = this.#entries.byId.get(id)?.step;
     if (step !== undefined) this.#entries.steps.wake(step);
@@ -165,7 +179,7 @@ export class Execution {
       replay: this.#replay,
       gate: this.#gate,
       blame: this.#blame,
-      mistakes: this.#mistakes,
+      warnings: this.#warnings,
       isIdle: () => this.#loop.isIdle,
       isStopped: () => this.#isStopped,
       onLateCode: () => this.#onLateCode?.(),
@@ -181,7 +195,7 @@ export class Execution {
       replay: this.#replay,
       gate: this.#gate,
       blame: this.#blame,
-      mistakes: this.#mistakes,
+      warnings: this.#warnings,
       cancellation: this.#cancellation,
       output: this.#output,
       hasNewChild: () => this.#opener.hasNewChild,
@@ -220,8 +234,8 @@ export class Execution {
     const mismatch = this.#gate.checkVersion();
     if (mismatch !== undefined) return this.#pause(mismatch);
     const reading = readArgs && this.#readArgs(readArgs);
-    // No turn may run before the function is called, so the arguments are awaited first. If the
-    // read has failed, the `try` below treats that as an error of the workflow.
+    // The loop must not start before the function is called, so the arguments are awaited first. If
+    // the read has failed, the `try` below treats that as an error of the workflow.
     if (reading !== undefined) await Promise.allSettled([reading]);
     if (this.#isStopped) return;
     this.#loop.start();
@@ -243,12 +257,16 @@ export class Execution {
     }
   }
 
-  /** Handles the function's return value, or else the arguments of `continueWith`. */
+  /**
+   * Ends the run with the value that the workflow has returned, or restarts it for `continueWith`.
+   *
+   * @param nextArgs The encoded arguments of `continueWith`; `undefined` after an ordinary return.
+   */
   #onResult(value: unknown, nextArgs: Uint8Array | undefined): void {
     const { journal, env: { entity } } = this.#run;
     if (!this.#passGate({ value })) return;
     if (this.#loop.isIdle) entity.warn(WARNINGS.awaitOutside);
-    this.#mistakes.checkReturn(this.#entries.steps.fresh);
+    this.#warnings.checkReturn(this.#entries.steps.fresh);
     const refusal = this.#replay.onReturn();
     if (refusal !== undefined) return this.#fail(refusal);
     const continues = nextArgs !== undefined && journal.history.cancel === undefined;
@@ -261,6 +279,7 @@ export class Execution {
     return values.decode(journal.history.start?.args) as unknown[]; // checked by `start`
   }
 
+  /** Adds to the stored arguments what is stored elsewhere, such as the files of a chat. */
   async #readArgs(read: NonNullable<ReplayableRun["readArgs"]>): Promise<unknown[]> {
     const stopped = new AbortController();
     this.#control.onStop(() => stopped.abort());
@@ -280,6 +299,7 @@ export class Execution {
     return true;
   }
 
+  /** Reads the items that some steps have emitted. Never resolves if the execution stops first. */
   #takeOutput(steps: readonly string[]): Promise<EmittedItem[]> {
     if (this.#isStopped) this.#onLateCode?.();
     return new Promise((resolve) => {
@@ -293,7 +313,8 @@ export class Execution {
   /** Pauses the run. The workflow is stopped, since a throw would run its `catch` and `finally`. */
   #pause(mismatch: Mismatch): void {
     this.stop();
-    // Code that also kills its process must not be tried for ever.
+    // The pause waits until the process has survived the replay. Otherwise code that does not fit
+    // and also kills its process would be tried for ever.
     this.#loop.afterSurvival(() => this.#run.pause(mismatch));
   }
 
@@ -309,6 +330,7 @@ export class Execution {
     this.#end({ outcome: { error } });
   }
 
+  /** Like `#fail`, but pauses the run instead if the code does not fit the journal. */
   #failUnlessMissed(error: unknown): void {
     if (this.#passGate({ error })) this.#fail(error);
   }

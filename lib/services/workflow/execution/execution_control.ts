@@ -1,11 +1,12 @@
 /**
- * Implements `RunControl` for one execution (one call of a workflow's function). These are the
- * internal operations on a run that only `lib/ai` uses, such as pausing the run or reading its
- * output.
+ * Implements `RunControl`, the internal operations on a workflow run that only `lib/ai` uses, such
+ * as pausing the run or reading its output. Each execution (one call of the workflow's function)
+ * has its own control. The members are documented in `run_control.ts`.
  *
- * An _entry_ is a step, sleep, wait or child run in the run's journal. A _loop_ is the AI SDK's
- * loop of model and tool calls. A timeout that ends one is recorded, so that a replay ends the loop
- * at the same place.
+ * Most members pass the call on to another part of the execution. The exception is the AI SDK's
+ * option `timeout`, which ends the SDK's loop of model and tool calls. The SDK's timer does not
+ * fire in a replay, so this file records the timeout in the journal, and a replay ends the SDK's
+ * loop at the same place.
  *
  * @module
  */
@@ -35,11 +36,12 @@ export interface ControlTarget extends Pick<RunControl, "refuseResult" | "fail" 
   wake(): void;
 }
 
-/** A timeout that has ended a loop of the SDK. */
+/** A timeout that has ended the AI SDK's loop of model and tool calls. */
 interface FiredTimeout {
+  /** The id under which the journal has the timeout. */
   readonly step: string;
   readonly reason: unknown;
-  /** The last entry that was settled before the loop ended. */
+  /** The last step, sleep, wait or child run that was settled before the SDK's loop ended. */
   lastOfLoop?: Entry | undefined;
 }
 
@@ -103,7 +105,10 @@ export class ExecutionControl implements RunControl {
     else this.#onStop.push(callback);
   }
 
-  /** A timeout is recorded as a sleep that was aborted at once. */
+  /**
+   * Lets the caller record or replay a timeout that follows the step that has just settled. The
+   * journal has such a timeout as a sleep that was aborted at once.
+   */
   timeoutAfterResult(): TimeoutPlace {
     const { ask, blame, gate, replay, wake } = this.#target;
     const name = `${gate.lastSettled?.step.replace("#", ":")}:timeout`;
@@ -129,17 +134,21 @@ export class ExecutionControl implements RunControl {
     return { record, onLoopEnd, recorded: { reason, fired: fire(reason) } };
   }
 
+  /** Runs the callbacks of `onStop`, because the execution has stopped. */
   onStopped(): void {
     this.#isStopped = true;
     for (const callback of this.#onStop.splice(0)) callback();
   }
 
   /**
-   * Forgets the timeouts that have failed the run, so that a retry continues their loops.
+   * Drops the timeouts that have failed the run from the journal, so that a retry continues the
+   * SDK's loops that they have ended.
    *
    * As with a step, a timeout has failed the run if its reason is among the error's causes, or if
    * its loop was the workflow's last work. A retry alone would leave such a timeout in place if a
-   * tool has run steps since, because it treats the timeout as handled.
+   * tool has run steps since, because the retry would treat the timeout as handled.
+   *
+   * @param culprit The id of the entry that is blamed for the error, if any.
    */
   onThrown(error: unknown, culprit: string | undefined): void {
     const { journal } = this.#run;

@@ -1,15 +1,15 @@
 /**
- * The loop that drives an execution (one call of a workflow's function). It settles the promises of
- * the workflow's _entries_, which are its steps, sleeps, waits and children, and begins new work.
+ * The loop that drives one call of a workflow's function (an execution). It settles the promises of
+ * the workflow's steps, sleeps, waits and child runs (its "entries"), and begins new work.
  *
- * An execution advances in turns, and the workflow's microtasks run out between them. A turn
- * settles one promise: that of the pending entry whose end was recorded first. Only if no entry is
- * ready does a turn do anything new. A first run and a replay thus go through the same turns, and
- * their promises settle in the same order.
+ * Each iteration settles at most one promise, and the workflow's microtasks run out before the next
+ * iteration. Of the pending entries whose end is in the journal, the loop picks the one whose end
+ * was recorded first. Only if there is none does it begin anything new. So promises settle in the
+ * same order in the first execution and in each replay. For example, if `b` has won
+ * `Promise.race([a, b])`, it wins in a replay too, although the journal has both results by then.
  *
- * An entry is _ready_ once the journal has its end. Before anything new, a replay has to pass its
- * _gate_, the check that the code fits the journal. Its _crash guard_ then waits to see that the
- * replay has not killed the process.
+ * Before a replay begins anything new, `ReplayGate` checks that the code fits the journal, and
+ * `ReplayCrashGuard` waits to see that the replay has not killed the process.
  *
  * @module
  */
@@ -29,18 +29,18 @@ import type { ReplayCrashGuard } from "./replay_crash_guard.ts";
 import type { ReplayGate } from "./replay_gate.ts";
 import type { Ending } from "./run_end.ts";
 
-/** After this many turns in a row, the execution yields to the event loop. */
-const TURNS_IN_A_ROW = 256;
-/** After turns that have decoded this many bytes, the execution yields to the event loop. */
+/** After this many iterations in a row, the execution yields to the event loop. */
+const ITERATIONS_IN_A_ROW = 256;
+/** After iterations that have decoded this many bytes, the execution yields to the event loop. */
 const BYTES_IN_A_ROW = 1_048_576;
 
-/** The parts of an execution that its turns use. */
+/** The parts of an execution that its loop uses. */
 export interface LoopParts {
   readonly entries: PendingEntries;
   readonly replay: Replay;
   readonly gate: ReplayGate;
   readonly blame: Blame;
-  readonly mistakes: UsageWarnings;
+  readonly warnings: UsageWarnings;
   readonly cancellation: Cancellation;
   readonly output: OwnOutput;
   /** Whether the execution has recorded a child that the journal did not have. */
@@ -56,43 +56,43 @@ export interface LoopParts {
   fail(error: unknown): void;
 }
 
-/** Schedules and runs the turns of one execution. No turn runs once the execution has stopped. */
+/** Schedules and runs the iterations of one execution, until that execution stops. */
 export class ExecutionLoop {
   readonly #run: ReplayableRun;
-  readonly #target: LoopParts;
-  /** The reads of the output that the workflow has asked for. Each needs a whole turn. */
+  readonly #parts: LoopParts;
+  /** The workflow's queued reads of what its steps have emitted. Each takes a whole iteration. */
   readonly #reads: (() => Promise<void>)[] = [];
   /** The crash guard of this replay, until the process has survived the replay. */
   #guard: ReplayCrashGuard | undefined;
   #isIdle = false;
-  #turnsInARow = 0;
+  #iterationsInARow = 0;
   #bytesInARow = 0;
 
   /** @param guard The crash guard of a replay; `undefined` in the first execution of a run. */
-  constructor(run: ReplayableRun, target: LoopParts, guard: ReplayCrashGuard | undefined) {
+  constructor(run: ReplayableRun, parts: LoopParts, guard: ReplayCrashGuard | undefined) {
     this.#run = run;
-    this.#target = target;
+    this.#parts = parts;
     this.#guard = guard;
   }
 
-  /** Whether no turn is running or scheduled. The first turn counts as scheduled before `start`. */
+  /** Whether no iteration is running or scheduled. It is `false` before `start`. */
   get isIdle(): boolean {
     return this.#isIdle;
   }
 
-  /** Queues the first turn, which runs when the workflow's first microtasks have run out. */
+  /** Queues the first iteration, which runs when the workflow's first microtasks have run out. */
   start(): void {
-    this.#queueTurn();
+    this.#queueIteration();
   }
 
-  /** Schedules a turn, unless one is scheduled already. */
+  /** Schedules an iteration, unless one is scheduled already. */
   wake(): void {
     if (!this.#isIdle) return;
     this.#isIdle = false;
-    inMicrotask(this.#queueTurn);
+    inMicrotask(this.#queueIteration);
   }
 
-  /** Runs a read of the output in a turn of its own, so that no entry is settled meanwhile. */
+  /** Runs a read of the output in an iteration of its own, so that no entry settles meanwhile. */
   queueRead(read: () => Promise<void>): void {
     this.wake();
     this.#reads.push(read);
@@ -104,29 +104,31 @@ export class ExecutionLoop {
     else this.#guard.awaitSurvival(callback);
   }
 
-  readonly #queueTurn = (): void => afterTicks(this.#turn);
+  readonly #queueIteration = (): void => afterTicks(this.#iterate);
 
-  readonly #turn = (): void => {
-    const target = this.#target;
-    const { entries, gate, cancellation } = target;
-    if (target.isStopped()) return;
+  /** One iteration. It queues the next one, unless the loop becomes idle or has stopped. */
+  readonly #iterate = (): void => {
+    const parts = this.#parts;
+    const { entries, gate, cancellation } = parts;
+    if (parts.isStopped()) return;
     gate.release();
     const read = this.#reads.shift();
     if (read !== undefined) {
-      outsideCalls(read).then(this.#queueTurn, (error) => target.fail(error));
+      outsideCalls(read).then(this.#queueIteration, (error) => parts.fail(error));
       return;
     }
     const needsNew = entries.firstReady === undefined && entries.byId.size > 0;
-    if (needsNew && !target.passGate()) return;
+    if (needsNew && !parts.passGate()) return;
     if (entries.firstReady === undefined) this.#doNewWork();
-    if (target.isStopped()) return;
+    if (parts.isStopped()) return;
     // If a step once died with its process, its end is stored before the workflow gets the result.
-    // If the code after that step kills the process, the replay is then blamed, not the step.
+    // Should the code after that step kill the process, the crash then counts against the replay,
+    // and not against the step.
     if (entries.steps.pollEndedSuspect()) {
-      void this.#run.write().then(this.#queueTurn);
+      void this.#run.write().then(this.#queueIteration);
       return;
     }
-    if (cancellation.announce(entries.firstReady)) return inMicrotask(this.#queueTurn);
+    if (cancellation.announce(entries.firstReady)) return inMicrotask(this.#queueIteration);
     const next = entries.removeFirstReady();
     if (next === undefined) return this.#onIdle();
     this.#settle(next);
@@ -135,15 +137,15 @@ export class ExecutionLoop {
 
   /** Ends a cancelled run after its clean-up, delivers a cancel, begins steps or ends a wait. */
   #doNewWork(): void {
-    const { entries, replay, cancellation } = this.#target;
+    const { entries, replay, cancellation } = this.#parts;
     const { dueEnding } = cancellation;
-    if (dueEnding !== undefined) return this.#target.end(dueEnding);
+    if (dueEnding !== undefined) return this.#parts.end(dueEnding);
     entries.steps.reviewPostponed();
     const refusal = replay.onProgress({
       hasPending: entries.byId.size > 0,
-      hasNewWork: entries.steps.fresh.length > 0 || this.#target.hasNewChild(),
+      hasNewWork: entries.steps.fresh.length > 0 || this.#parts.hasNewChild(),
     });
-    if (refusal !== undefined) return this.#target.fail(refusal);
+    if (refusal !== undefined) return this.#parts.fail(refusal);
     cancellation.deliver();
     if (entries.firstReady !== undefined) return;
     entries.steps.advanceFresh();
@@ -153,25 +155,25 @@ export class ExecutionLoop {
   /** Notifies the parts of the execution that an entry is settled, and settles its promise. */
   #settle(pending: PendingEntry): void {
     const { journal } = this.#run;
-    const { blame, gate, mistakes, output, cancellation } = this.#target;
+    const { blame, gate, warnings, output, cancellation } = this.#parts;
     const entry = journal.history.entries.get(pending.id) as Entry; // its end has made it ready
     blame.onSettled(entry);
     journal.firstUnseen = Math.max(journal.firstUnseen, (entry.end?.index ?? 0) + 1);
     gate.onSettled(entry);
-    mistakes.onSettled(pending, entry);
+    warnings.onSettled(pending, entry);
     output.onEnded(entry);
     cancellation.onSettled(entry);
     try {
       this.#settlePromise(pending, entry);
     } catch (error) {
-      this.#target.fail(error);
+      this.#parts.fail(error);
     }
   }
 
   /** Gives the workflow the recorded result or error of an entry. Throws if decoding fails. */
   #settlePromise({ resolve, reject, signal, hasList }: PendingEntry, entry: Entry): void {
     const { values } = this.#run.env;
-    const { blame } = this.#target;
+    const { blame } = this.#parts;
     if (entry.end?.kind === "aborted" && signal?.aborted) {
       blame.addAbortReason(signal.reason);
       return reject(signal.reason);
@@ -188,28 +190,31 @@ export class ExecutionLoop {
     reject(error);
   }
 
-  /** Queues the next turn. After many in a row, it yields to the event loop and writes the run. */
+  /**
+   * Queues the next iteration. After many in a row, the loop first yields to the event loop and
+   * writes the run.
+   */
   #continueOrYield(): void {
-    this.#turnsInARow++;
-    if (this.#turnsInARow < TURNS_IN_A_ROW && this.#bytesInARow < BYTES_IN_A_ROW) {
-      return inMicrotask(this.#queueTurn);
+    this.#iterationsInARow++;
+    if (this.#iterationsInARow < ITERATIONS_IN_A_ROW && this.#bytesInARow < BYTES_IN_A_ROW) {
+      return inMicrotask(this.#queueIteration);
     }
-    this.#turnsInARow = 0;
+    this.#iterationsInARow = 0;
     this.#bytesInARow = 0;
     this.#run.env.services.clock.defer(() => {
-      if (!this.#target.isStopped()) void this.#run.write();
-      this.#turn();
+      if (!this.#parts.isStopped()) void this.#run.write();
+      this.#iterate();
     });
   }
 
   /**
-   * Writes the run once no turn has anything to do. A replay first waits until its crash guard
+   * Writes the run once the loop has nothing left to do. A replay first waits until its crash guard
    * confirms that the process has survived.
    */
   #onIdle(): void {
     if (this.#guard !== undefined) return this.#guard.awaitSurvival(() => this.#onSurvived());
     this.#isIdle = true;
-    this.#turnsInARow = 0;
+    this.#iterationsInARow = 0;
     this.#bytesInARow = 0;
     void this.#run.write();
   }
@@ -217,15 +222,17 @@ export class ExecutionLoop {
   #onSurvived(): void {
     this.#guard = undefined;
     this.#run.onReplayed();
-    inMicrotask(this.#queueTurn);
+    inMicrotask(this.#queueIteration);
   }
 }
 
 /**
- * Resolves when an execution that was just made has had its first turn, and before any timer or I/O.
+ * Resolves when an execution that was just made has had the first iteration of its loop, and before
+ * any timer or I/O. A new run can delay its first write until then, so that its start and its first
+ * attempts share that write.
  *
- * It does not wait for the execution itself, which may first await its arguments from the very
- * entity that is starting the run.
+ * This function does not wait for the execution itself, which may first await its arguments from
+ * the very entity that is starting the run.
  */
 export function afterFirstTurn(): Promise<void> {
   return new Promise((resolve) => afterTicks(() => afterTicks(resolve)));

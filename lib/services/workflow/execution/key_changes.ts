@@ -1,7 +1,11 @@
 /**
- * Notices that a deploy has added the option `key` to a step or child, or has removed it. That
- * changes the id, so a replay would run all finished calls of the step again. The sign is that the
- * workflow asks for a new id, and leaves out a recorded one of the same name in the other form.
+ * Detects in a replay that a deploy has added the option `key` to a workflow's step or child, or
+ * has removed it. `ReplayGate` then pauses the run.
+ *
+ * The key is part of the id by which a replay finds a recorded result. If the step `"send"` gains a
+ * key, the workflow asks for `"send#=alice"` where the journal has `"send#1"`, and would send all
+ * its mails again. So this file looks for a new id beside a recorded one that the workflow has left
+ * out, where both have the same name and only one has a key.
  *
  * @module
  */
@@ -13,7 +17,10 @@ import { isBinding } from "./replay_rules.ts";
 
 /** Compares the new steps of one execution with the recorded ones that it has left out. */
 export class KeyChanges {
-  /** The ids that the replay had not asked for when it was past its records, by their form. */
+  /**
+   * The recorded ids that the workflow had not asked for when it had received all recorded results,
+   * grouped by {@link formOf}.
+   */
   readonly #leftOut: Map<string, string[]>;
   readonly #replay: Replay;
 
@@ -23,7 +30,10 @@ export class KeyChanges {
     this.#replay = replay;
   }
 
-  /** Returns the recorded ids in whose place the workflow asks for a new one, each only once. */
+  /**
+   * Returns the recorded ids that a new id replaces: those of the same name that differ from it in
+   * having a key, and that the workflow has not asked for. No id is returned twice.
+   */
   replacedBy(id: string): string[] {
     if (this.#leftOut.size === 0) return [];
     const otherForm = otherFormOf(id);
@@ -34,9 +44,11 @@ export class KeyChanges {
 }
 
 /**
- * The steps and children that the workflow would ask for, had its code not changed. A skipped one
- * counts until the run has gone on with the other form, as it does after `force`. One that is ahead
- * of a retried item counts unless the run uses the name in both forms.
+ * Picks the recorded steps and children that the workflow would ask for, had its code not changed.
+ *
+ * A skipped entry counts until the run has gone on with the other form of its id, as it does after
+ * a retry with `force`. An entry with `isAhead`, which began after the failure of a keyed step that
+ * is being retried, counts unless the run uses the name both with and without a key.
  */
 function expectedOf(unasked: readonly Entry[], history: History): Entry[] {
   if (unasked.length === 0) return [];
@@ -57,7 +69,7 @@ export function differInKeyUse(one: string, other: string): boolean {
   return formOf(one) === otherFormOf(other);
 }
 
-/** The name in an id, and whether it has a key. */
+/** The form of an id, which is its name and whether it has a key: `"send#"` or `"send#="`. */
 function formOf(id: string): string {
   return nameOf(id) + (keyOf(id) === undefined ? "#" : "#=");
 }

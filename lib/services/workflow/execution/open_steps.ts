@@ -2,12 +2,12 @@
  * Moves the steps of a running workflow from attempt to attempt, until the run's journal has their
  * ends. Each execution (one call of the workflow's function) has its own set of open steps.
  *
- * A step is _fresh_ until a turn of the execution's loop advances it. It is then _active_, or
- * _postponed_ if the run lets no step begin yet. After an attempt, a step has ended, pauses in
- * `OpenWaits`, or is fresh again. A step that is queued at a rate limit pauses there too.
+ * A new step waits in `fresh` until the execution's loop advances it. `Step.advance` then decides
+ * whether an attempt begins. If the run lets no step begin yet, as during a replay or without a
+ * slot under `concurrency`, the step is postponed.
  *
- * A step that was running when its process died is a _suspect_. It may have to wait in `CrashIsolation`,
- * so that another crash is not blamed on other steps.
+ * After an attempt, the step has ended, waits for its backoff in `OpenWaits`, or is fresh again. A
+ * step that is queued at a rate limit waits in `OpenWaits` too.
  *
  * @module
  */
@@ -35,6 +35,7 @@ export class OpenSteps {
   readonly #active = new Set<Step>();
   /** The steps that pause because they are queued at a rate limit. */
   #limited: Set<Step> | undefined = undefined;
+  /** Whether a step that once died with its process has ended since `pollEndedSuspect`. */
   #hasEndedSuspect = false;
 
   constructor(
@@ -47,7 +48,7 @@ export class OpenSteps {
     this.#onEnd = onEnd;
   }
 
-  /** The steps to advance in the next turn that has no entry to settle. */
+  /** The steps that the loop advances in its next iteration that has no promise to settle. */
   get fresh(): readonly Step[] {
     return this.#fresh;
   }
@@ -93,7 +94,10 @@ export class OpenSteps {
     if (this.#active.delete(step)) this.#onRest(step);
   }
 
-  /** Makes a step fresh because its rate limit has answered it, or its turn has come. */
+  /**
+   * Makes a waiting step fresh, because its rate limiter or `CrashIsolation` has answered it, or
+   * the rate limiter has room for it.
+   */
   wake(step: Step): void {
     const isPaused = this.#limited?.delete(step);
     if (isPaused) this.#waits.delete(this.#entry(step.id) as Entry); // a queued step has an entry
@@ -115,7 +119,10 @@ export class OpenSteps {
     return hasEnded;
   }
 
-  /** Withdraws the steps that wait in `CrashIsolation` or ask a rate limit. Running attempts go on. */
+  /**
+   * Withdraws the steps that wait in `CrashIsolation` or for the answer of a rate limiter. Running
+   * attempts go on.
+   */
   release(): void {
     for (const step of [...this.#active, ...this.#fresh, ...this.#postponed]) step.release();
   }

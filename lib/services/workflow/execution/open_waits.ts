@@ -1,9 +1,11 @@
 /**
  * Tracks what a running workflow waits for: sleeps, waits for events, timeouts, and pauses between
- * the attempts of a step. It decides which of these ends next.
+ * the attempts of a step. It decides which of these ends next. Each of them is known by its
+ * `Entry`, the state that the run's journal has for that sleep, wait, child run or step.
  *
- * Each of them is an _entry_ of the run's journal. A _slot_ is the run's permission to work under
- * the option `concurrency`.
+ * Times and events count in the order in which they occurred, however late the run looks at them.
+ * If an event arrived at 10:00 and its wait would time out at 10:05, a run that wakes at 10:10 gets
+ * the event.
  *
  * @module
  */
@@ -25,7 +27,7 @@ export class OpenWaits {
   readonly #timed = new PriorityQueue<Entry>();
   /** The waits for each name of an event, the oldest first. No set is empty. */
   readonly #byName = new Map<string, Set<Entry>>();
-  /** The pauses during which the run keeps its slot. */
+  /** The pauses of steps during which the run keeps its slot under the option `concurrency`. */
   readonly #withSlot = new Set<Entry>();
 
   get keepsSlot(): boolean {

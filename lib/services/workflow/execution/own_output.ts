@@ -1,8 +1,10 @@
 /**
- * Lets a workflow read the items that its own steps have emitted. `readAnswer` uses this.
+ * Lets a workflow read the items that its own steps have emitted, such as the chunks of a model's
+ * answer. `readAnswer` in `lib/ai` uses this.
  *
- * The output of a step that has ended is fixed, and no entry is settled during a read. So each
- * replay gets the same items at the same place, and the journal needs no record of the read.
+ * The output of a step that has ended is fixed, and none of the workflow's steps, sleeps, waits or
+ * children settles during a read. So each replay gets the same items at the same place, and the
+ * journal needs no record of the read.
  *
  * @module
  */
@@ -12,16 +14,17 @@ import type { StoredOutput } from "../journal/journal_records.ts";
 import type { EmittedItem } from "../run_control.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 
-/** Reads each event of the output at most once for one execution. */
+/** Reads a run's output for one call of the workflow's function, and each event at most once. */
 export class OwnOutput {
   /** The steps whose ends the workflow has reached, and whose items `take` has not returned yet. */
   readonly steps: Set<string> = new Set();
   readonly #run: ReplayableRun;
   /**
-   * The items that were read from the output, except those that a retry has voided or `take` has
-   * returned.
+   * The items that were read from the output, except those that `take` has returned, and those that
+   * a later `"retry"` event of their step has made void.
    */
   #items: (StoredOutput & { readonly kind: "item" })[] = [];
+  /** The index in the run's output at which the next read begins. */
   #length: number;
 
   constructor(run: ReplayableRun) {

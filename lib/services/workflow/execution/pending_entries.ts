@@ -1,6 +1,6 @@
 /**
- * Tracks the _entries_ of a running workflow: the steps, sleeps, waits and child runs that it has
- * asked for, until their promises settle.
+ * Tracks the steps, sleeps, waits and child runs that a running workflow has asked for (its
+ * _entries_), until their promises settle.
  *
  * ```text
  * EntryOpener ─► add ─┬─► OpenSteps ─┬─► ready ─► ExecutionLoop settles the promise
@@ -8,8 +8,9 @@
  *                     └──────────────┘ if the journal has the entry's end already
  * ```
  *
- * An entry is _open_ until the journal has its end, and _ready_ from then on. A step moves to
- * `OpenWaits` for the pause between two attempts.
+ * An entry is open until the journal has its end, and then ready to be settled. Ready entries are
+ * settled in the order in which their ends were recorded, so each replay sees the same order. A
+ * step moves to `OpenWaits` for the pause between two attempts.
  *
  * @module
  */
@@ -29,8 +30,12 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
   /** The entry's name and count, such as `"add#3"`. */
   readonly id: string;
   readonly promise: StepPromise;
-  /** The number of the turn in which the workflow asked for the entry. */
-  readonly turn: number;
+  /**
+   * The iteration of the execution's loop in which the workflow asked for the entry. Only
+   * iterations that have settled a promise are counted, so the entries of one `Promise.race` have
+   * the same number.
+   */
+  readonly iteration: number;
   step?: Step;
   /** Whether the entry is a `waitFor` with a list of names. Its result is `{ name, value }`. */
   hasList?: true;
@@ -38,7 +43,7 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
   onAbort?: () => void;
 }
 
-/** The pending entries of one execution. */
+/** The pending entries of one execution, which is one call of the workflow's function. */
 export class PendingEntries {
   readonly waits: OpenWaits = new OpenWaits();
   readonly steps: OpenSteps;
@@ -52,7 +57,7 @@ export class PendingEntries {
   /** How many of the pending entries are steps. */
   #stepCount = 0;
 
-  /** @param wake Schedules a turn. It is called when an entry is added or rejected. */
+  /** @param wake Schedules an iteration of the loop when an entry is added or rejected. */
   constructor(run: ReplayableRun, blame: Blame, wake: () => void) {
     this.#run = run;
     this.#blame = blame;
@@ -103,7 +108,10 @@ export class PendingEntries {
     this.markReady(pending, entry.end.index);
   }
 
-  /** Ends an open entry with an error, and aborts its attempt. A later turn rejects the promise. */
+  /**
+   * Ends an open entry with an error, and aborts its attempt. A later iteration of the loop rejects
+   * the promise.
+   */
   reject(pending: PendingEntry, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
     const { journal, env: { values } } = this.#run;
     const entry = this.#entry(pending.id);
@@ -119,7 +127,8 @@ export class PendingEntries {
   /**
    * Ends the waits that are due, until an entry is ready. A step whose pause is over is advanced.
    *
-   * The same turn settles the ready entry, so no abort can come between its end and its promise.
+   * The loop settles the ready entry in the same iteration, so no abort can come between the record
+   * of the entry's end and the settling of its promise.
    */
   endNextWait(): void {
     const { journal, env: { services: { clock }, label } } = this.#run;
@@ -149,8 +158,8 @@ export class PendingEntries {
   }
 
   /**
-   * Stops listening to the entries' signals, and withdraws the steps that wait in `CrashIsolation` or ask
-   * a rate limit.
+   * Stops listening to the entries' signals, and withdraws the steps that wait in `CrashIsolation`
+   * or for the answer of a rate limiter.
    */
   release(): void {
     this.steps.release();

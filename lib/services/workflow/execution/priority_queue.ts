@@ -11,6 +11,7 @@ import { partitionPoint } from "../../../base/platform/partition_point.ts";
 /** A priority queue in a sorted array, since most items arrive in order and go to its end. */
 export class PriorityQueue<T> {
   #items: { readonly rank: number; readonly item: T }[] = [];
+  /** The index of the first item. The items before it were shifted, and are cut off in bulk. */
   #head = 0;
 
   /** The lowest rank; `Infinity` if the queue is empty. */
@@ -44,6 +45,7 @@ export class PriorityQueue<T> {
     return first;
   }
 
+  /** The index behind the last item whose rank is at most `rank`. */
   #after(rank: number): number {
     return partitionPoint(this.#items, (one) => one.rank <= rank, this.#head);
   }

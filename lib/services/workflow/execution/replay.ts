@@ -1,7 +1,13 @@
 /**
- * Matches the entries (steps, sleeps, waits and children) that a workflow's code asks for with
- * those in the run's journal. It gives each entry its id, and applies `replay_rules.ts` to recorded
- * entries that the code no longer asks for.
+ * Matches the steps, sleeps, waits and child runs that a workflow's code asks for (its "entries")
+ * with those in the run's journal.
+ *
+ * Entries are matched by id, and not by position. The third call of `run.step("add", …)` gets the
+ * id `"add#3"`, whatever else the workflow has asked for in between. An entry with the option `key`
+ * has that key in place of the count.
+ *
+ * `replay_rules.ts` decides about recorded entries that the code no longer asks for, and this file
+ * records those decisions.
  *
  * @module
  */
@@ -28,8 +34,8 @@ export interface AskingPoint {
 }
 
 /**
- * Compares one execution with the journal. If a method returns an error, the caller has to end the
- * run with it.
+ * Compares one call of the workflow's function with the journal. If a method returns an error, the
+ * caller has to end the run with that error.
  */
 export class Replay {
   readonly #run: ReplayableRun;
@@ -75,11 +81,17 @@ export class Replay {
   }
 
   /**
-   * Returns an error if the workflow now asks for a recorded entry as another kind, or before the
-   * item that it belongs to.
+   * Returns an error if the workflow asks for a recorded entry as another kind, such as a sleep for
+   * a step, or asks for it too early after a repair.
    *
-   * While a repaired item is pending, only other branches go on. They overtake the items behind it
-   * with their own steps, so they are checked only where they have just finished an item.
+   * A repair is a retry of one failed item of a batch (a step or child with a `key`) that keeps the
+   * results of the later items. A kept entry without a key `follows` one of those items. If the
+   * workflow asks for the entry before that item, it means another call of the same name, and must
+   * not get the recorded result.
+   *
+   * While the repaired item is pending, only other branches of the workflow go on. Their own steps
+   * may overtake the later items, so those branches are checked only right after they have finished
+   * an item.
    */
   checkRecorded(entry: Entry, kind: Entry["kind"], point: AskingPoint): Error | undefined {
     const { env: { label }, journal: { history } } = this.#run;
@@ -93,8 +105,8 @@ export class Replay {
   }
 
   /**
-   * Ends the replay once the workflow is past its records, and warns if it has left out a recorded
-   * entry.
+   * Ends the replay once the workflow has gone beyond what the journal has recorded, and warns if
+   * the workflow has left out a recorded entry.
    */
   onProgress(progress: ReplayProgress): Error | undefined {
     if (this.#isOver || !isPastRecords(this.#run.journal.history, progress)) return undefined;
@@ -106,7 +118,7 @@ export class Replay {
     return undefined;
   }
 
-  /** Checks a workflow that returns before it is past its records. */
+  /** Decides about the left-out entries of a workflow that returns before its replay is over. */
   onReturn(): Error | undefined {
     return this.#isOver ? undefined : this.#handleUnasked("return");
   }
@@ -117,8 +129,8 @@ export class Replay {
   }
 
   /**
-   * Records the decision about each unasked entry, unless a decision is `"refuse"`. It then records
-   * nothing, and returns the error for the run.
+   * Records the decision about each entry that the workflow has not asked for. If any decision is
+   * `"refuse"`, it records nothing, and returns the error for the run.
    */
   #handleUnasked(moment: ReplayMoment): Error | undefined {
     const { journal, attempts, env } = this.#run;

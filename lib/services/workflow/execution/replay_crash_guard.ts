@@ -2,9 +2,10 @@
  * Finds out whether replaying the code of a workflow run kills its process.
  *
  * Code that kills its process cannot record the crash. So each replay is counted as a death in
- * advance, and no step begins until the process has outlived the replay. A replay that has died
- * before runs apart from other steps and replays that have (see `crash_isolation.ts`), so that another
- * crash is not blamed on them.
+ * advance, and no step begins until the process has outlived the replay by some timers.
+ *
+ * A replay that has died before runs apart from the other steps and replays that have died (see
+ * `crash_isolation.ts`), so that another crash is not blamed on them.
  *
  * @module
  */
@@ -16,8 +17,9 @@ import { CrashIsolation } from "./crash_isolation.ts";
 /**
  * How many timers in a row the process must outlive, indexed by the number of earlier deaths.
  *
- * After a fatal rejection, Bun runs timers for as long as each turn of its event loop has an
- * immediate. So a busy node lives longer, and a replay that has died is watched for longer.
+ * After a fatal rejection, Bun still runs timers for as long as each turn of its event loop has an
+ * immediate. So a busy node takes longer to die, and a replay that has died before is watched for
+ * longer.
  */
 const TIMERS = [4, 16, 128];
 
@@ -41,11 +43,13 @@ export class ReplayCrashGuard {
   whenAllowed(begin: () => void): void {
     const deaths = this.#deaths;
     if (deaths === 0) begin();
-    else {this.#leaveIsolation = this.#services.service(CrashIsolation).enter({
+    else {
+      this.#leaveIsolation = this.#services.service(CrashIsolation).enter({
         deaths,
         limit: 1,
         begin,
-      });}
+      });
+    }
   }
 
   /** Calls back if the process stays alive for some timers. A later call replaces this one. */
@@ -58,7 +62,10 @@ export class ReplayCrashGuard {
     countDown(TIMERS[this.#deaths] ?? 0);
   }
 
-  /** Stops watching, and lets the next suspect begin. A second call is harmless. */
+  /**
+   * Stops watching, and lets the next step or replay that waits in `CrashIsolation` begin. A second
+   * call is harmless.
+   */
   end(): void {
     this.#timer?.cancel();
     this.#leaveIsolation?.();

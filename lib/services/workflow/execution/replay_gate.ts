@@ -1,15 +1,16 @@
 /**
  * Decides whether the replayed code of a workflow fits the run's journal, and prevents the replay
- * from changing the run until that is decided. If the code does not fit, as after a bad deploy, the
- * run pauses.
+ * from changing the run until that is decided. If the code does not fit, the run pauses. For
+ * example, a deploy has renamed a step of a workflow with a `version`, so the code no longer asks
+ * for one of the recorded steps, sleeps, waits and child runs (the "entries").
  *
  * The gate decides once: when the workflow throws, returns, or first needs something that is not
- * recorded. A later pause could come after a `catch` has refunded an order, which the old code
- * would then ship. Two things pause the run later too: a result that `durable` refuses, since a
- * model step may end on a node with other code, and a changed `key`, which would repeat steps.
+ * recorded. A later pause would not be safe. New code might refund an order in a `catch` before it
+ * pauses, and after a rollback the old code would ship that order.
  *
- * An _entry_ is a step, sleep, wait or child run in the journal. It is _unasked_ if this replay has
- * not requested it, and _binding_ if unchanged code is certain to request it.
+ * Only two things pause the run after the gate has opened. One is a result that `durable` (in
+ * `lib/ai`) refuses, since a model step may end on a node with other code. The other is a step that
+ * has gained or lost its `key`, since its finished calls would be repeated.
  *
  * @module
  */
@@ -30,7 +31,10 @@ import type { Replay } from "./replay.ts";
 import { firstMissed, isBinding } from "./replay_rules.ts";
 import type { Outcome } from "./run_end.ts";
 
-/** The gate of one execution. If a method returns a mismatch, the caller has to pause the run. */
+/**
+ * The gate of one execution, which is one call of the workflow's function. If a method returns a
+ * mismatch, the caller has to pause the run.
+ */
 export class ReplayGate {
   readonly #run: ReplayableRun;
   readonly #replay: Replay;
@@ -41,6 +45,7 @@ export class ReplayGate {
   readonly #isForced: boolean;
   /** Whether the run has failed, and this execution continues it after a forced retry. */
   readonly #followsForcedRetry: boolean;
+  /** Whether the code has been found to fit the journal, so that it may change the run. */
   #isOpen = false;
   readonly #heldChanges: (() => void)[] = [];
   #lastSettled: Entry | undefined = undefined;
@@ -48,9 +53,9 @@ export class ReplayGate {
   readonly #justAsked: Entry[] = [];
   /** The first id that the workflow has asked for and the journal does not have. */
   #firstNew: string | undefined = undefined;
-  /** The new steps and children that the workflow has asked for before it met the gate. */
+  /** The new steps and children that the workflow has asked for while the gate was closed. */
   readonly #newSteps: string[] = [];
-  /** Set when the workflow meets the gate. */
+  /** Detects steps that have gained or lost their `key`. `pass` creates it. */
   #keyChanges: KeyChanges | undefined = undefined;
 
   constructor(run: ReplayableRun, replay: Replay) {
@@ -60,6 +65,7 @@ export class ReplayGate {
     this.#followsForcedRetry = run.journal.history.retry === "forced";
   }
 
+  /** The entry whose result or error the workflow has received last. */
   get lastSettled(): Entry | undefined {
     return this.#lastSettled;
   }
@@ -113,7 +119,7 @@ export class ReplayGate {
   }
 
   /**
-   * Opens the gate, unless the replay has missed a recorded entry.
+   * Opens the gate, unless the workflow has failed to ask for a recorded entry that it should have.
    *
    * @param outcome How the workflow has ended; `undefined` if it waits for an entry that has no
    * recorded end.
@@ -167,6 +173,7 @@ export class ReplayGate {
     return undefined;
   }
 
+  /** Returns a mismatch if `firstMissed` finds a recorded entry for which the run has to pause. */
   #findMissed(outcome: Outcome | undefined): Mismatch | undefined {
     const { env: { definition, label }, journal: { history } } = this.#run;
     const failure = outcome !== undefined && "error" in outcome ? outcome : undefined;
@@ -186,15 +193,18 @@ export class ReplayGate {
     return leftUnasked(label, missed, this.#firstNew);
   }
 
+  /** The recorded entries that the workflow has not asked for, although unchanged code would. */
   #bindingUnasked(): Entry[] {
     return this.#replay.unasked().filter((entry) => isBinding(entry, this.#run.journal.history));
   }
 
   /**
-   * Skips the unasked entries after a forced retry, and returns whether they were skipped.
+   * After a forced retry, marks entries that the workflow has not asked for as skipped. Returns
+   * whether they were skipped.
    *
    * A skipped step retains its result, in case the workflow asks for it later. So nothing is
-   * skipped while an unasked step is running, and the forced retry then applies to the next try.
+   * skipped while one of these steps is running, and the forced retry then applies to the next
+   * replay.
    */
   #skipByForce(unasked: readonly Entry[]): boolean {
     const { journal, attempts } = this.#run;

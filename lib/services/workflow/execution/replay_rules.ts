@@ -1,11 +1,12 @@
 /**
- * The pure rules for replaying a workflow whose code does not ask for all the entries (steps,
- * sleeps, waits and children) that the run's journal has recorded.
+ * The pure rules for replaying a workflow whose code does not ask for all the steps, sleeps, waits
+ * and child runs (the "entries") that the run's journal has recorded.
  *
  * {@link firstMissed} says whether that pauses the run. If not, {@link decideUnasked} says what
- * becomes of each such entry. Usually a change of the code has dropped it, and it is skipped. After
- * a retry, it may be a step that only the failed execution has reached, such as a refund in a
- * `catch`.
+ * becomes of each such entry. Usually a change of the code has dropped the entry, and it is
+ * skipped. After a retry, the entry may be a step that only the failed execution has reached, such
+ * as a refund in a `catch`. The run then fails again unless the retry is forced, since it must not
+ * ship an order that it has refunded.
  *
  * @module
  */
@@ -22,8 +23,8 @@ export interface ReplayProgress {
 }
 
 /**
- * The moment at which a replay is compared with the journal: when the workflow is past its records,
- * when it returns before that, or when the run fails.
+ * The moment at which a replay is compared with the journal: when the workflow goes beyond what the
+ * journal has recorded, when it returns before that, or when the run fails.
  */
 export type ReplayMoment = "past-records" | "return" | "failure";
 
@@ -35,13 +36,15 @@ export interface UnaskedFacts extends Pick<History, "retry" | "cancel"> {
 }
 
 /**
- * The point at which a replay meets its gate. The lists have only entries that pass
- * {@link isBinding}.
+ * The state of a replay when `ReplayGate` checks it: the workflow has thrown, has returned, or
+ * needs something that is not recorded. The lists have only entries that pass {@link isBinding}.
  */
 export interface ReplayStop<Recorded> {
+  /** Whether the workflow declares the option `version`. */
   readonly hasVersion: boolean;
   /** The workflow's error; `undefined` if the workflow has returned or needs something new. */
   readonly failure: { readonly error: unknown } | undefined;
+  /** The recorded entries that the workflow has not asked for. */
   readonly unasked: readonly Recorded[];
   /** The recorded entries that the workflow has asked for after its last result. */
   readonly justAsked: readonly Recorded[];
@@ -52,8 +55,9 @@ export interface ReplayStop<Recorded> {
 /**
  * Whether unchanged code is certain to ask for an entry in each replay.
  *
- * A retry undoes a failure, and the workflow may then go another way. After a cancel, branches can
- * begin entries although the workflow's function has ended.
+ * That is not so for an entry from before the last retry: a retry undoes a failure, and the
+ * workflow may then go another way. Nor is it so for an entry from after a cancel, when branches
+ * can begin entries although the workflow's function has ended.
  */
 export function isBinding(
   { isSkipped, begunIndex }: Pick<Entry, "isSkipped" | "begunIndex">,
@@ -62,7 +66,13 @@ export function isBinding(
   return !isSkipped && begunIndex > retryIndex && begunIndex < (cancelled?.index ?? Infinity);
 }
 
-/** Returns the entry for which a run pauses; `undefined` if the replay may go on or end. */
+/**
+ * Returns the entry for which a run pauses; `undefined` if the replay may go on or end.
+ *
+ * A workflow with a `version` pauses for any entry that it has left out. Any workflow pauses if it
+ * throws at a place where the journal shows that it once went on, except that a workflow without a
+ * `version` may fail there with a business error.
+ */
 export function firstMissed<Recorded extends Pick<Entry, "begunIndex">>(
   { hasVersion, failure, unasked, justAsked, settledIndex }: ReplayStop<Recorded>,
 ): Recorded | undefined {
@@ -101,6 +111,7 @@ export function decideUnasked(
   if (retry === undefined || cancel !== undefined) return "keep";
   if (retry !== "forced") return "refuse";
   // A forced retry has already forgotten the clean-ups of the failed step. The other steps keep
-  // their results, since new code may still ask for them. A draft has to be saved again.
+  // their results, since new code may still ask for them. But a step that has saved a draft (the
+  // partial result after the failure) has to run again.
   return entry.saves === "draft" ? "forget" : "skip";
 }

@@ -1,6 +1,10 @@
 /**
  * Builds `run`, the first argument of a workflow's function, through which the workflow asks for
- * steps, sleeps, events and child runs.
+ * steps, sleeps, events and child runs. Each method checks its options and passes the request to
+ * `EntryOpener`.
+ *
+ * Within this file, the parameter `run` is the internal run that owns the workflow's code, and not
+ * that argument.
  *
  * @module
  */
@@ -31,8 +35,10 @@ export type ChildPlan = Omit<CheckedChildOptions, "args"> & { readonly args: Uin
 export type Plan = Step | CheckedWaitOptions | ChildPlan;
 
 /**
- * Opens an entry, and returns its promise. If `plan` throws, that promise rejects with the error.
+ * Asks for a step, sleep, wait or child run, and returns the promise for its result.
  *
+ * @param plan Checks the options, given the id in the journal. If it throws, the returned promise
+ * rejects with the error.
  * @param key The unchecked option `key` of a step or a child.
  * @typeParam T The type that the user has declared for the result.
  */
@@ -43,7 +49,7 @@ export type Ask = <T>(
   key?: unknown,
 ) => Promise<T>;
 
-/** The parts of an execution behind `run`. */
+/** The parts of an execution to which the workflow's first argument passes its calls. */
 interface ContextParts extends Pick<WorkflowContext, "signal" | "continueWith"> {
   readonly ask: Ask;
   readonly control: RunControl;

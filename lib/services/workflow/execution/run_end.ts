@@ -1,6 +1,8 @@
 /**
  * Records the end of a workflow run in its journal: its result, its error, or that it was
- * cancelled.
+ * cancelled. It also logs a failure, and counts the run for the metrics and for `pulsing status`.
+ *
+ * A run that was cancelled ends as cancelled, whatever its workflow has returned or thrown since.
  *
  * @module
  */
@@ -76,9 +78,11 @@ function lastRecord(
 }
 
 /**
- * Encodes the error of a failed run. If a retry has run nothing, the log and the message that
- * `status` shows say so. That message also tells of a child that is gone. `result` still
- * rejects with the workflow's own error.
+ * Encodes the error of a failed run. Two cases add an explanation to the message that `status`
+ * shows: a failed child with a `key` cannot be retried since it was deleted, or the last retry has
+ * run nothing. The second case is logged too.
+ *
+ * `result` still rejects with the workflow's own error.
  */
 function storedFailure(env: RunEnvironment, history: History, thrown: unknown): StoredError {
   const error = env.values.encodeError(thrown);

@@ -1,15 +1,9 @@
 /**
- * Decides when the attempts of one workflow step begin, from the call of `run.step` until the step
- * has ended. An attempt may have to wait for a backoff, for a rate limit, or for its turn after a
- * crash.
+ * Decides when the next attempt of a workflow step may begin. It can have to wait for three things:
+ * the backoff after a failure, its rate limit (`StepThrottle`), and `CrashIsolation`, if the last
+ * attempt died with its process.
  *
- * A `Step` lasts for one _execution_, which is one call of the workflow's function; a run has another
- * after each crash. It reaches its run through `run`. Its `StepThrottle` queues it in the _line_ of its
- * rate limit, and gets the permit for each attempt.
- *
- * A step that was running when its process died is a _suspect_. Suspects run again in ever smaller
- * _groups_, until the one that kills its process dies alone. A _slot_ is the run's permission to
- * work under `concurrency`. The step's _entry_ is what the run's journal has recorded about it.
+ * A `Step` lives for one call of the workflow's function. Each replay makes a new one.
  *
  * @module
  */
@@ -25,13 +19,14 @@ import { CrashIsolation } from "./crash_isolation.ts";
 /**
  * The state of a step after {@link Step.advance}.
  *
- * - `"active"`: the step has an attempt, asks its rate limit, or waits for its turn as a suspect.
- * - `"resting"`: the step has ended, or has to be advanced again at the time in its entry.
+ * - `"active"`: the step has an attempt, asks its rate limit, or waits in `CrashIsolation`.
+ * - `"resting"`: the step has ended, or has to be advanced again at the `dueAt` that the journal
+ *   has for it.
  * - `"ready"`: the step would begin, and has to be advanced again once the run lets steps begin.
  */
 export type StepPhase = "active" | "resting" | "ready";
 
-/** A pending step of one execution. Its attempts may outlive that execution. */
+/** A step whose result the workflow awaits. Its attempts may outlive this object. */
 export class Step {
   /** The step's name and count, such as `"add#3"`. */
   readonly id: string;
@@ -39,9 +34,7 @@ export class Step {
   readonly #run: ReplayableRun;
   /** Gets the permits for the step's attempts from its rate limit; `undefined` if it has none. */
   readonly #throttle: StepThrottle | undefined;
-  /**
-   * Withdraws the step from `CrashIsolation`. It is set only while the step waits for its group there.
-   */
+  /** Withdraws the step from `CrashIsolation`. It is set only while the step waits there. */
   #leaveIsolation: (() => void) | undefined = undefined;
 
   constructor(run: ReplayableRun, id: string, code: StepCode) {
@@ -84,27 +77,43 @@ export class Step {
     return "active";
   }
 
-  /** Withdraws the step from `CrashIsolation` and from its rate limit, and returns an unused permit. */
+  /**
+   * Withdraws the step from `CrashIsolation` and its rate limit, and gives back any unused permit.
+   */
   release(): void {
     this.#throttle?.release();
     this.#leaveIsolation?.();
     this.#leaveIsolation = undefined;
   }
 
-  /** Whether the run keeps its slot during the pause that follows the step's last attempt. */
+  /**
+   * Whether the run keeps its slot under the option `concurrency` during the pause that follows the
+   * step's last attempt.
+   */
   keepsSlot({ dueAt = Infinity, history, limited }: Entry): boolean {
     if (limited !== undefined) return limited.keepsSlot;
     const pauseMs = dueAt - (history.at(-1)?.endedAt ?? 0);
     return this.code.options.keepsSlot && Math.floor(pauseMs) <= SHORT_PAUSE_MS;
   }
 
-  /** Under `retryForMs`, only the attempts that have died count. */
+  /**
+   * Whether the option `attempts` allows another attempt. Under `retryForMs`, time limits the
+   * attempts that throw, so only those that have died with their process count.
+   */
   #hasAttemptsLeft({ attempts, failures }: Entry): boolean {
     const { options } = this.code;
     const used = options.retryForMs === undefined ? attempts : attempts - failures;
     return used < options.attempts;
   }
 
+  /**
+   * Begins the next attempt of a step that was running when its process died (a suspect), as soon
+   * as `CrashIsolation` allows it. Suspects run in ever smaller groups, until the one that kills
+   * its process dies alone.
+   *
+   * The record `"held"` says that the step waits there. `"joined"` says that an attempt which began
+   * alone has got company, so another crash would not prove it guilty.
+   */
   #beginAsSuspect(entry: Entry): void {
     const { journal, attempts } = this.#run;
     const { services } = this.#run.env;

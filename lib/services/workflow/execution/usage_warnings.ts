@@ -1,9 +1,12 @@
 /**
- * Watches the running code of a workflow for mistakes that do not stop its run, such as a step that
- * is never awaited, and logs warnings.
+ * Watches the running code of a workflow for mistakes that do not stop its run, and logs warnings.
+ * It finds three:
  *
- * An _entry_ is a step, sleep, wait or child run that the workflow has asked for. Entries have the
- * same `turn` if no other was settled between the requests for them, as in a `Promise.race`.
+ * - The workflow returns without having awaited a step, sleep, wait or child run (an "entry").
+ * - A wait that has lost a `Promise.race` is still open, and will take the event that a later wait
+ *   of the same name expects.
+ * - A cancelled workflow asks again for what the cancel has ended, as in a loop that catches all
+ *   errors.
  *
  * @module
  */
@@ -14,13 +17,17 @@ import { WARNINGS } from "../warnings.ts";
 import type { PendingEntry } from "./pending_entries.ts";
 import type { Step } from "./step.ts";
 
-/** Watches one execution for mistakes. It only logs, and changes nothing that the workflow gets. */
+/** Watches one call of a workflow's function. It only logs, and changes nothing in the run. */
 export class UsageWarnings {
   readonly #run: ReplayableRun;
   readonly #pending: ReadonlyMap<string, PendingEntry>;
   /**
-   * The likely winners of races. Of the entries that were opened in a turn, this has the name of
-   * the last to settle while another entry was still pending.
+   * The likely winners of races, by the iteration of the execution's loop in which they were
+   * opened.
+   *
+   * Entries that were opened in the same iteration may be the rivals of a `Promise.race`. For each
+   * iteration, this has the name of the last of them to settle while another entry was still
+   * pending.
    */
   readonly #winners = new Map<number, string>();
   /** The names of the entries that the cancel has ended, until the workflow reuses such a name. */
@@ -33,8 +40,8 @@ export class UsageWarnings {
   }
 
   /** Notes an entry that has just been settled. */
-  onSettled({ id, turn }: PendingEntry, { end }: Entry): void {
-    if (this.#pending.size > 0) this.#winners.set(turn, nameOf(id));
+  onSettled({ id, iteration }: PendingEntry, { end }: Entry): void {
+    if (this.#pending.size > 0) this.#winners.set(iteration, nameOf(id));
     if (end?.kind === "cancelled") this.#cancelledNames.add(nameOf(id));
   }
 
@@ -52,14 +59,14 @@ export class UsageWarnings {
 
   /**
    * Warns of an earlier wait for the same event that seems to have lost a race: an entry of another
-   * name was opened in the same turn, and has settled. In other cases, waits of one name are meant
-   * to share the events.
+   * name was opened in the same iteration, and has settled. In other cases, waits of one name are
+   * meant to share the events.
    */
   checkWait(step: string, earlier: Entry | undefined): void {
     const rival = earlier && this.#pending.get(earlier.step);
     if (!rival?.promise.isUsed || rival.signal?.aborted) return;
     const name = nameOf(rival.id);
-    if ((this.#winners.get(rival.turn) ?? name) === name) return;
+    if ((this.#winners.get(rival.iteration) ?? name) === name) return;
     this.#run.env.entity.warn(WARNINGS.rivalWait, { step, earlier: rival.id });
   }
 

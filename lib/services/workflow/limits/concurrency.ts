@@ -9,7 +9,10 @@ import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 import { checkOption, integer } from "../../../base/options.ts";
 import type { ConcurrencyOptions } from "../workflow_types.ts";
 
-/** The longest key, as JSON in UTF-8. It is part of the keys of a stored map. */
+/**
+ * The longest concurrency key, as JSON in UTF-8. The concurrency limiter makes it part of the keys
+ * of its stored map.
+ */
 const MAX_KEY_BYTES = 512;
 const LIMIT = integer(0);
 
@@ -35,7 +38,8 @@ export function keyOfRun(
 }
 
 /**
- * How many slots a key may have. If the function fails for one key, that key has one slot.
+ * Returns how many runs with a concurrency key may work at once. If `perKey` fails for a key, the
+ * limit of that key is 1.
  *
  * @param onMistake Gets the error if `perKey` throws or returns an invalid limit.
  */

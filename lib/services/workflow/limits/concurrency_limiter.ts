@@ -1,13 +1,14 @@
 /**
- * The limiter: the entity that enforces the option `concurrency` of one workflow. It queues the
- * runs that want to work, and grants each a _slot_ when the limits allow it.
+ * The entity that enforces the option `concurrency` of one workflow. It queues the runs that want
+ * to work, and grants each a slot when the limits allow it. A run's request for a slot is a
+ * _ticket_, which the run returns when it no longer needs the slot.
+ *
+ * `SlotTable` keeps track of the tickets and picks the next ones. This file stores the changes,
+ * sends the grants to the runs, and repeats the grants from time to time. A run that has vanished
+ * declines its repeated grant, which frees its slot.
  *
  * The limiter is an entity of the runs' class, under a reserved key. So it shares the runs'
  * storage, hosts and backups, and it still empties its queue when a deploy has removed the limits.
- *
- * A slot is the permission to work, and a _ticket_ is a run's request for one. The _book_ has the
- * tickets that hold a slot, and the `shares`: how many are held and queued for each concurrency
- * key.
  *
  * @module
  */
@@ -47,7 +48,9 @@ export class ConcurrencyLimiter implements BackgroundWork {
   readonly #store: TicketStore;
   readonly #outbox: Outbox;
   readonly #figures: Disposable;
-  #book: SlotTable | undefined = undefined;
+  /** The slot table; `undefined` until the first call loads it, and again after a failed call. */
+  #table: SlotTable | undefined = undefined;
+  /** The wall time since which the longest-waiting run has been queued, for the metrics. */
   #oldestSince: number | undefined = undefined;
   #auditedAt = -Infinity;
   #hasTimer = false;
@@ -62,11 +65,11 @@ export class ConcurrencyLimiter implements BackgroundWork {
   }
 
   /**
-   * The limiter stays awake while runs are queued: it reports metrics, and waking repeats all
-   * grants.
+   * Keeps the limiter in memory while messages are on their way or runs are queued. It reports the
+   * metrics of the queue, and each new instance would have to repeat all grants.
    */
   get isBusy(): boolean {
-    return !this.#isStopped && (this.#outbox.isBusy || (this.#book?.shares.queued ?? 0) > 0);
+    return !this.#isStopped && (this.#outbox.isBusy || (this.#table?.shares.queued ?? 0) > 0);
   }
 
   /**
@@ -75,24 +78,24 @@ export class ConcurrencyLimiter implements BackgroundWork {
    * @returns For each change, the number of queued runs, or 0 if its ticket holds a slot.
    */
   async change(changes: readonly RunTicketChange[]): Promise<number[]> {
-    await this.#update(async (book) => {
-      await book.apply(changes);
+    await this.#update(async (table) => {
+      await table.apply(changes);
       for (const { kind, ticket } of changes) {
         if (kind === "request") this.#oldestSince ??= ticket.since;
       }
     });
-    const { held, shares } = this.#book as SlotTable; // the update has loaded it
+    const { held, shares } = this.#table as SlotTable; // the update has loaded it
     return changes.map(({ ticket }) => held.has(nameOfTicket(ticket)) ? 0 : shares.queued);
   }
 
   /** Handles the stored timer: reads the limits again, and repeats the grants when that is due. */
   check(): Promise<void> {
     this.#hasTimer = false;
-    return this.#update(async (book) => {
+    return this.#update(async (table) => {
       const isAuditDue = this.#entity.services.clock.now() >= this.#auditedAt + AUDIT_MS;
-      if (isAuditDue) this.#audit(book);
-      book.shares.reconsider();
-      if (book.shares.queued > 0) this.#oldestSince = await this.#store.oldestSince();
+      if (isAuditDue) this.#audit(table);
+      table.shares.reconsider();
+      if (table.shares.queued > 0) this.#oldestSince = await this.#store.oldestSince();
     });
   }
 
@@ -107,27 +110,27 @@ export class ConcurrencyLimiter implements BackgroundWork {
   }
 
   /**
-   * Changes the book in the current call, grants the free slots, and sends the grants after the
-   * write.
+   * Changes the slot table in the current call, grants the free slots, and sends the grants after
+   * the write.
    */
-  async #update(change: (book: SlotTable) => Promise<void>): Promise<void> {
+  async #update(change: (table: SlotTable) => Promise<void>): Promise<void> {
     const entity = this.#entity;
     try {
-      const book = this.#book ?? await this.#load();
-      await change(book);
-      const granted = await book.grant(this.#definition.concurrency?.total ?? Infinity);
+      const table = this.#table ?? await this.#load();
+      await change(table);
+      const granted = await table.grant(this.#definition.concurrency?.total ?? Infinity);
       const call = currentEnvelope();
       if (call?.isAbandoned) throw call.reason; // the entity would undo the call's changes
       entity.raiseVersion(RUN_VERSION_SINCE_0_3);
-      if (book.shares.queued === 0) this.#oldestSince = undefined;
-      if (!this.#hasTimer && book.shares.held + book.shares.queued > 0) {
+      if (table.shares.queued === 0) this.#oldestSince = undefined;
+      if (!this.#hasTimer && table.shares.held + table.shares.queued > 0) {
         entity.setTimer(TIMER, entity.services.clock.wallTime() + CHECK_MS);
         this.#hasTimer = true;
       }
       for (const ticket of granted) this.#offer(ticket);
       this.#outbox.flush();
     } catch (error) {
-      this.#book = undefined;
+      this.#table = undefined;
       this.#outbox.dropUnstored();
       throw error;
     }
@@ -138,13 +141,14 @@ export class ConcurrencyLimiter implements BackgroundWork {
       this.#entity.warn('a key has one slot, because "perKey" gives no number for it', { error });
     };
     const limitOf = (key: string) => limitOfKey(this.#definition.concurrency, key, onMistake);
-    const book = await SlotTable.load(this.#store, limitOf);
-    this.#oldestSince = book.shares.queued > 0 ? await this.#store.oldestSince() : undefined;
-    this.#book = book;
-    this.#audit(book); // the last instance may have died before it sent a grant
-    return book;
+    const table = await SlotTable.load(this.#store, limitOf);
+    this.#oldestSince = table.shares.queued > 0 ? await this.#store.oldestSince() : undefined;
+    this.#table = table;
+    this.#audit(table); // the last instance may have died before it sent a grant
+    return table;
   }
 
+  /** Repeats the grant of each held slot. A run that does not want its slot declines the grant. */
   #audit({ held }: SlotTable): void {
     this.#auditedAt = this.#entity.services.clock.now();
     for (const ticket of held.values()) this.#offer(ticket);
@@ -159,7 +163,7 @@ export class ConcurrencyLimiter implements BackgroundWork {
     const change: RunTicketChange = { kind: "return", ticket };
     const giveBack = { to: { workflow, id: key }, method: "changeTickets", argument: change };
     this.#outbox.put(name, async () => {
-      if (this.#book?.held.has(name) === false) return "delivered";
+      if (this.#table?.held.has(name) === false) return "delivered";
       if (!await callRun<boolean>(services, grant)) await callInBatch(services, giveBack);
       return "delivered";
     });
@@ -167,7 +171,7 @@ export class ConcurrencyLimiter implements BackgroundWork {
 
   #queueFigures() {
     const now = this.#entity.services.clock.wallTime();
-    const { held = 0, queued = 0 } = this.#book?.shares ?? {};
+    const { held = 0, queued = 0 } = this.#table?.shares ?? {};
     const oldestMs = Math.max(0, now - (this.#oldestSince ?? now));
     return { name: this.#definition.name, held, queued, oldestMs };
   }

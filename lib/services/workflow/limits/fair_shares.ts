@@ -1,7 +1,10 @@
 /**
  * Shares the slots of a workflow's `concurrency` fairly. A slot lets one run work, and each run has
- * a concurrency key, such as its tenant. The next slot goes to the key that has the fewest. Keys
- * with equally many are served round-robin.
+ * a concurrency key, such as its tenant. The next slot goes to the key that holds the fewest. Keys
+ * that hold equally many are served round-robin.
+ *
+ * So a tenant that holds no slot gets the next one before a tenant that holds five, however many
+ * runs the latter has queued.
  *
  * @module
  */
@@ -11,7 +14,10 @@ export interface Share {
   readonly key: string;
   held: number;
   queued: number;
-  /** The key's place in line, which grows whenever the key goes to the end. */
+  /**
+   * The key's position in the round-robin order. A lower number is served first, and a key that
+   * goes to the end gets the highest number.
+   */
   turn: number;
 }
 
@@ -31,6 +37,7 @@ export class FairShares {
   /** The keys that have queued runs, and are at their own limit. */
   readonly #full = new Set<Share>();
   readonly #changed = new Set<Share>();
+  /** The highest `Share.turn` so far. */
   #lastTurn = 0;
 
   constructor(limitOf: (key: string) => number, stored: readonly Share[]) {
@@ -90,6 +97,7 @@ export class FairShares {
     return changed;
   }
 
+  /** Puts a key with queued runs at the end of its round-robin order, or among the full keys. */
   #enter(share: Share): void {
     const { key, held, queued } = share;
     if (queued === 0) return;

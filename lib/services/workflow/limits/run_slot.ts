@@ -1,10 +1,11 @@
 /**
  * A run's side of the workflow option `concurrency`. The run may begin steps only while it has a
- * _slot_. It asks the workflow's limiter for one when it has work, and gives it back when it has
- * none.
+ * slot. It asks the workflow's concurrency limiter for one when it has work, and gives the slot
+ * back when it has none, as during a sleep.
  *
- * Each request is a numbered _ticket_. The stored `isTold` says whether the limiter knows the
- * ticket's current phase: queued, held or free.
+ * Each request is a numbered _ticket_. The run stores the phase of its latest ticket (queued, held
+ * or free), and in `isTold` whether the limiter knows that phase. Until it does, the run repeats
+ * its message, also after a crash.
  *
  * @module
  */
@@ -15,6 +16,7 @@ import { callInBatch } from "../messages/run_calls.ts";
 import type { OwningRun } from "../owning_run.ts";
 import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
 
+/** The topic of the slot's messages in the outbox, which keeps only the latest of a topic. */
 const TOPIC = "slot";
 /** A queued run leaves memory early if more runs than this are queued. */
 const LONG_QUEUE = 100;
@@ -29,7 +31,10 @@ const LONG_QUEUE = 100;
  */
 export type Activity = "working" | "blocked" | "idle";
 
-/** The slot of one loaded run. It follows the run from node to node, like its attempts. */
+/**
+ * The slot of one loaded run. The slot is stored with the run, so the run keeps it when it moves to
+ * another node.
+ */
 export class RunSlot {
   /** The state of the slot that the next write stores. */
   stored: StoredRunSlot;

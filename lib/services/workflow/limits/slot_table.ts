@@ -1,13 +1,12 @@
 /**
- * The bookkeeping of the limiter, the entity that enforces a workflow's `concurrency`. It tracks
- * which runs have a _slot_ (the permission to work), and picks the queued _tickets_ (requests for a
- * slot) that are granted next.
+ * The bookkeeping of the concurrency limiter, the entity that enforces a workflow's `concurrency`.
+ * It tracks which runs hold a slot, and picks the queued requests for a slot (the _tickets_) that
+ * are granted next. `FairShares` chooses the concurrency key, and the first queued ticket of that
+ * key gets the slot.
  *
- * The queue is stored. While it is short, the book also keeps the tickets that it has queued in
- * memory. It reads no storage for a concurrency key whose tickets are all in memory.
- *
- * A ticket's _place_ is its key in the stored queue. `shares` counts the held and queued tickets of
- * each concurrency key, and picks the key that is served next.
+ * The queue is stored, and is never loaded as a whole. While it is short, the table also keeps the
+ * tickets that it has queued in memory. It reads no storage for a concurrency key whose tickets are
+ * all in memory.
  *
  * @module
  */
@@ -18,16 +17,19 @@ import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts
 
 /** The most slots that one write hands out. */
 const MAX_GRANTS = 1_024;
-/** The book remembers a new ticket only while fewer runs than this are queued. */
+/** The table keeps a new ticket in memory only while fewer runs than this are queued. */
 const MAX_KNOWN = 1_024;
 
 /**
- * The limiter's slots in memory. The book mirrors its store, so the limiter has to discard the book
- * when a call fails.
+ * The limiter's slots in memory. The table mirrors its store, so the limiter has to discard the
+ * table when a failed call rolls the store back.
  */
 export class SlotTable {
   /** The tickets that have a slot, by name. */
   readonly held: Map<string, RunTicket>;
+  /**
+   * Counts the held and queued tickets of each concurrency key, and picks the next key to serve.
+   */
   readonly shares: FairShares;
   readonly #store: TicketStore;
   /** The queued tickets that are also in memory, by concurrency key and ticket name. */
@@ -50,6 +52,7 @@ export class SlotTable {
     for (const { kind, ticket } of changes) {
       const name = nameOfTicket(ticket);
       const place = places.get(name);
+      // Each change also returns the run's previous ticket, whose own return may never be sent.
       this.#release(nameOfTicket({ ...ticket, number: ticket.number - 1 }));
       if (kind === "return") this.#release(name);
       if (kind === "request" && place === undefined && !this.held.has(name)) {
@@ -84,6 +87,7 @@ export class SlotTable {
     return granted.map(([, ticket]) => ticket);
   }
 
+  /** Queues a ticket, and returns its place, which is its key in the stored queue. */
   #enqueue(ticket: RunTicket): string {
     const place = this.#store.enqueue(ticket);
     if (this.shares.queued >= MAX_KNOWN) return place;
@@ -111,6 +115,7 @@ export class SlotTable {
     return [...known.values()].sort(([one], [other]) => one < other ? -1 : 1).slice(0, count);
   }
 
+  /** Returns a ticket's key in the stored queue; `undefined` if the ticket is not queued. */
   async #placeOf(ticket: RunTicket): Promise<string | undefined> {
     const known = this.#known.get(ticket.key);
     const isComplete = (known?.size ?? 0) === this.shares.queuedOf(ticket.key);

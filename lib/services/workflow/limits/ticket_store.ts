@@ -1,15 +1,18 @@
 /**
- * The stored form of the limiter, the entity that enforces a workflow's `concurrency`. A _ticket_
- * is a run's request for a _slot_, the permission to work. Everything is in one stored map, whose
- * keys sort as the queue does.
+ * The stored form of the concurrency limiter, the entity that enforces a workflow's `concurrency`.
+ * A _ticket_ is a run's request for a slot. Everything is in one stored map, whose keys sort as the
+ * queue does:
  *
  * ```text
- * share/<key>                                        the counts of a key
+ * share/<key>                                        the counts of a concurrency key
  * held/<uid>/<number>                                a ticket that has a slot
  * queue/<key>/<0 or 1>/<startedAt>/<arrival>         a queued ticket; 1 if its run has not begun
  * since/<since>/<uid>/<number>                       where that ticket is in "queue/"
  * arrivals                                           how many tickets have been queued
  * ```
+ *
+ * So within a concurrency key, runs that have already begun come before new ones, and then older
+ * runs before younger ones.
  *
  * @module
  */
@@ -21,7 +24,10 @@ import { nameOfTicket, type RunTicket } from "./tickets.ts";
 /** Numbers are padded to this many digits, so that they sort as texts. */
 const DIGITS = 16;
 
-/** A queued ticket with its _place_, its key in the stored map. Places sort in queue order. */
+/**
+ * A queued ticket with its place, which is its key in the stored map. The places of one concurrency
+ * key sort in queue order.
+ */
 export type PlacedTicket = readonly [place: string, ticket: RunTicket];
 
 /** Reads and writes the limiter's stored map. Changes belong to the entity's current call. */
@@ -33,7 +39,7 @@ export class TicketStore {
     this.#map = map;
   }
 
-  /** Reads the shares and the held tickets, but not the queue. */
+  /** Reads the counts of the concurrency keys and the held tickets, but not the queue. */
   async load(): Promise<{ shares: Share[]; held: RunTicket[] }> {
     const [arrivals, shares, held] = await Promise.all([
       this.#map.get("arrivals"),

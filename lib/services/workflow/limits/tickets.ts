@@ -1,12 +1,14 @@
 /**
- * The messages between a workflow run and the limiter, the entity that enforces the workflow's
- * `concurrency`. A _slot_ is the permission to work, and a _ticket_ is a request for one.
+ * The messages between a workflow run and the concurrency limiter, the entity that enforces the
+ * workflow's `concurrency`. A run needs a slot to work, and a _ticket_ is its request for one.
  *
  * A run creates a new ticket each time that it needs a slot. It works only after it has stored the
  * grant of that ticket, and gives the ticket back only after it has stored that it has stopped. The
- * limiter counts a slot from before the grant until after the return. So a late or repeated message
- * can waste a slot for a moment, but never exceeds a limit: the run declines a grant that it does
- * not wait for.
+ * limiter counts a slot from before the grant until after the return.
+ *
+ * So a late or repeated message can waste a slot for a moment, but never exceeds a limit. For
+ * example, a late copy of an old request makes the limiter grant that ticket again. The run no
+ * longer waits for the ticket and declines the grant, which frees the slot.
  *
  * @module
  */

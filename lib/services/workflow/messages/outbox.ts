@@ -1,13 +1,14 @@
 /**
  * Sends the messages of a workflow run to other entities, such as its parent and its children, at
- * least once. A message leaves only after the change that caused it is stored.
+ * least once. The concurrency limiter and the rate limiter send their messages to runs in the same
+ * way. A message leaves only after the change that caused it is stored.
  *
- * The messages are not stored. Their senders derive them from the stored state, so a new instance
- * of the entity creates them again, and the run's stored timer starts that instance. A receiver
- * must therefore expect repeats, also of a message that a later message has overtaken.
+ * The messages themselves are not stored. Their senders derive them from the stored state, so a new
+ * instance of the entity creates them again, and the entity's stored timer starts that instance. A
+ * receiver must therefore expect repeats, also of a message that a later message has overtaken.
  *
- * A _topic_ names what a message is about, such as one child. A _turn_ is one transaction on the
- * entity's state.
+ * A _topic_ names what a message is about, such as one child. Only the latest message of a topic is
+ * kept: the command to cancel a child replaces an undelivered command to start it.
  *
  * @module
  */
@@ -41,8 +42,11 @@ export class Outbox {
   readonly #pauses = new Backoff(FIRST_PAUSE_MS, RESEND_MS);
   /** The undelivered messages by topic. Each is on its way, unstored, ready or paused. */
   readonly #open = new Map<string, Message>();
+  /** The messages that were put since the last `flush`. */
   #unstored: Message[] = [];
+  /** The messages whose cause is stored, and that wait only because of `MAX_IN_FLIGHT`. */
   readonly #ready = new Set<Message>();
+  /** The messages that were not delivered, and wait for the timer to be sent again. */
   #paused: Message[] = [];
   /** How many messages are on their way, plus the writes that messages wait for. */
   #inFlight = 0;
@@ -80,12 +84,15 @@ export class Outbox {
     this.#open.delete(topic);
   }
 
-  /** Drops the messages that were put since the last flush, because the entity's turn is undone. */
+  /**
+   * Drops the messages that were put since the last flush, because the entity's transaction is
+   * rolled back.
+   */
   dropUnstored(): void {
     for (const { topic } of this.#unstored.splice(0)) this.drop(topic);
   }
 
-  /** Sends the new messages once the entity's current turn is stored. */
+  /** Sends the new messages once the entity's current transaction is stored. */
   flush(): void {
     if (this.#unstored.length === 0) return;
     const messages = this.#unstored.splice(0);
@@ -145,6 +152,7 @@ export class Outbox {
     this.#timer ??= this.#entity.services.clock.setTimer(resume, this.#pauses.next());
   }
 
+  /** Whether a message still has to be delivered, and was neither replaced nor dropped. */
   #isOpen(message: Message): boolean {
     return this.#open.get(message.topic) === message;
   }

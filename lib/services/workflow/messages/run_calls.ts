@@ -6,8 +6,9 @@
  * a node batches the calls that its runs make to one receiver: a thousand children report in a few
  * writes.
  *
- * A batch leaves after one microtask. The `Batcher` of PostgreSQL waits for a turn of the event
- * loop, which would delay each start and each end of a child.
+ * A batch leaves after one microtask. That is why this file does not use the `Batcher` of the
+ * PostgreSQL code, which waits for a turn of the event loop, and would delay each start and each
+ * end of a child.
  *
  * @module
  */
@@ -52,7 +53,8 @@ export function callRun<Answer>(
 }
 
 /**
- * Calls a method that takes a list of arguments, and returns a list of answers or nothing.
+ * Adds a call to the next batch for its receiver and method, and resolves to the answer for this
+ * call. The method has to take a list of arguments, and to return a list of answers or nothing.
  *
  * @param bytes The size of the values in the argument.
  */

@@ -1,9 +1,11 @@
 /**
  * A node's side of a rate limit for workflow steps. It sends the node's requests for permits, and
- * its reports of what was used, to the limit's entity (`rate_limiter.ts`), one batch at a time.
+ * its reports of what was used, to the rate limiter (the entity in `rate_limiter.ts`), one batch at
+ * a time.
  *
- * A batch has all reports so far. So the limit knows the tokens and the 429 of an attempt before it
- * answers the node's next request, also after a failed call.
+ * Each batch carries all reports that the node has not sent yet. So if an attempt has used tokens,
+ * or its provider has answered with status 429, the limiter knows that before it answers the node's
+ * next request, also after a failed call.
  *
  * @module
  */
@@ -33,7 +35,9 @@ const LAST_RETRY_MS = 2_000;
 /** After this many failed calls in a row, reports wait for the next request. */
 const MAX_REPORT_FAILURES = 16;
 
-/** A request without an answer. `onAnswer` gets a permit, or a place in the line. */
+/**
+ * A request that has no answer yet. `onAnswer` gets a permit, or a place in the limiter's queue.
+ */
 export interface OpenAsk {
   readonly ask: RateAsk;
   onAnswer(answer: RatePermit | RatePlace): void;
@@ -55,16 +59,18 @@ export class RateClients {
   }
 }
 
-/** One node's connection to one limit. Requests are repeated until the limit answers. */
+/** One node's connection to one rate limiter. Requests are repeated until the limiter answers. */
 export class RateClient {
   readonly #services: ServiceHost;
   readonly #name: string;
   readonly #warnings: RateLimitedWarnings;
-  /** The requests without an answer, by {@link keyOf} their steps. */
+  /** The requests that have no answer yet, by the {@link keyOf} of their steps. */
   readonly #asks = new Map<string, OpenAsk>();
+  /** The `countedAt` of the used and the unused permits that the next batch reports. */
   readonly #reported: Record<"used" | "unused", number[]> = { used: [], unused: [] };
+  /** The tokens that models have used, and that the limiter has not confirmed yet. */
   #tokens = 0;
-  /** The end of a pause that the limit does not know yet, on the node's clock. */
+  /** The end of a pause that the limiter does not know yet, on the node's clock. */
   #pausedUntil: number | undefined = undefined;
   /** The permits whose attempts are running. */
   readonly #running = new Set<RatePermit>();
@@ -122,7 +128,10 @@ export class RateClient {
     return used.length + unused.length + this.#tokens > 0 || this.#pausedUntil !== undefined;
   }
 
-  /** Returns whether the request was still open. A replay may have asked anew for its step. */
+  /**
+   * Removes a request, and returns whether it was still open. A replay may have replaced it with a
+   * new request for the same step, which then stays.
+   */
   #remove(open: OpenAsk): boolean {
     const key = keyOf(open.ask.waiter);
     return this.#asks.get(key) === open && this.#asks.delete(key);
@@ -155,7 +164,8 @@ export class RateClient {
 
   /**
    * Sends one batch. If that fails, its tokens and its pause are sent again, since counting them
-   * twice is safe. Its permits are not: they stay counted at their latest time.
+   * twice is safe. Its reports of permits are not sent again, since a repeat would free the room of
+   * another permit. Those permits stay counted at their latest possible time.
    */
   async #sendBatch(): Promise<void> {
     const { clock } = this.#services;
@@ -184,7 +194,7 @@ export class RateClient {
   }
 }
 
-/** Calls a method of a limit's entity, which returns an `Answer`. */
+/** Calls a method of the rate limiter with this name, which returns an `Answer`. */
 export function callLimit<Answer>(
   services: ServiceHost,
   name: string,

@@ -1,10 +1,12 @@
 /**
- * The entity behind one rate limit for workflow steps. It grants permits to start an attempt while
- * its sliding window has room, and queues the other steps in a line. When there is room again, it
- * reserves it for the first steps and _calls_ them: it notifies their runs, so that they ask again.
+ * The entity that enforces one rate limit for workflow steps. It grants permits to start an attempt
+ * while its sliding window has room, and puts the other steps into a queue, the stored `line`. When
+ * there is room again, it reserves that room for the first steps in the line and _calls_ them: it
+ * notifies their runs, so that the steps ask again.
  *
- * The window and the line are stored, and each call works on what is stored. A step that is
- * cancelled stays in the line until its turn, when its run declines the call.
+ * The window and the line are stored, and each method works on the stored state. A step that is
+ * cancelled is not removed from the line. When it reaches the front, its run declines the call, and
+ * the room goes to the next step.
  *
  * @module
  */
@@ -49,18 +51,19 @@ interface Reservation {
   readonly until: number;
 }
 
-/** The `state` of a limit's entity. The names of its fields are stored, and so are fixed. */
+/** The `state` of a rate limiter's entity. The names of its fields are stored, and so are fixed. */
 export interface RateState extends StoredWindow {
-  /** The steps that have been called, and have not asked for their permit yet. */
+  /** The reservations: the steps that have been called, and have not asked for their permit yet. */
   turns: Reservation[];
   /** The length of the line. */
   waiting: number;
+  /** The highest place in the line that a step has got. Lower places are served first. */
   lastPlace: number;
   /** The workflow of the step that has joined the line last. */
   lastWorkflow?: string;
 }
 
-/** The stored fields of a limit. The keys of `line` sort as its places do. */
+/** The stored fields of a rate limiter. The keys of `line` sort in the order of the places. */
 interface RateFields {
   readonly state: RateState;
   readonly line: StoredMap<Waiter>;
@@ -73,9 +76,12 @@ export class RateLimiter implements BackgroundWork {
   readonly #rule: RateRule;
   readonly #outbox: Outbox;
   readonly #reporting: Disposable;
-  /** The figures after the last call. The list is empty while no step waits. */
+  /** The metrics as of the last update. The list is empty while no step waits. */
   #figures: RateLimitFigures[] = [];
-  /** Whether this instance has repeated the calls that the previous instance may not have sent. */
+  /**
+   * Whether this instance has called the steps with a reservation again. The previous instance may
+   * have died before it notified their runs.
+   */
   #hasCalledAgain = false;
   #isStopped = false;
 
@@ -125,7 +131,10 @@ export class RateLimiter implements BackgroundWork {
     this.#reporting[Symbol.dispose]();
   }
 
-  /** Changes the limit in the current call, and calls the next steps after the write. */
+  /**
+   * Applies a change in the entity's current transaction, and reserves any room for the next steps
+   * in the line. Their runs are notified after the write.
+   */
   async #update(change: (window: RateWindow) => unknown): Promise<void> {
     const { state } = this.#fields;
     const now = this.#entity.services.clock.wallTime();
@@ -146,6 +155,10 @@ export class RateLimiter implements BackgroundWork {
     this.#figures = state.waiting > 0 ? [this.#figuresAt(now)] : [];
   }
 
+  /**
+   * Grants a permit if the window has room beyond what the steps ahead of this one need. Otherwise
+   * it puts the step into the line, at its old place if it has one.
+   */
   async #answer(ask: RateAsk, window: RateWindow): Promise<RateAnswer> {
     const { state, line } = this.#fields;
     const isReserved = ask.place !== undefined && this.#endReservation(ask.place);
@@ -161,7 +174,10 @@ export class RateLimiter implements BackgroundWork {
     return { kind: "wait", place, isLate: ask.isCalled && !isReserved };
   }
 
-  /** Places grow with the time, so they stay in order even if a limit in memory is lost. */
+  /**
+   * Returns a place at the end of the line. Places grow with the wall time, so the places that
+   * steps have recorded stay in order even if a limiter without durable storage loses its state.
+   */
   #newPlace(now: number): number {
     const { state } = this.#fields;
     state.lastPlace = Math.max(state.lastPlace + 1, Math.floor(now) * 1_000);

@@ -1,21 +1,22 @@
 /**
- * The messages between workflow steps and their rate limit. They travel between nodes, so their
- * fields are fixed.
+ * The messages between workflow steps and the rate limiter, the entity that enforces their rate
+ * limit. They travel between nodes, so their fields are fixed.
  *
  * ```text
  * StepThrottle ─ asks ─► RateClient ═ exchange ═► RateLimiter ─► RateWindow
- *    ▲                   ▲                        ║
- *    │               RatePermit ◄─ Attempt        ║
- *    └────────── the run ◄══════ callSteps ═══════╝
+ *    ▲                      ▲                         ║
+ *    │                  RatePermit ◄─ Attempt         ║
+ *    └────────── the run ◄══════ callSteps ═══════════╝
  * ```
  *
- * A step asks when it could begin, so its run already has any slot that `concurrency` requires. It
- * gets a permit, or a place in the line. The run records the place, and may then give up its slot
- * and leave memory. When the window has room, the limit calls the first steps of the line, and they
- * ask again.
+ * A step asks when it could begin, so its run already has any slot that `concurrency` requires. The
+ * step gets a permit, or a place in the limiter's queue. The run records the place, and may then
+ * give up its slot and leave memory. When the sliding window has room, the limiter _calls_ the
+ * first steps of the queue: it notifies their runs, and the steps ask again.
  *
  * Only a permit lets an attempt start, and only the stored window gives permits. So a lost, late or
- * repeated message can waste room or delay a step, but never exceeds the count.
+ * repeated message can waste room or delay a step, but never lets more attempts start than the
+ * limit's `count`.
  *
  * @module
  */
@@ -31,7 +32,10 @@ export const RATE_LIMIT_KEY = "window";
 
 /** For how long after its request a permit lets an attempt start. */
 export const PERMIT_MS = 10_000;
-/** For how long a limit repeats a call. A step that is not called asks again after that time. */
+/**
+ * For how long the limiter keeps trying to call a step. A queued step that is not called asks again
+ * by itself, after this time at the earliest.
+ */
 export const CALL_MS = 300_000;
 
 /** A step that needs a permit. */
@@ -43,21 +47,22 @@ export interface Waiter {
 /** A request for a permit. */
 export interface RateAsk {
   readonly waiter: Waiter;
-  /** The place that the step has got before. It keeps that place. */
+  /** The place in the queue that the step has got before, if any. The step keeps that place. */
   readonly place: number | undefined;
-  /** Whether the limit has called the step, which then goes before the line. */
+  /** Whether the limiter has called the step, which then goes before the queued steps. */
   readonly isCalled: boolean;
 }
 
-/** The requests and reports of one node. The limit applies the reports first. */
+/** The requests and reports of one node. The limiter applies the reports first. */
 export interface RateBatch {
   readonly asks: readonly RateAsk[];
   /** The `countedAt` of permits whose request has reached the provider. Each is sent only once. */
   readonly used: readonly number[];
   /** The same for permits that have started no attempt. */
   readonly unused: readonly number[];
+  /** The tokens that models have used since the node's last successful batch. */
   readonly tokens: number;
-  /** For how long a provider wants no requests. */
+  /** For how long the provider wants no requests, as it has said with `Retry-After`. */
   readonly holdMs: number;
 }
 
@@ -70,7 +75,7 @@ export interface RateGrant {
   readonly travelMs: number;
 }
 
-/** Lets a step wait in the line. */
+/** Tells a step to wait in the limiter's queue. Lower places are served first. */
 export interface RatePlace {
   readonly kind: "wait";
   readonly place: number;
@@ -81,7 +86,7 @@ export interface RatePlace {
 /** The answer to a {@link RateAsk}. */
 export type RateAnswer = RateGrant | RatePlace;
 
-/** Notifies a run that the limit has reserved room for one of its steps. */
+/** Notifies a run that the limiter has reserved room for one of its steps. */
 export interface StepCall {
   readonly step: string;
   readonly rateLimit: string;

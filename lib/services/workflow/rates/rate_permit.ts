@@ -1,6 +1,9 @@
 /**
- * The permission for one attempt of a workflow step to start under a rate limit. The permit reports
- * back to the limit whether it was used.
+ * The permission for one attempt of a workflow step to start under a rate limit.
+ *
+ * The permit reports back to the rate limiter whether it was used. Until then, the limiter has to
+ * assume that the attempt starts at the last possible moment, so the report frees room in its
+ * sliding window sooner.
  *
  * @module
  */
@@ -9,7 +12,7 @@ import { outsideCalls } from "../../../actors/actor/current_call.ts";
 import type { Clock, Timer } from "../../../base/platform/clock.ts";
 import { PERMIT_MS, type RateGrant } from "./rate_messages.ts";
 
-/** Takes the reports of an attempt for its limit. `RateClient` implements it. */
+/** Passes the reports of an attempt on to its rate limiter. `RateClient` implements it. */
 export interface PermitClient {
   track(permit: RatePermit): void;
   report(outcome: "used" | "unused", countedAt: number): void;
@@ -31,7 +34,10 @@ export class RatePermit {
   readonly #clock: Clock;
   readonly #validUntil: number;
   readonly #end = Promise.withResolvers<void>();
-  /** Reports the start once the request has had time to travel. It is set when the attempt starts. */
+  /**
+   * Reports the permit as used once the attempt's request has had time to reach its provider. The
+   * timer is set when the attempt starts.
+   */
   #timer: Timer | undefined = undefined;
   #isReported = false;
 
@@ -42,7 +48,10 @@ export class RatePermit {
     this.#validUntil = askedAt + PERMIT_MS;
   }
 
-  /** Whether an attempt that starts now is one that the window has counted. */
+  /**
+   * Whether an attempt may still start. A later start would be after the time that the limiter has
+   * counted for it.
+   */
   get isValid(): boolean {
     return this.#clock.now() <= this.#validUntil;
   }

@@ -2,10 +2,11 @@
  * The sliding window of a rate limit for workflow steps. It decides how many attempts may start
  * against the limited provider, such as a model's API. All times are wall times.
  *
- * A provider counts a request when it arrives, and the limit cannot see that moment. So the window
- * counts each start at the latest time at which its request may arrive. For a new permit, that is
- * the end of its validity plus the travel time. The node's report then moves the start to the
- * present.
+ * A provider counts a request when it arrives, and the rate limiter cannot see that moment. So the
+ * window counts each start at the latest time at which its request may arrive. For a new permit,
+ * that is the end of its validity plus the travel time: with a window of a minute, about 13 seconds
+ * from now. When the node reports that the request has arrived, the start moves to the time of that
+ * report, and so leaves the window sooner.
  *
  * @module
  */

@@ -1,6 +1,8 @@
 /**
- * A workflow run's side of a rate limit. A step asks the limit for a permit. If it gets a place in
- * the line instead, it records that in the run's journal, and asks again when the limit calls it.
+ * A workflow step's side of a rate limit. Before each attempt, the step asks the rate limiter for a
+ * permit. If it gets a place in the limiter's queue instead, it records that place in the run's
+ * journal, so that the run can leave memory. When there is room, the limiter notifies the run (it
+ * _calls_ the step), and the step asks again.
  *
  * @module
  */
@@ -30,7 +32,9 @@ export class StepThrottle {
     return this.#permit?.isValid === true;
   }
 
-  /** Asks the limit. The step is woken when it has a permit, or has recorded its place. */
+  /**
+   * Asks the limiter for a permit. The step is woken when it has one, or has recorded its place.
+   */
   ask(): void {
     this.release();
     const { services, workflow, entity } = this.#run.env;
@@ -61,11 +65,13 @@ export class StepThrottle {
   }
 
   /**
-   * Records that the step waits. A call can be lost with a limit's storage, so the step also has a
-   * time to ask again. The pauses double, so a long wait adds few records.
+   * Records that the step waits in the limiter's queue. The limiter may lose its storage and never
+   * call the step, so the record also has a time at which the step asks again. These pauses double,
+   * so a long wait adds few records.
    *
-   * A step that was late keeps its slot for the shortest such pause. If it had to queue for a slot
-   * again, it could miss every turn.
+   * If the step was called but came too late for its reservation, the run keeps its slot under
+   * `concurrency` for the shortest such pause. If the run had to queue for a slot again, the step
+   * could miss every reservation.
    */
   #recordPlace({ place, isLate }: RatePlace): void {
     const { journal, env } = this.#run;
@@ -88,9 +94,11 @@ export class StepThrottle {
 }
 
 /**
- * Answers the call for a step of an open run, and ends the step's wait.
+ * Handles the limiter's notice that it has room for a step of an open run. If the step still waits
+ * at that place, it is woken, so that it asks again.
  *
- * @param isElsewhere Whether another replica works on the run, whose requests are not known here.
+ * @param isElsewhere Whether another replica works on the run. This node does not know the requests
+ * that the other replica has sent.
  */
 export function takeCall(run: ReplayableRun, call: StepCall, isElsewhere: boolean): CallAnswer {
   const { journal, env: { services, workflow, entity } } = run;
@@ -101,7 +109,8 @@ export function takeCall(run: ReplayableRun, call: StepCall, isElsewhere: boolea
   const hasPlace = limited?.rateLimit === rateLimit && limited.place === place;
   if (!hasPlace) return isElsewhere ? "later" : "gone";
   if (limited.isCalled) return "coming";
-  run.wakeStep(step); // before the record removes the time by which its wait is found
+  // The step is woken first: `OpenWaits` finds its wait by `dueAt`, which the record clears.
+  run.wakeStep(step);
   journal.add({ kind: "called", step });
   return "coming";
 }

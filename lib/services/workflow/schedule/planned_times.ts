@@ -1,6 +1,10 @@
 /**
- * Decides for which time a workflow's cron `schedule` starts a run now, if for any, and when the
- * next run is due. All times are milliseconds since 1970. `loadCron` must have finished.
+ * Decides whether a workflow's cron `schedule` has a run to start now, for which planned time, and
+ * when the next run is due. Of several times that have passed, only the latest gets a run: an
+ * hourly schedule starts one run after a downtime of a day.
+ *
+ * All times are milliseconds since 1970. The caller must have awaited `loadCron`, which loads the
+ * parser.
  *
  * @module
  */
@@ -48,7 +52,7 @@ export function planSchedule(
   return { plannedAt, schedule: { cron, timeZone, nextAt: timeAfter(declared, plannedAt) } };
 }
 
-/** The time of a stored schedule that comes just before its next one, if it has any since 1970. */
+/** The last scheduled time before `stored.nextAt`; `undefined` if there is none since 1970. */
 export function previousTime(stored: StoredSchedule): number | undefined {
   const { nextAt } = stored;
   for (let spanMs = 2_000; spanMs < 2 * nextAt; spanMs *= 2) {
@@ -59,8 +63,8 @@ export function previousTime(stored: StoredSchedule): number | undefined {
 }
 
 /**
- * The first time that still needs a run. A new or changed schedule begins now, but a deploy must not
- * lose a time that has just come and that both declarations have.
+ * The first time that still needs a run. A new or changed schedule begins now, but a deploy must
+ * not lose a time that has just come and that both the old and the new schedule have.
  */
 function firstOpenTime(
   declared: Calendar,

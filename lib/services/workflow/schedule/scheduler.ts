@@ -1,10 +1,13 @@
 /**
- * The entity that starts the runs of a workflow's `schedule`.
+ * The entity that starts the runs of a workflow's cron `schedule`. The id of each run is its
+ * planned time, so a start that is repeated after a crash makes no second run.
  *
- * It is an entity of the runs' class under a reserved key, with one stored timer. That timer and
- * the workflow's hosts call the same method, `follow`, which applies the `schedule` that the key's
- * owner has declared. The host of a workflow without a schedule never calls it. If a timer is left
- * over from an earlier declaration, the entity deletes itself when that timer fires.
+ * The scheduler is an entity of the runs' class under a reserved key, with one stored timer. That
+ * timer and the workflow's hosts call the same method, `follow`. It applies the `schedule` as it is
+ * declared on the node that owns the scheduler's key.
+ *
+ * A host whose workflow has no schedule never calls `follow`. If a timer is left over from an
+ * earlier declaration, the entity deletes itself when that timer fires.
  *
  * @module
  */
@@ -54,9 +57,11 @@ export class Scheduler implements BackgroundWork {
   }
 
   /**
-   * Starts the run that is due, and stores the next time. It writes nothing if neither has changed.
+   * Starts the run that is due, and stores the next time. It writes nothing if no run is due and
+   * the next time is unchanged.
    *
-   * After a crash between the two, the start is repeated, and the run's id makes that harmless.
+   * After a crash between the start and the write, the start is repeated, and the run's id makes
+   * that harmless.
    */
   async follow(): Promise<void> {
     const entity = this.#entity;
@@ -77,10 +82,12 @@ export class Scheduler implements BackgroundWork {
   finish(): undefined {}
 
   /**
-   * Starts the run that is due, if any, unless the last one is open.
+   * Implements `overlap: "skip"`: starts the run that is due, if any, unless the last run has not
+   * ended.
    *
-   * The decision is stored before the start, and whoever finds it stored repeats the start. So a
-   * host that takes over cannot miss a run that a crashed or frozen host was starting.
+   * The decision is stored in `lastRunAt` before the start, and a host that finds it stored repeats
+   * the start. So a host that takes over cannot miss a run that a crashed or frozen host was
+   * starting.
    */
   async #startAlone(plannedAt: number | undefined): Promise<void> {
     const { state } = this.#fields;
@@ -89,7 +96,8 @@ export class Scheduler implements BackgroundWork {
     if (lastRunAt === undefined) state.lastRunAt = previousTime(stored); // before "cron" may change
     else if (lastRunAt >= stored.nextAt) await this.#start(lastRunAt);
     if (plannedAt === undefined || plannedAt === lastRunAt) return;
-    // The previous time may have a run that a host of 0.5.0 has started, or somebody by hand.
+    // The previous time may have a run that `lastRunAt` does not name, since a host of 0.5.0 or a
+    // user has started it.
     for (const time of new Set([state.lastRunAt, previousTime(stored)])) {
       if (time === undefined) continue;
       const status = await this.#call<RunStatus>(time, "status", 0);
@@ -116,10 +124,12 @@ export class Scheduler implements BackgroundWork {
 }
 
 /**
- * Lets the scheduler follow the declaration, if this host owns it.
+ * Makes the scheduler apply this host's declaration of the schedule, if this host owns the
+ * scheduler's key.
  *
- * @throws Kind `"unsupported"` beside a host before 0.5.0, whichever host owns the scheduler. Also
- * if the owner may be a host of 0.5.0, which goes on with its own declaration and never skips.
+ * @throws Kind `"unsupported"` if the workflow has a host before 0.5.0, whichever host owns the
+ * scheduler. Also with `overlap: "skip"` if the owner may be a host of 0.5.0, which goes on with
+ * its own declaration and never skips.
  */
 export async function keepSchedule(
   { name: workflow, schedule }: WorkflowDefinition,
