@@ -7,6 +7,7 @@
 
 import process from "node:process";
 import { inspect } from "node:util";
+import { isTestedRuntime, TESTED_RUNTIMES } from "../lib/base/platform/runtime.ts";
 import { type Need, whyNotOn } from "./tools/needs.ts";
 import { isLong } from "./tools/test_length.ts";
 import { BEGINS, ENDS } from "./tools/test_output.ts";
@@ -64,6 +65,13 @@ const DEFAULT_TIMEOUT_MS = 180_000;
 const POLL_MS = 5;
 
 const { PULSING_TEST_MARK: MARK, PULSING_TEST_ONLY: ONLY = "" } = process.env;
+
+// For `deno task test --as-tested`.
+if (process.env.PULSING_TEST_AS_TESTED && !isTestedRuntime()) {
+  const [name] = navigator.userAgent.split("/");
+  const value = TESTED_RUNTIMES.findLast((tested) => tested.startsWith(`${name}/`));
+  Object.defineProperty(navigator, "userAgent", { value, configurable: true });
+}
 
 const runner: Runner = runtime === "bun"
   ? await bunRunner()

@@ -6,6 +6,7 @@
  * deno task test --slow                           # the second tier
  * deno task test entity                           # one folder of tests/, in both tiers
  * deno task test deno tests/base/address_test.ts   # one file on one runtime
+ * deno task test bun@1.4.5 node@26                # other versions than the pinned ones
  * ```
  *
  * Needs no more than npm: a Bun of another version than the pinned one is left alone and the
@@ -30,7 +31,7 @@ import { partsOf, testFiles } from "./tools/parts.ts";
 import { Progress } from "./tools/progress.ts";
 import { leftOutLines } from "./tools/related_checks.ts";
 import { closingLines } from "./tools/report.ts";
-import { putRuntimesOnPath } from "./tools/runtime_path.ts";
+import { type ChosenVersions, putRuntimesOnPath } from "./tools/runtime_path.ts";
 import { selectFiles } from "./tools/selection.ts";
 import { lastBegun, skipLines } from "./tools/test_output.ts";
 import { type Job, type Outcome, runProcess, RUNTIMES } from "./tools/test_process.ts";
@@ -43,6 +44,8 @@ Runs the first tier of the tests, or both tiers of the given folders and files.
   deno, bun    the tests on this runtime; both if none is named
   node         the tests of workflows, agents, the gateway, the client, the node's port and
                sockets, the router and Python on Node
+  bun@VERSION, node@VERSION
+               the same on another version from npm, such as bun@1.4.5 or node@latest
   FOLDER       only the tests in this folder of tests/, such as entity or queue/unit, or those
                of a folder of lib/, such as lib/actors/pool
   FILE         only this file, such as tests/base/address_test.ts; it may be a *_check.ts
@@ -51,6 +54,8 @@ Runs the first tier of the tests, or both tiers of the given folders and files.
   --all        both tiers
   --long       both tiers in their long form, with a fresh seed unless PULSING_TEST_SEED is set
   --only TEXT  only the tests whose name contains this text
+  --as-tested  lets a newer runtime pass for a tested one, which turns on the sockets' shortcut;
+               processes that a test starts are not affected
   --verbose    prints the output of all tests, every skipped test, and the slowest files`;
 
 const OPTIONS = {
@@ -59,6 +64,7 @@ const OPTIONS = {
   all: { type: "boolean" },
   long: { type: "boolean" },
   only: { type: "string" },
+  "as-tested": { type: "boolean" },
   verbose: { type: "boolean" },
   help: { type: "boolean", short: "h" },
 } as const;
@@ -126,12 +132,14 @@ async function main(args: readonly string[]): Promise<number> {
     console.log(HELP);
     return 0;
   }
-  const request = readRequest(positionals, values);
+  const { names, versions } = takeVersions(positionals);
+  const request = readRequest(names, values);
   if (values.long) Deno.env.set("PULSING_TEST_LONG", "1");
+  if (values["as-tested"]) Deno.env.set("PULSING_TEST_AS_TESTED", "1");
   Deno.env.set("PULSING_TEST_ONLY", values.only ?? "");
   // Deno's update check opens sockets in each process, which upsets tests of descriptors.
   Deno.env.set("DENO_NO_UPDATE_CHECK", "1");
-  await putRuntimesOnPath(folder);
+  await putRuntimesOnPath(folder, versions);
   await runAll(request);
   if (passed + failed.length + skipped.length === 0) {
     throw new UsageError(
@@ -145,6 +153,21 @@ async function main(args: readonly string[]): Promise<number> {
   const slowest = request.isVerbose ? slowestLines(fileTimes) : [];
   progress.print(["", ...slowest, ...closing].join("\n"));
   return failed.length === 0 ? 0 : 1;
+}
+
+/** Splits arguments such as "bun@1.4.5" into the runtime's name and its version. */
+function takeVersions(args: readonly string[]): { names: string[]; versions: ChosenVersions } {
+  const versions: ChosenVersions = {};
+  const names = args.map((argument) => {
+    const [name, version] = argument.split("@");
+    if (name !== "bun" && name !== "node" || !version) return argument;
+    if (name in versions) {
+      throw new UsageError(`Cannot run ${argument}: name one version of ${name}`);
+    }
+    versions[name] = version;
+    return name;
+  });
+  return { names, versions };
 }
 
 function readRequest(

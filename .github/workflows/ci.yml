@@ -13,7 +13,7 @@ permissions:
 
 env:
   DENO_VERSION: 2.9.6
-  BUN_VERSION: 1.4.5
+  BUN_VERSION: 1.5.0
   NODE_VERSION: 24.21.0
   PULSING_TEST_JSR: 1 # runs examples/std, which downloads its packages from JSR
   IS_FULL: ${{ github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v') }}
@@ -84,6 +84,26 @@ jobs:
           # Network namespaces and full disks need root.
           sudo env "PATH=$PATH" "DENORT_BIN=$RUNNER_TEMP/denort" PULSING_TEST_JSR=1 \
             .ci/run --full ${{ matrix.group }}
+
+  # Sockets take their shortcut only on tested versions. This job forces it on, to show whether a
+  # new version can join them. A release does not wait for it.
+  newest:
+    runs-on: ubuntu-latest
+    continue-on-error: true
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: denoland/setup-deno@v2
+        with:
+          deno-version: latest
+      - uses: actions/setup-node@v5
+        with:
+          node-version: ${{ env.NODE_VERSION }}
+      - run: sudo .ci/install_programs
+      - run: deno task test deno bun@latest node@latest --as-tested
 
   publish:
     if: startsWith(github.ref, 'refs/tags/v')

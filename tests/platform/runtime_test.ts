@@ -2,15 +2,20 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { symlinkSync } from "node:fs";
+import { readFileSync, symlinkSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { isMainScript } from "../../lib/cli/machine/process_terminal.ts";
-import { isTestedRuntime, oldRuntimeError } from "../../lib/base/platform/runtime.ts";
+import {
+  isTestedRuntime,
+  oldRuntimeError,
+  TESTED_RUNTIMES,
+} from "../../lib/base/platform/runtime.ts";
 import { TESTED_VERSIONS } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { runtime, test } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";
+import { ROOT } from "../tools/source_file.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const PROGRAM = fileURLToPath(new URL("./limited_program.ts", import.meta.url));
@@ -46,10 +51,17 @@ test("oldRuntimeError names the version that is needed, and only for older runti
 
 test("isTestedRuntime holds for the versions that the tests run on, and for no newer one", () => {
   const { deno, bun, node } = TESTED_VERSIONS;
-  for (const agent of [`Deno/${deno}`, `Bun/${bun}`, `Node.js/${parseInt(node)}`]) {
-    assert.ok(isTestedRuntime(agent), agent);
-  }
-  for (const agent of ["Bun/1.5.0", "Bun/1.40.0", "Deno/2.90.0", "Deno/3.0.0", "Node.js/26", ""]) {
+  const others = readFileSync(`${ROOT}.ci/run`, "utf8").match(/\b(?:bun|node)@[\d.]+/g)!;
+  const agents = [
+    `Deno/${deno}`,
+    ...[`bun@${bun}`, `node@${node}`, ...others].map((name) =>
+      name.replace("bun@", "Bun/").replace("node@", "Node.js/")
+    ),
+  ];
+  for (const agent of agents) assert.ok(isTestedRuntime(agent), agent);
+  const isRun = (tested: string) => agents.some((agent) => agent.startsWith(`${tested}.`));
+  assert.deepEqual(TESTED_RUNTIMES.filter((tested) => !isRun(tested)), []);
+  for (const agent of ["Bun/1.6.0", "Bun/1.40.0", "Deno/2.90.0", "Deno/3.0.0", "Node.js/25", ""]) {
     assert.ok(!isTestedRuntime(agent), agent);
   }
 });

@@ -13,8 +13,17 @@ import { isBefore } from "../version.ts";
 /** The first versions on which every part works, by the name in `navigator.userAgent`. */
 const OLDEST: Readonly<Record<string, string>> = { "Deno": "2.9", "Bun": "1.4", "Node.js": "24" };
 
-/** The versions on which the tests have run, as in `navigator.userAgent` without the patch number. */
-const TESTED: readonly string[] = ["Deno/2.9", "Bun/1.4", "Node.js/24"];
+/**
+ * The versions on which `.ci/run --full` runs the tests, as in `navigator.userAgent` without the
+ * patch number.
+ */
+export const TESTED_RUNTIMES: readonly string[] = [
+  "Deno/2.9",
+  "Bun/1.4",
+  "Bun/1.5",
+  "Node.js/24",
+  "Node.js/26",
+];
 
 /**
  * How many descriptors {@link isOutOfFiles} tries to open. This is more than a failed operation
@@ -102,7 +111,7 @@ export function checkRuntime(): void {
 
 /** Whether the tests have run on this version, so that code may rely on what it does not document. */
 export function isTestedRuntime(userAgent: string = ownUserAgent()): boolean {
-  return TESTED.some((tested) => `${userAgent}.`.startsWith(`${tested}.`));
+  return TESTED_RUNTIMES.some((tested) => `${userAgent}.`.startsWith(`${tested}.`));
 }
 
 /** Node 20 has no `navigator`. */

@@ -47,7 +47,7 @@ export type Signal = "SIGTERM" | "SIGINT" | "SIGKILL" | "SIGSTOP" | "SIGCONT";
 /** The versions with which this package is tested. */
 export const TESTED_VERSIONS: Required<RuntimeVersions> = {
   deno: "2.9.6",
-  bun: "1.4.5",
+  bun: "1.5.0",
   node: "24.21.0",
 };
 
