@@ -10,7 +10,7 @@ import { parseTraceparent, TraceChain } from "../actors/actor/calls/trace_chain.
 import type { CallOptions } from "../actors/actor/calls/call_options.ts";
 import { GATEWAY_HEADER } from "../actors/actor/calls/call_user.ts";
 import { Envelope } from "../actors/actor/calls/envelope.ts";
-import { runAcrossTurns } from "../actors/actor/current_call.ts";
+import { runInEnvelope } from "../actors/actor/current_call.ts";
 import { isPulsingError } from "../base/errors.ts";
 import { HttpError, notHandled } from "./http_error.ts";
 
@@ -44,7 +44,7 @@ export class ClientCall extends Envelope {
   ): Promise<unknown> {
     if (this.isCancelled) return Promise.reject(this.reason);
     const all = { ...options, headers: HEADERS };
-    const answer = runAcrossTurns(this, () => actor.target.ask(method, args, all, onRefused));
+    const answer = runInEnvelope(this, () => actor.target.ask(method, args, all, onRefused));
     return answer.catch((error) => {
       const isMisfit = isPulsingError(error, "not-decodable") ||
         isPulsingError(error, "invalid-message");

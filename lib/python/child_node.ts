@@ -16,7 +16,7 @@ import { connect } from "node:net";
 import process from "node:process";
 import * as pul from "../../mod.ts";
 import { SocketConnection } from "../../transports/sockets/socket_connection.ts";
-import { runAcrossTurns } from "../actors/actor/current_call.ts";
+import { runInEnvelope } from "../actors/actor/current_call.ts";
 import { cellOptionsOf } from "../actors/actor/spawn_options.ts";
 import { asError } from "../base/errors.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
@@ -74,7 +74,7 @@ function serve(system: pul.ActorSystem, { pid, version }: Request): void {
     },
     // Not a stop, which would wait for calls that the thread that asks may have to finish.
     unmount: (path: string) => system.kill(path),
-    shutdown: () => runAcrossTurns(undefined, pul.shutdown),
+    shutdown: () => runInEnvelope(undefined, pul.shutdown),
   };
   const peerName = "the Python program";
   const link = linkPython({

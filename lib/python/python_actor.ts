@@ -17,7 +17,7 @@ import type { ActorBody } from "../actors/actor/cell/actor_body.ts";
 import type { ActorCell } from "../actors/actor/cell/actor_cell.ts";
 import { BatchBody } from "../actors/actor/cell/batch_body.ts";
 import { mistakeInBatch } from "../actors/actor/classes/remote_class.ts";
-import { runAcrossTurns } from "../actors/actor/current_call.ts";
+import { runInEnvelope } from "../actors/actor/current_call.ts";
 import { cellOptionsOf } from "../actors/actor/spawn_options.ts";
 import type { TerminationReason } from "../actors/actor/termination_notice.ts";
 import { isPulsingError, PulsingRuntimeError } from "../base/errors.ts";
@@ -111,7 +111,7 @@ class Instance {
       onStart: (id, { signal }) => {
         const cell = hostOf(actor.system).node.cellWithId(id) as ActorCell; // the actor is starting
         // Outside of the hook, or all that the socket delivers would run in its context.
-        return runAcrossTurns(undefined, () => this.#start(cell, signal));
+        return runInEnvelope(undefined, () => this.#start(cell, signal));
       },
       onStop: (reason) => this.#stop(reason),
     };

@@ -12,7 +12,7 @@ import { Refusal } from "../actors/actor/calls/refusal.ts";
 import { type ActorBody, type ActorProcess, ClassBody } from "../actors/actor/cell/actor_body.ts";
 import type { ActorCell } from "../actors/actor/cell/actor_cell.ts";
 import { LIST_METHODS, type Method, type MethodForm } from "../actors/actor/classes/methods.ts";
-import { runAcrossTurns } from "../actors/actor/current_call.ts";
+import { runInEnvelope } from "../actors/actor/current_call.ts";
 import { isPulsingError } from "../base/errors.ts";
 import type { Link } from "../actors/link/link.ts";
 import { isObject } from "../base/options.ts";
@@ -177,7 +177,7 @@ export function askProcess(link: Link, method: string, ...args: unknown[]): Prom
 
 /** Resolves when Python has finished the `def` that it runs, or the link has ended. */
 async function whenIdle(link: Link): Promise<void> {
-  await runAcrossTurns(undefined, () => askProcess(link, "idle")).catch(() => {});
+  await runInEnvelope(undefined, () => askProcess(link, "idle")).catch(() => {});
 }
 
 /** Stands for the code of each method, which is in Python. */

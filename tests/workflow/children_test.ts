@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { Envelope } from "../../lib/actors/actor/calls/envelope.ts";
 import { TraceChain } from "../../lib/actors/actor/calls/trace_chain.ts";
-import { runAcrossTurns } from "../../lib/actors/actor/current_call.ts";
+import { runInEnvelope } from "../../lib/actors/actor/current_call.ts";
 import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 import { type Body, fail, never, ONCE, pause } from "./rig.ts";
@@ -114,7 +114,7 @@ test("a child has the user of its parent", async () => {
   const Parent = pul.workflow("parent", (run) => run.child("ask", Who), options);
   const ann = new Envelope(undefined, undefined);
   ann.chain = new TraceChain(undefined, '"ann"');
-  await runAcrossTurns(ann, () => Parent.at("r").start());
+  await runInEnvelope(ann, () => Parent.at("r").start());
   assert.equal(await Parent.at("r").result(), "ann");
 });
 

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { Envelope } from "../../lib/actors/actor/calls/envelope.ts";
 import { TraceChain } from "../../lib/actors/actor/calls/trace_chain.ts";
-import { runAcrossTurns } from "../../lib/actors/actor/current_call.ts";
+import { runInEnvelope } from "../../lib/actors/actor/current_call.ts";
 import { startNew } from "../../lib/services/workflow/run_handle.ts";
 import type * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
@@ -66,7 +66,7 @@ test("a repeated start has the user of its caller", async () => {
   await using rig = await startRig((run) => run.user);
   const ann = new Envelope(undefined, undefined);
   ann.chain = new TraceChain(undefined, '"ann"');
-  await rig.cutOff("before", () => runAcrossTurns(ann, () => rig.at().start()));
+  await rig.cutOff("before", () => runInEnvelope(ann, () => rig.at().start()));
   assert.equal(await rig.at().result(), "ann");
 });
 

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { Envelope } from "../../lib/actors/actor/calls/envelope.ts";
 import { TraceChain } from "../../lib/actors/actor/calls/trace_chain.ts";
-import { runAcrossTurns } from "../../lib/actors/actor/current_call.ts";
+import { runInEnvelope } from "../../lib/actors/actor/current_call.ts";
 import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { test } from "../harness.ts";
 
@@ -74,7 +74,7 @@ test("a run and the calls of its steps have the user who has started it", async 
   }, { backend: "memory", system });
   const [run, ann] = [Who.at(["a", "b"]), new Envelope(undefined, undefined)];
   ann.chain = new TraceChain(undefined, '"ann"');
-  await runAcrossTurns(ann, () => run.start());
+  await runInEnvelope(ann, () => run.start());
   await run.send("go");
   assert.deepEqual(await run.result(), [["a", "b"], "ann", "ann"]);
 });

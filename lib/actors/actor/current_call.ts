@@ -27,7 +27,7 @@ import type { OutputGate } from "./entity_context.ts";
 import type { Watcher } from "./termination_notice.ts";
 
 const scope = new AsyncScope<Envelope | undefined>();
-/** Overrides `scope` for synchronous code only; see {@link enterTurn}. */
+/** Overrides `scope` for synchronous code only; see {@link enterEnvelope}. */
 let current: Envelope | undefined;
 /** False until an entity has run, so that other programs only pay for checking this flag. */
 let hasGates = false;
@@ -50,26 +50,26 @@ export function isRunningCall(envelope: Envelope | undefined): boolean {
 }
 
 /**
- * Makes a message the current one until {@link leaveTurn}. Async work does not inherit it.
+ * Makes a message the current one until {@link leaveEnvelope}. Async work does not inherit it.
  *
  * This is for the runtime's own steps, such as a log entry or the start of a restart. The user's
- * code runs in {@link runAcrossTurns}.
+ * code runs in {@link runInEnvelope}.
  *
- * @returns The argument for {@link leaveTurn}.
+ * @returns The argument for {@link leaveEnvelope}.
  */
-export function enterTurn(envelope: Envelope): Envelope | undefined {
+export function enterEnvelope(envelope: Envelope): Envelope | undefined {
   const previous = current;
   current = envelope;
   return previous;
 }
 
-/** Ends what {@link enterTurn} began. */
-export function leaveTurn(previous: Envelope | undefined): void {
+/** Ends what {@link enterEnvelope} began. */
+export function leaveEnvelope(previous: Envelope | undefined): void {
   current = previous;
 }
 
 /** Runs code with a current message, or with none. All async work that it starts inherits that. */
-export function runAcrossTurns<A extends unknown[], R>(
+export function runInEnvelope<A extends unknown[], R>(
   envelope: Envelope | undefined,
   body: (...args: A) => R,
   ...args: A
@@ -83,7 +83,7 @@ export function runAcrossTurns<A extends unknown[], R>(
   }
 }
 
-/** Like {@link runAcrossTurns}, with the `AsyncLocalStorage` values of the message's sender. */
+/** Like {@link runInEnvelope}, with the `AsyncLocalStorage` values of the message's sender. */
 export function runInCall<A, B, R>(
   envelope: Envelope,
   body: (envelope: Envelope, a: A, b: B) => R,
@@ -107,7 +107,7 @@ export function valuesOfCall(envelope: Envelope): AsyncValues | undefined {
   return runInCall(envelope, captureValues, undefined, undefined);
 }
 
-/** Like {@link runAcrossTurns}, for a message that is resumed many times. */
+/** Like {@link runInEnvelope}, for a message that is resumed many times. */
 export function resumeCall<R>(values: AsyncValues | undefined, body: () => R): R {
   const previous = current;
   current = undefined;
@@ -191,7 +191,7 @@ export class Sender {
 
   /** Runs code on behalf of the sender. Its calls are new, so they have to pass the output gate. */
   resume<R>(body: () => R): R {
-    return runWithValues(this.#values, () => runAcrossTurns(this.from, body));
+    return runWithValues(this.#values, () => runInEnvelope(this.from, body));
   }
 }
 

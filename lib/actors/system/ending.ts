@@ -19,7 +19,7 @@ import type { Envelope } from "../actor/calls/envelope.ts";
 import { LocalAsk } from "../actor/calls/local_ask.ts";
 import { ActorCell } from "../actor/cell/actor_cell.ts";
 import { FLUSH } from "../actor/classes/methods.ts";
-import { currentEnvelope, currentGate, runAcrossTurns } from "../actor/current_call.ts";
+import { currentEnvelope, currentGate, runInEnvelope } from "../actor/current_call.ts";
 import type { EndMode } from "../actor/stop_options.ts";
 import { type ActorId, isId, pathOfName } from "../../base/address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
@@ -169,7 +169,7 @@ export class Ending {
     const waiter = from === undefined || mode === "kill" ? undefined : await this.#ifAwaited(from);
     const options = headers && { headers };
     try {
-      await runAcrossTurns(senderFor(from, waiter), () => this.#request(target, mode, options));
+      await runInEnvelope(senderFor(from, waiter), () => this.#request(target, mode, options));
     } catch (error) {
       if (isPulsingError(error, "method-not-found")) throw cannotEndRemotely(target, error);
       // A node stops its system actor last, and the actors of a dead node count as ended.

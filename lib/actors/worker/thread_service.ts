@@ -5,7 +5,7 @@
  * @module
  */
 
-import { runAcrossTurns } from "../actor/current_call.ts";
+import { runInEnvelope } from "../actor/current_call.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import type { Addressee } from "../link/link_host.ts";
@@ -26,7 +26,7 @@ export class ThreadService implements Addressee {
   }
 
   post(message: Envelope): void {
-    void runAcrossTurns(message, async () => await this.#run(message)).then(
+    void runInEnvelope(message, async () => await this.#run(message)).then(
       (value) => message.succeed(value),
       (error) => message.fail(error),
     ).then(() => message.done());

@@ -73,7 +73,7 @@ export class StreamSizeLimit {
   }
 
   /** Whether messages must be sent one at a time, each after the answer to the previous one. */
-  get needsTurns(): boolean {
+  get mustSendOneByOne(): boolean {
     return this.#isGuarded("marker");
   }
 

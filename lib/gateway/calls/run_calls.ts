@@ -9,7 +9,7 @@
  * @module
  */
 
-import { runAcrossTurns } from "../../actors/actor/current_call.ts";
+import { runInEnvelope } from "../../actors/actor/current_call.ts";
 import { ReplyStream } from "../../actors/actor/reply_stream.ts";
 import { asError, isPulsingError, PulsingBusinessError } from "../../base/errors.ts";
 import { isRefusalKind } from "../../base/failed_calls.ts";
@@ -116,7 +116,7 @@ export function callRun(
   call: ClientCall,
 ): Promise<unknown> {
   const run = handle.$with({ signal: call.signal });
-  return runAcrossTurns(call, async () => {
+  return runInEnvelope(call, async () => {
     if (method === "start") return await run.start(...args);
     if (method === "send") return await run.send(`${args[0]}`, args[1], propertiesOf(args[2]));
     if (method === "status") return await run.status(propertiesOf(args[0]));

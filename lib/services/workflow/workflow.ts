@@ -1,9 +1,12 @@
 /**
- * `workflow`, which declares an async function that survives its process.
+ * Defines `workflow`, which declares an async function that survives its process. Each call of it,
+ * a run, stores the results of its steps in a journal. After a crash the function is replayed from
+ * the top, and finished steps return their stored results instead of running again.
  *
  * Every program loads this file, so it has only what must work synchronously: the checks of
  * options, the entity class that stores the runs (`run_class.ts`), and their handles
- * (`run_handle.ts`). The rest is loaded on first use, through `node_workflows.ts`.
+ * (`run_handle.ts`). The engine is loaded on first use, through `node_workflows.ts`, whose header
+ * is a map of it.
  *
  * @module
  */
@@ -225,7 +228,7 @@ function checkTicksOnce(): void {
 function workflowsOf(
   name: string,
   runs: Entities<{ $any(): unknown }>,
-  run: ActorSystem | undefined,
+  defaultSystem: ActorSystem | undefined,
 ): Workflows {
   return {
     name,
@@ -233,24 +236,24 @@ function workflowsOf(
       if (RESERVED_KEYS.includes(id)) {
         throw new TypeError(`Cannot use the id "${id}": it is reserved`);
       }
-      const services = () => servicesOf(options?.system, run);
+      const services = () => servicesOf(options?.system, defaultSystem);
       const proxy = runs.at(id, options).$any() as RunProxy; // an untyped proxy has every method
       return handleOf({ workflow: name, proxy, services, options: {} });
     },
     async *keys(options = {}) {
-      const services = servicesOf(options.system, run);
+      const services = servicesOf(options.system, defaultSystem);
       yield* (await workflowCode.load()).runKeys({ name, runs, services }, options);
     },
     list(options = {}) {
       checkOptions("list", options, LIST_OPTIONS);
-      const services = servicesOf(options.system, run);
+      const services = servicesOf(options.system, defaultSystem);
       return (async function* () {
         yield* (await workflowCode.load()).listRuns({ name, services }, options);
       })();
     },
     async counts(options = {}) {
       checkOptions("counts", options, COUNTS_OPTIONS);
-      const services = servicesOf(options.system, run);
+      const services = servicesOf(options.system, defaultSystem);
       return await (await workflowCode.load()).countRuns({ name, services }, options);
     },
     export: (options) => runs.export(options),

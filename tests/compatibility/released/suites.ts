@@ -140,7 +140,7 @@ const V0_2_0: Suite = {
     "lib/actor/calls/envelope.ts": "lib/actors/actor/calls/envelope.ts",
     "lib/actor/calls/trace_chain.ts": "lib/actors/actor/calls/trace_chain.ts",
     "lib/actor/classes/proxy.ts": "lib/actors/actor/classes/proxy.ts",
-    "lib/actor/current_call.ts": "lib/actors/actor/current_call.ts",
+    "lib/actor/current_call.ts": "tests/compatibility/released/probes.ts",
     "lib/cli/command_line.ts": "lib/cli/command_line.ts",
     "lib/entity/node_entities.ts": "tests/compatibility/released/probes.ts",
     "lib/service/key_owners.ts": "lib/services/hosting/key_owners.ts",

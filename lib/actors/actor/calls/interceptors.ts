@@ -1,6 +1,6 @@
 /** Interceptors: functions that run around every call, for authorisation, logging or metrics. */
 
-import { currentEnvelope, runAcrossTurns } from "../current_call.ts";
+import { currentEnvelope, runInEnvelope } from "../current_call.ts";
 import { Call, type CallChanges, type InterceptedCall } from "./intercepted_call.ts";
 
 /**
@@ -66,7 +66,7 @@ export class Interceptors {
   async run(call: InterceptedCall, last: (call: InterceptedCall) => unknown): Promise<unknown> {
     // An interceptor may call `next` later. The call still belongs to the message of its sender.
     const from = currentEnvelope();
-    return await step(this.#list, 0, call, (changed) => runAcrossTurns(from, last, changed));
+    return await step(this.#list, 0, call, (changed) => runInEnvelope(from, last, changed));
   }
 
   /**

@@ -295,7 +295,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return isReady;
   }
 
-  runTurn(budget: number): number {
+  runMessages(budget: number): number {
     const { isResting } = this.node.loop; // read once, since the loop may handle many tells
     let handled = 0;
     while (handled < budget && this.#state === "running" && !this.#runner.isBusy) {

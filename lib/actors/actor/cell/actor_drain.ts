@@ -7,7 +7,7 @@
  * @module
  */
 
-import { outsideCalls, runAcrossTurns } from "../current_call.ts";
+import { outsideCalls, runInEnvelope } from "../current_call.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { ActorRunner } from "./actor_runner.ts";
 
@@ -71,6 +71,6 @@ export class ActorDrain {
     this.#forwardedBy = runner;
     // Sent in the context of a hook, so that the request names the handlers that wait for the
     // drain. The worker needs them to detect call cycles.
-    runAcrossTurns(runner.hookEnvelope, () => runner.drainInWorker())?.catch(this.#ended.reject);
+    runInEnvelope(runner.hookEnvelope, () => runner.drainInWorker())?.catch(this.#ended.reject);
   }
 }

@@ -20,11 +20,11 @@ import type { Interceptors } from "../calls/interceptors.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import { isThenable, type Method } from "../classes/methods.ts";
 import {
-  enterTurn,
-  leaveTurn,
+  enterEnvelope,
+  leaveEnvelope,
   resumeCall,
-  runAcrossTurns,
   runInCall,
+  runInEnvelope,
   valuesOfCall,
 } from "../current_call.ts";
 import type { Terminated } from "../termination_notice.ts";
@@ -222,7 +222,7 @@ export class ActorRunner {
     if (hooks === undefined) return undefined;
     try {
       const result = this.cell.node.loop.isResting
-        ? runAcrossTurns(this.hookEnvelope, hook, hooks, argument)
+        ? runInEnvelope(this.hookEnvelope, hook, hooks, argument)
         : timeHook(this, method, hook, hooks, argument);
       return Object(result) === result ? Promise.resolve(result) : undefined;
     } catch (error) {
@@ -237,7 +237,7 @@ export class ActorRunner {
     this.#running ??= new RunningCalls();
     const running = this.#running;
     running.add(signal, this.cell.node.loop.now);
-    const hook = runAcrossTurns(signal, async () => {
+    const hook = runInEnvelope(signal, async () => {
       if (typeof body.hooks.onTerminated === "function") await body.hooks.onTerminated(notice);
     });
     void hook.then(() => this.endCall(signal), (error) => {
@@ -252,7 +252,7 @@ export class ActorRunner {
   handle(envelope: Envelope): void {
     const body = this.#body as ActorBody; // a running actor has one
     envelope.cell = this.cell;
-    const previous = enterTurn(envelope);
+    const previous = enterEnvelope(envelope);
     try {
       const method = body.lookup(envelope);
       const { interceptors } = this.cell.node;
@@ -266,7 +266,7 @@ export class ActorRunner {
     } catch (error) {
       failCall(this.cell, envelope, error);
     } finally {
-      leaveTurn(previous);
+      leaveEnvelope(previous);
     }
   }
 
@@ -280,14 +280,14 @@ export class ActorRunner {
   failed(envelope: Envelope, error: unknown): void {
     if (this.#body === undefined || isCallersError(envelope, error)) return;
     if (this.#body.isFailure?.(error) === false) return;
-    const previous = enterTurn(envelope); // so that the log has the trace of an async call too
+    const previous = enterEnvelope(envelope); // so that the log has the trace of an async call too
     try {
       const { state } = this.cell;
       this.cell.failed(error);
       // If the state has changed, the restart policy has acted and logs the error itself.
       if (this.cell.state === state) logFailure(this.cell, envelope, error);
     } finally {
-      leaveTurn(previous);
+      leaveEnvelope(previous);
     }
   }
 
@@ -512,7 +512,7 @@ function timeHook<A>(
   hooks: ActorHooks,
   argument: A,
 ): unknown {
-  const run = () => runAcrossTurns(hookEnvelope, hook, hooks, argument);
+  const run = () => runInEnvelope(hookEnvelope, hook, hooks, argument);
   return cell.node.loop.time({ cell, method }, run);
 }
 

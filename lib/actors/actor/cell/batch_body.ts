@@ -23,7 +23,7 @@ import type { Envelope } from "../calls/envelope.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import type { Method } from "../classes/methods.ts";
 import type { BatchOptions } from "../classes/remote_class.ts";
-import { outsideCalls, runAcrossTurns } from "../current_call.ts";
+import { outsideCalls, runInEnvelope } from "../current_call.ts";
 import type { ActorBody, ActorProcess } from "./actor_body.ts";
 import type { ActorCell } from "./actor_cell.ts";
 
@@ -192,7 +192,7 @@ export class BatchBody implements ActorBody {
       })
     );
     try {
-      const run = () => runAcrossTurns(joined, () => this.#body.run(method, joined));
+      const run = () => runInEnvelope(joined, () => this.#body.run(method, joined));
       return await outsideCalls(run); // not with the async context of one of the callers
     } finally {
       for (const unbind of unbinds) unbind();

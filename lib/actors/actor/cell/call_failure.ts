@@ -21,7 +21,7 @@ import { Refusal } from "../calls/refusal.ts";
 import { deadLetterOf } from "../dead_letters.ts";
 import { iteratorOf } from "../reply_stream.ts";
 import type { ActorCell } from "./actor_cell.ts";
-import { enterTurn, leaveTurn, runAcrossTurns } from "../current_call.ts";
+import { enterEnvelope, leaveEnvelope, runInEnvelope } from "../current_call.ts";
 
 const MAX_ERROR_LENGTH = 300;
 
@@ -105,12 +105,12 @@ export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): v
   const { method } = envelope;
   const failure = callErrorOf(cell, envelope, error);
   noteError(cell, envelope, error, failure);
-  const previous = enterTurn(envelope); // so that the entry has the trace of the call
+  const previous = enterEnvelope(envelope); // so that the entry has the trace of the call
   if (!envelope.wantsReply) {
     logger.error("a tell failed", { actor, method, error: failure });
   } else if (envelope.isCancelled) logLateFailure(cell, envelope, error);
   else logger.debug("a call failed", { actor, method, error: failure });
-  leaveTurn(previous);
+  leaveEnvelope(previous);
   envelope.fail(failure);
   envelope.done();
 }
@@ -119,13 +119,13 @@ export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): v
 export function logLateFailure(cell: ActorCell, envelope: Envelope, error: unknown): void {
   if (isCallersError(envelope, error)) return;
   const { method } = envelope;
-  const previous = enterTurn(envelope);
+  const previous = enterEnvelope(envelope);
   cell.node.logger.warn("a call failed after it was given up", {
     actor: cell.label,
     method,
     error,
   });
-  leaveTurn(previous);
+  leaveEnvelope(previous);
 }
 
 /** Closes a stream that was returned after the caller had given up. */
@@ -136,7 +136,7 @@ export async function closeLateStream(
 ): Promise<void> {
   if (typeof answer !== "object" || answer === null) return;
   try {
-    await runAcrossTurns(envelope, () => iteratorOf(answer)?.return?.());
+    await runInEnvelope(envelope, () => iteratorOf(answer)?.return?.());
   } catch (error) {
     logLateFailure(cell, envelope, error);
   }

@@ -44,7 +44,7 @@ export interface Runnable {
    * @returns How many it has handled. It is run again later if {@link Runnable.hasWork} is still
    * true.
    */
-  runTurn(budget: number): number;
+  runMessages(budget: number): number;
   /** Whether it can handle more messages now. */
   readonly hasWork: boolean;
 }
@@ -78,8 +78,8 @@ export class Dispatcher {
   #looksAt = MESSAGES_PER_LOOK;
   readonly #slice: TimeSlice;
   readonly #resume = (): void => this.#beginTurn();
-  /** Called with an actor before each {@link Runnable.runTurn}, and with `undefined` after it. */
-  onTurn: ((runnable: Runnable | undefined) => void) | undefined = undefined;
+  /** Called with an actor before each {@link Runnable.runMessages}, and with `undefined` after it. */
+  onRun: ((runnable: Runnable | undefined) => void) | undefined = undefined;
 
   constructor(clock: Clock, limits: Limits, logger: Logger, timing: Timing) {
     this.#clock = clock;
@@ -150,15 +150,15 @@ export class Dispatcher {
     for (let index = 0; index < ready.length; index++) {
       const runnable = ready[index] as Runnable; // exists: the index is below the length
       this.#current = runnable;
-      this.onTurn?.(runnable);
+      this.onRun?.(runnable);
       try {
-        this.#handled += runnable.runTurn(this.#throughput);
+        this.#handled += runnable.runMessages(this.#throughput);
       } catch (error) {
         // A bug in this package. The other actors must still run.
         this.#logger.error("an actor's turn failed", { error });
       }
       this.#current = undefined;
-      this.onTurn?.(undefined);
+      this.onRun?.(undefined);
       if (runnable.hasWork) ready.push(runnable);
       if (this.#mustYield()) {
         this.#ready = ready.slice(index + 1);

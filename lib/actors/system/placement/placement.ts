@@ -10,7 +10,7 @@ import type { CallOptions } from "../../actor/calls/call_options.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import type { OnRefused } from "../../actor/calls/refusal.ts";
 import { beginWait, isAwaited, unawaited } from "../../actor/calls/await_detection.ts";
-import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
+import { currentEnvelope, runInEnvelope } from "../../actor/current_call.ts";
 import { checkPlacement } from "../../actor/spawn_options.ts";
 import { type ActorPath, type NodeId, pathOfName } from "../../../base/address.ts";
 import { isPulsingError, type PulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
@@ -194,7 +194,7 @@ export class Placement {
   async #askDuring<R>(from: Envelope, ask: () => Promise<R>): Promise<R> {
     const begun = beginWait(from);
     await new Promise<void>((resolve) => this.parts.node.clock.defer(resolve));
-    return await runAcrossTurns(isAwaited(begun) ? from : unawaited(from), ask);
+    return await runInEnvelope(isAwaited(begun) ? from : unawaited(from), ask);
   }
 
   /**

@@ -18,7 +18,7 @@
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { beginWait, isAwaited, unawaited } from "../../actor/calls/await_detection.ts";
 import { withCallOptions } from "../../actor/calls/call_options.ts";
-import { currentEnvelope, runAcrossTurns } from "../../actor/current_call.ts";
+import { currentEnvelope, runInEnvelope } from "../../actor/current_call.ts";
 import type { ReplyStream } from "../../actor/reply_stream.ts";
 import { type ActorPath, type NodeId, pathOfName } from "../../../base/address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
@@ -114,7 +114,7 @@ export class UniqueSpawns {
     const found = await withCallOptions(wait, () => {
       const caller = new AbortController();
       const own = { ...rest, signal: caller.signal } as O; // it lacks only optional fields
-      const spawnOwn = () => runAcrossTurns(sender(), () => spawn(own));
+      const spawnOwn = () => runInEnvelope(sender(), () => spawn(own));
       const reply = this.#findOrSpawn(path, spawnOwn, caller.signal);
       return { reply, cancel: (reason) => caller.abort(reason) };
     });

@@ -85,7 +85,7 @@ export class ParentNode implements OtherThreads {
     parts.node.address = this.#settings.address;
     parts.node.onRestart = ({ actorId }) => this.#tell("restarted", [actorId]);
     parts.node.onRecovery = ({ actorId }) => this.#tell("recovered", [actorId]);
-    parts.node.dispatcher.onTurn = (one) =>
+    parts.node.dispatcher.onRun = (one) =>
       one instanceof ActorCell
         ? this.#current.set(one.actorId)
         : this.#current.clear(parts.node.size);

@@ -12,7 +12,7 @@ import { type CallOptions, withCallOptions } from "../../../actors/actor/calls/c
 import { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { refused } from "../../../actors/actor/calls/refusal.ts";
 import { CHANGES } from "../../../actors/actor/classes/methods.ts";
-import { currentEnvelope, runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { currentEnvelope, runInEnvelope } from "../../../actors/actor/current_call.ts";
 import { ReplyStream, type StreamSource } from "../../../actors/actor/reply_stream.ts";
 import { isPulsingError } from "../../../base/errors.ts";
 import { isWorthRepeating } from "../../../base/failed_calls.ts";
@@ -148,7 +148,7 @@ class Changes implements StreamSource<unknown> {
     this.#target = target;
     const args = [this.#key, this.#revision, ...this.#isQuiet ? [QUIET] : []];
     const ask = () => target?.ask("watch", args, this.#options);
-    return runAcrossTurns(this.#sender, ask) as Promise<Watched> | undefined; // see `HostActor`
+    return runInEnvelope(this.#sender, ask) as Promise<Watched> | undefined; // see `HostActor`
   }
 }
 

@@ -10,7 +10,7 @@ import type { ActorOperations } from "../../../actors/actor/actor_ref.ts";
 import { checkCallOptions } from "../../../actors/actor/calls/call_options.ts";
 import { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { CHANGES, DELETE } from "../../../actors/actor/classes/methods.ts";
-import { currentEnvelope, runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { currentEnvelope, runInEnvelope } from "../../../actors/actor/current_call.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { addressOf, askHost } from "../call_address.ts";
 import type { CallRouter, EntityCall } from "../entity_target.ts";
@@ -107,7 +107,7 @@ export class Router implements CallRouter, LaneRouter {
     const detached = new Envelope(undefined, undefined); // has the trace, but not the deadline
     detached.sentDuring(currentEnvelope());
     const endless = { ...options, timeoutMs: Infinity };
-    const reply = runAcrossTurns(detached, () => this.ask({ ...call, options: endless }));
+    const reply = runInEnvelope(detached, () => this.ask({ ...call, options: endless }));
     const actor = labelOf(this.owners.name, key);
     const handled = reply
       .then((answer) => answer instanceof ReplyStream ? answer.cancel() : undefined)

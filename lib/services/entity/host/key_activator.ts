@@ -119,7 +119,7 @@ export class KeyActivator implements CellActivator, Runnable {
   }
 
   /** Called by the dispatcher. Starts or ends an instance, or delivers the waiting calls. */
-  runTurn(): number {
+  runMessages(): number {
     const { cell, host } = this;
     this.#isScheduled = false;
     if (this.#isPending) return 0;

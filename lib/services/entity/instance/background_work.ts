@@ -9,7 +9,7 @@
  */
 
 import { Envelope } from "../../../actors/actor/calls/envelope.ts";
-import { runAcrossTurns, withoutGate } from "../../../actors/actor/current_call.ts";
+import { runInEnvelope, withoutGate } from "../../../actors/actor/current_call.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import type { EntityTarget } from "../entity_target.ts";
 import { labelOf, replaced } from "../errors.ts";
@@ -77,7 +77,7 @@ export function breakCycles(
 ): void {
   const probe = async (stream: Envelope, { target, method }: OpenAsk, step: string | undefined) => {
     try {
-      await runAcrossTurns(stream, () => withoutGate(() => target.ask(PROBE, [method])));
+      await runInEnvelope(stream, () => withoutGate(() => target.ask(PROBE, [method])));
     } catch (cause) {
       if (!isPulsingError(cause, "call-cycle")) return;
       const reader = labelOf(target.className, target.entityKey);
@@ -113,6 +113,6 @@ export async function transactBeside(
   const transactions = cell.body?.transactions;
   while (transactions?.running !== undefined) await transactions.whenFree();
   if (transactions === undefined || !cell.writer.isOpen) throw replaced(cell.label);
-  await runAcrossTurns(envelope, () => transactions.run(envelope, body, { succeeded: () => {} }));
+  await runInEnvelope(envelope, () => transactions.run(envelope, body, { succeeded: () => {} }));
   cell.wake(); // counts as a use
 }

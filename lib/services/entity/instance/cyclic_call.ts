@@ -14,7 +14,7 @@ import { waitingActors } from "../../../actors/actor/calls/ask_cycle.ts";
 import type { CallOptions } from "../../../actors/actor/calls/call_options.ts";
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { ObservedPromise, unawaited } from "../../../actors/actor/calls/await_detection.ts";
-import { runAcrossTurns, withoutGate } from "../../../actors/actor/current_call.ts";
+import { runInEnvelope, withoutGate } from "../../../actors/actor/current_call.ts";
 import { isPulsingError } from "../../../base/errors.ts";
 import { EntityTarget } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
@@ -45,7 +45,7 @@ export class CyclicCall {
     const signal = AbortSignal.any(signals);
     const options: CallOptions = { ...given, signal };
     const ask = () => this.#target.ask(method, payload, options, onRefused);
-    return runAcrossTurns(unawaited(this.#from), ask);
+    return runInEnvelope(unawaited(this.#from), ask);
   }
 
   /** Returns the promise for the caller. */
@@ -53,7 +53,7 @@ export class CyclicCall {
     const observed = ObservedPromise.of(reply);
     observed.whenAwaited(() => {
       const probe = () => withoutGate(() => this.#target.ask(PROBE, [method]));
-      runAcrossTurns(this.#from, probe).catch((error) => {
+      runInEnvelope(this.#from, probe).catch((error) => {
         if (isPulsingError(error, "call-cycle")) this.#cycle.abort(error);
       });
     });

@@ -13,7 +13,7 @@
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { ActorCell } from "../../../actors/actor/cell/actor_cell.ts";
 import type { CellOptions } from "../../../actors/actor/cell/cell_node.ts";
-import { enableGates, outsideCalls, runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { enableGates, outsideCalls, runInEnvelope } from "../../../actors/actor/current_call.ts";
 import type { ActorId } from "../../../base/address.ts";
 import type { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
@@ -138,7 +138,7 @@ export class EntityCell extends ActorCell {
   /** Runs the user's constructor, which has the context already, and puts the loaded state in. */
   construct(loaded: RecordContent | undefined): EntityBody {
     const { codec, owners, definition: { cls, version } } = this.host;
-    const instance = runAcrossTurns(this.runner.hookEnvelope, () => new cls());
+    const instance = runInEnvelope(this.runner.hookEnvelope, () => new cls());
     noteFields(cls, Reflect.get(instance, "state"));
     this.collections.bind(instance, loaded?.collections);
     const store: StateStore = {
@@ -285,8 +285,8 @@ export class EntityCell extends ActorCell {
     this.collections.cache = undefined;
   }
 
-  override runTurn(budget: number): number {
-    const handled = super.runTurn(budget);
+  override runMessages(budget: number): number {
+    const handled = super.runMessages(budget);
     this.body?.releaseAnswered();
     return handled;
   }

@@ -19,7 +19,7 @@ import type { ActorOperations } from "../../../actors/actor/actor_ref.ts";
 import { waitingActors } from "../../../actors/actor/calls/ask_cycle.ts";
 import { ObservedPromise } from "../../../actors/actor/calls/await_detection.ts";
 import { Envelope } from "../../../actors/actor/calls/envelope.ts";
-import { runAcrossTurns, withoutGate } from "../../../actors/actor/current_call.ts";
+import { runInEnvelope, withoutGate } from "../../../actors/actor/current_call.ts";
 import { ReplyStream } from "../../../actors/actor/reply_stream.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { EntityTarget } from "../entity_target.ts";
@@ -153,7 +153,7 @@ export class EntityWaits {
     const sender = new Envelope(undefined, undefined);
     sender.cell = this.#cell;
     const send = () => withoutGate(() => target.ask(PROBE, [probe], options));
-    const rest = await runAcrossTurns(sender, send).catch(() => undefined);
+    const rest = await runInEnvelope(sender, send).catch(() => undefined);
     return Array.isArray(rest) && this.#isBlocking(ask) ? [label, ...rest] : undefined;
   }
 

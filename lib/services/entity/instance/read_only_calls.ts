@@ -60,7 +60,7 @@ export class ReadOnlyCalls implements Runnable {
     if (!this.#isScheduled && this.hasWork) this.#cell.node.dispatcher.schedule(this);
   }
 
-  runTurn(budget: number): number {
+  runMessages(budget: number): number {
     let handled = 0;
     while (handled < budget && this.#isReady) {
       const envelope = this.queue.shift();

@@ -12,7 +12,7 @@
  * @module
  */
 
-import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { runInEnvelope } from "../../../actors/actor/current_call.ts";
 import type { BackgroundEnvelope } from "../../entity/workflow_support.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";
 import { propertiesOf } from "../../../base/properties.ts";
@@ -192,7 +192,7 @@ export class Attempt {
     }
     const work = this.#observe();
     this.#work = work;
-    const call = () => loop.run(envelope, () => runAcrossTurns(envelope, body, this.#context));
+    const call = () => loop.run(envelope, () => runInEnvelope(envelope, body, this.#context));
     running.add(this);
     let result: unknown;
     try {

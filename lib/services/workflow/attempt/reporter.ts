@@ -12,7 +12,7 @@
  */
 
 import { Envelope } from "../../../actors/actor/calls/envelope.ts";
-import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { runInEnvelope } from "../../../actors/actor/current_call.ts";
 import { isPulsingError } from "../../../base/errors.ts";
 import { backoffMs } from "../../../base/platform/backoff.ts";
 import { sleep } from "../../../base/platform/clock.ts";
@@ -47,7 +47,7 @@ export class Reporter implements AttemptListener {
     const sender = new Envelope(undefined, undefined);
     sender.chain = attempt.envelope.chain;
     attempt.listener = reporter;
-    runAcrossTurns(sender, inMicrotask, () => reporter.#reportAll());
+    runInEnvelope(sender, inMicrotask, () => reporter.#reportAll());
   }
 
   constructor(attempt: Attempt) {

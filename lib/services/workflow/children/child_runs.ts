@@ -11,7 +11,7 @@
  * @module
  */
 
-import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { runInEnvelope } from "../../../actors/actor/current_call.ts";
 import { isPulsingError } from "../../../base/errors.ts";
 import { childNeedsUpgrade } from "../errors.ts";
 import { type Child, isCancel } from "../journal/child_table.ts";
@@ -135,7 +135,7 @@ export class ChildRuns {
     const to = { workflow, id: childKey(entity.key, command.step) };
     const call = () => callRun<CommandAnswer>(services, { to, method: "obey", argument: command });
     try {
-      return await runAcrossTurns(entity.envelope(command.user), call);
+      return await runInEnvelope(entity.envelope(command.user), call);
     } catch (error) {
       if (command.args === undefined) throw error;
       if (isPulsingError(error, "method-not-found")) {

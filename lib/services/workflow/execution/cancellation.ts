@@ -14,7 +14,7 @@
  */
 
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
-import { runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { runInEnvelope } from "../../../actors/actor/current_call.ts";
 import { cancelled, ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import type { ReplayableRun } from "../owning_run.ts";
@@ -99,7 +99,7 @@ export class Cancellation {
     const cancelIndex = journal.history.cancelled?.index;
     if (cancelIndex === undefined || end === undefined || this.signal.aborted) return;
     if (!abortsSignal(end, { cancelIndex, stillPending: pending.size })) return;
-    runAcrossTurns(envelope, () => this.#controller.abort(cancelled(env.label)));
+    runInEnvelope(envelope, () => this.#controller.abort(cancelled(env.label)));
   }
 
   /**

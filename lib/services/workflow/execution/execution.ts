@@ -20,7 +20,7 @@
  */
 
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
-import { outsideCalls, runAcrossTurns } from "../../../actors/actor/current_call.ts";
+import { outsideCalls, runInEnvelope } from "../../../actors/actor/current_call.ts";
 import { inMicrotask } from "../../../base/platform/microtask.ts";
 import type { Mismatch } from "../mismatches.ts";
 import type { EmittedItem } from "../run_control.ts";
@@ -246,7 +246,7 @@ export class Execution {
       const continuation = new Continuation(this.#run, (next) => this.#onResult(undefined, next));
       const { continueWith } = continuation;
       const context = runContext(this.#run, { signal, continueWith, ask, control: this.#control });
-      const value = await runAcrossTurns(this.#envelope, body, context, ...args);
+      const value = await runInEnvelope(this.#envelope, body, context, ...args);
       continuation.checkReturn();
       this.#onResult(value, undefined);
     } catch (error) {

@@ -234,6 +234,6 @@ export class ExecutionLoop {
  * This function does not wait for the execution itself, which may first await its arguments from
  * the very entity that is starting the run.
  */
-export function afterFirstTurn(): Promise<void> {
+export function afterFirstIteration(): Promise<void> {
   return new Promise((resolve) => afterTicks(() => afterTicks(resolve)));
 }

@@ -23,7 +23,7 @@ class Busy implements Runnable {
     return this.left > 0;
   }
 
-  runTurn(budget: number): number {
+  runMessages(budget: number): number {
     const handled = Math.min(budget, this.left);
     this.left -= handled;
     this.#turns.push(`${this.#name}${handled}`);
@@ -66,7 +66,7 @@ test("Dispatcher runs the other actors when the turn of one throws", async () =>
     get hasWork() {
       return isBroken;
     },
-    runTurn() {
+    runMessages() {
       isBroken = false;
       throw new Error("a bug");
     },

@@ -164,8 +164,8 @@ test("a leaked stream over a link is reported as unread before its window is ful
   void kindOf(streams[1]!.next());
   await stage.cluster.advance(1_000);
   for (const nodeId of [undefined, stage.cluster.at(1).system.nodeId]) {
-    const survey = new ClusterPoller(stage.system, { query: { running: 10 }, nodeId });
-    const { running } = await stage.cluster.run(survey.complete());
+    const poller = new ClusterPoller(stage.system, { query: { running: 10 }, nodeId });
+    const { running } = await stage.cluster.run(poller.complete());
     assert.deepEqual(running.map((one) => one.waitsFor), ["its reader", undefined, "its reader"]);
   }
   assert.equal((await stage.report({ running: undefined! })).unread, undefined);
@@ -214,8 +214,8 @@ test("an entity that calls from another node is shown by its name, not by an id"
   for (const index of [0, 1]) await stage.clerk(`bank-${index}`, index);
   const paid = kindOf(carts!.at("7").pay());
   await stage.cluster.advance(5_000);
-  const survey = new ClusterPoller(stage.system, { query: { running: 10 } });
-  const { running } = await stage.cluster.run(survey.complete());
+  const poller = new ClusterPoller(stage.system, { query: { running: 10 } });
+  const { running } = await stage.cluster.run(poller.complete());
   const { id, caller, actor } = running.find(({ method }) => method === "wait")!;
   await stage.cancel(id, Number(actor.at(-1)));
   assert.deepEqual([caller, await stage.cluster.run(paid)], ['cart("7")', "cancelled"]);

@@ -34,7 +34,7 @@ export class AccountRoom {
   }
 
   /** Whether messages must be sent one at a time, each after the answer to the previous one. */
-  get needsTurns(): boolean {
+  get mustSendOneByOne(): boolean {
     return this.#bytesLeft !== Infinity && !isCurrentServer(this.#stream.config);
   }
 

@@ -235,7 +235,7 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
       if (((await this.last(subject))?.seq ?? 0) === after) throw notCurrent();
       return undefined;
     };
-    const sequence = await this.run(() => this.#needsTurns ? this.#inTurn(send) : send());
+    const sequence = await this.run(() => this.#mustSendOneByOne ? this.#inTurn(send) : send());
     return sequence ?? (mayHaveArrived ? "unsure" : "refused");
   }
 
@@ -328,8 +328,8 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     await this.write({ subject, bytes: new Uint8Array(), headers: ROLLUP, after, kind: "marker" });
   }
 
-  get #needsTurns(): boolean {
-    return this.#space.needsTurns || this.#account.needsTurns;
+  get #mustSendOneByOne(): boolean {
+    return this.#space.mustSendOneByOne || this.#account.mustSendOneByOne;
   }
 
   #inTurn<T>(send: () => Promise<T>): Promise<T> {
