@@ -15,6 +15,13 @@ const THROWN = /\bnew\s+(?:TypeError|RangeError|Error|Pulsing(?:Runtime|Actor)?E
 /** "Cannot <verb> <object>: <state>", without a final period. */
 const FORM = /^Cannot [a-z…][^:\n]*: [^\n]*[^\s.!:]$/;
 
+const EXAMPLE = 'Cannot open queue "mail": it was removed, create it again';
+
+const ADVICE = `Give these messages the form "Cannot <verb> <object>: <state>", on one line and \
+without a final period. What to do can follow the state. For example:
+
+  ${EXAMPLE}`;
+
 /** Messages that are only the state: all who catch them put their own "Cannot …: " in front. */
 const STATES = /^(?:Deno allows no …|line … is not valid …)/;
 
@@ -22,7 +29,9 @@ test("error messages have the form of the house", () => {
   const messages = sourceFiles("mod.ts", "lib", "transports").flatMap(messagesIn)
     .filter(({ text }) => !STATES.test(text));
   assert.ok(messages.length > 10, "the scan found messages");
-  assert.deepEqual(messages.filter(({ text }) => !FORM.test(text)), []);
+  const bad = messages.filter(({ text }) => !FORM.test(text));
+  const lines = bad.map(({ place, text }) => `${place}: ${text}`);
+  assert.ok(bad.length === 0, [ADVICE, "", ...lines].join("\n"));
 });
 
 test("error form: the scan finds messages and the form refuses bad ones", () => {
@@ -43,6 +52,7 @@ test("error form: the scan finds messages and the form refuses bad ones", () => 
   const [message] = messagesIn(sourceFile("a.ts", good));
   assert.deepEqual(message, { text: 'Cannot open …: "…" is locked', place: "a.ts:1" });
   assert.match(message?.text ?? "", FORM);
+  assert.match(EXAMPLE, FORM);
 });
 
 interface Sample {

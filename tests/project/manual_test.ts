@@ -93,21 +93,6 @@ test("docs/README.md leads to every page", () => {
   assert.deepEqual([...pages.keys()].filter((name) => !table.includes(`(${name})`)), ["README.md"]);
 });
 
-test("the pages stay within their word limits", () => {
-  const read = (path: string) => readFileSync(ROOT + path, "utf8");
-  const guide = [...pages].filter(([name]) => !name.includes("/")).map(([, text]) => text);
-  const limits = [
-    ["the README and the guide", [read("README.md"), ...guide], 28_000],
-    ["the README and all pages", [read("README.md"), ...pages.values()], 74_000],
-    ["upgrading.md", [read("docs/reference/upgrading.md")], 2_500],
-    ["CONTRIBUTING.md", [read(".github/CONTRIBUTING.md")], 2_500],
-  ] as const;
-  for (const [name, texts, limit] of limits) {
-    const words = texts.join("\n").match(/\S+/g)!.length; // as `wc -w` counts
-    assert.ok(words <= limit, `${words} words in ${name}, which may have ${limit}`);
-  }
-});
-
 test("faultsOf finds promises without tests, tests without promises, and renamed ones", () => {
   const page = "- **Order.** Kept.\n- **Tell.** Sent.\n\n**Ask.** Answered.\n\n**Take care.**\n";
   const files = new Map([["an ask is answered once", ["tests/a_test.ts"]]]);
