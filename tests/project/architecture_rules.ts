@@ -10,7 +10,7 @@
 import { builtinModules } from "node:module";
 import { posix } from "node:path";
 import { lineAt, type SourceFile } from "../tools/source_file.ts";
-import { FOLDERS, INNER_ROOMS, REACHING_DATABASES, ROOMS } from "./rooms.ts";
+import { DATABASE_USERS, FOLDERS, INNER_ROOMS, ROOMS } from "./rooms.ts";
 
 /** Finds what breaks one rule in a file; nothing found is an empty list. */
 export type Rule = (file: SourceFile) => string[];
@@ -134,19 +134,26 @@ const BARRELS = [
   "lib/testing/mod.ts",
 ];
 
-/** No folder of `lib/` imports from a later one. So `lib/actors/` imports only `lib/base/`. */
+/** No folder of `lib/` imports from a later one. */
 export const folders: Rule = (file) => {
   const own = folderOf(file.path);
   if (own === undefined) return [];
   if (!FOLDERS.includes(own)) return [`${file.path}: the folder "${own}" is not in the table`];
   const allowed = FOLDERS.slice(0, FOLDERS.indexOf(own) + 1);
-  if (REACHING_DATABASES.includes(file.path)) allowed.push("databases");
   // What lies outside of the folders is for entry points alone; the table of rooms says for which.
   const isRefused = (folder: string | undefined) =>
     folder === undefined ? GROUP.test(own) : !allowed.includes(folder);
   return localImports(file)
     .filter((target) => isRefused(folderOf(target)))
     .map((target) => `${file.path}: may not import ${target}, which lies above it`);
+};
+
+/** The actor runtime needs no database, except in the files of `DATABASE_USERS`. */
+export const databases: Rule = (file) => {
+  if (folderOf(file.path) !== "actors" || DATABASE_USERS.includes(file.path)) return [];
+  return localImports(file)
+    .filter((target) => folderOf(target) === "databases")
+    .map((target) => `${file.path}: may not import ${target}, see DATABASE_USERS in rooms.ts`);
 };
 
 /** Imports go down only, as in the tables of rooms. */

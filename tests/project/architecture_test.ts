@@ -10,6 +10,7 @@ import {
   apart,
   circles,
   circlesAcrossRooms,
+  databases,
   dataOnly,
   filePaths,
   folders,
@@ -39,11 +40,10 @@ interface Case {
 }
 
 const cases: Readonly<Record<string, Case>> = {
-  "the actor runtime imports only the base": {
+  "the actor runtime imports nothing that is built on it": {
     rule: folders,
     path: "lib/actors/system/remote.ts",
     bad: [
-      'import { a } from "../../databases/sqlite/files.ts";',
       'import type { A } from "../../services/entity/entity.ts";',
       'await import("../../dashboard/own_port.ts");',
       'import "../../wiring.ts";',
@@ -51,11 +51,14 @@ const cases: Readonly<Record<string, Case>> = {
     ],
     good: ['import { a } from "../../base/errors.ts"; import { b } from "../link/link.ts";'],
   },
-  "a file that may reach the databases reaches nothing else": {
-    rule: folders,
-    path: "lib/actors/bootstrap/discovery.ts",
-    bad: ['import { a } from "../../services/entity/entity.ts";'],
-    good: ['import { a } from "../../databases/postgres/pool.ts";'],
+  "a file of the actor runtime that is not listed imports no database": {
+    rule: databases,
+    path: "lib/actors/system/remote.ts",
+    bad: [
+      'import { a } from "../../databases/sqlite/files.ts";',
+      'await import("../../databases/postgres/pool.ts");',
+    ],
+    good: ['import { a } from "../../base/errors.ts";'],
   },
   "no folder imports from a later one": {
     rule: folders,
@@ -309,9 +312,10 @@ test("architecture rule bites: names of files and folders", () => {
   for (const path of right.split(" ")) assert.deepEqual(names(sourceFile(path, "")), [], path);
 });
 
-test("architecture: the folders of lib/ import downwards, and actors/ only from base/", () => {
+test("architecture: the folders of lib/ import downwards, and actors/ needs no database", () => {
   holds(folders, PUBLISHED);
-  assert.deepEqual(FOLDERS.slice(0, 2), ["base", "actors"]);
+  holds(databases, PUBLISHED);
+  assert.deepEqual(FOLDERS.slice(0, 3), ["base", "databases", "actors"]);
 });
 
 test("architecture: lib/README.md lists all that lib/ has, with the folders in their order", () => {

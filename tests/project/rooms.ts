@@ -11,9 +11,9 @@
  */
 export const FOLDERS: readonly string[] = [
   "base",
+  "databases",
   "actors",
   "system",
-  "databases",
   "services",
   "http",
   "client",
@@ -27,8 +27,11 @@ export const FOLDERS: readonly string[] = [
   "cli",
 ];
 
-/** The only files that import from a later folder. Both load `lib/databases/` on demand. */
-export const REACHING_DATABASES: readonly string[] = [
+/**
+ * The only files of `lib/actors/` that may import `lib/databases/`, which a program loads only if it
+ * uses their option.
+ */
+export const DATABASE_USERS: readonly string[] = [
   "lib/actors/bootstrap/discovery.ts", // nodes find each other in PostgreSQL
   "lib/actors/system/options/default_storage.ts", // checks the option `storage`
 ];
@@ -414,7 +417,7 @@ export const INNER_ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/services/entity/storage",
     "lib/services/entity/instance",
   ],
-  // the owner's side: key slots, waking, alarms and handovers
+  // the owner's side: activators, waking, alarms and handovers
   "lib/services/entity/host": [
     "lib/services/entity/storage",
     "lib/services/entity/ownership",
