@@ -1,5 +1,8 @@
 /**
- * Tests of the release that assert behaviour which was changed on purpose.
+ * Tests of the releases that assert behaviour which today's code does not have.
+ *
+ * A new entry needs one of two reasons: the test asserts a wrong result that is corrected, or a
+ * failure that now succeeds. Entries with other reasons are changes up to 0.6.0, which stay.
  *
  * @module
  */
@@ -211,11 +214,12 @@ const V0_5_0: readonly OutdatedTests[] = [
 
 /** Any other failure means that a released program may break. */
 export const OUTDATED: Readonly<
-  Record<"first" | "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0", readonly OutdatedTests[]>
+  Record<"first" | "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0" | "0.6.0", readonly OutdatedTests[]>
 > = {
   first: FIRST,
   "0.2.0": V0_2_0,
   "0.3.0": V0_3_0,
   "0.4.0": V0_4_0,
   "0.5.0": V0_5_0,
+  "0.6.0": [],
 };

@@ -41,6 +41,7 @@ const MENDED: Readonly<Record<Release, readonly Mended[]>> = {
   "0.3.0": [],
   "0.4.0": [],
   "0.5.0": [],
+  "0.6.0": [],
 };
 
 /** An example that this later release has unchanged is run only with that release. */
@@ -49,6 +50,7 @@ const SUCCESSORS: Partial<Record<Release, Release>> = {
   "0.2.0": "0.3.0",
   "0.3.0": "0.4.0",
   "0.4.0": "0.5.0",
+  "0.5.0": "0.6.0",
 };
 
 let namesOfToday: Promise<string[]> | undefined;

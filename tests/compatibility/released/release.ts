@@ -35,7 +35,9 @@ export const RELEASES = {
   "0.3.0": "9672918f8b497378072582eac6157cc394720296",
   /** It has no backups, holds, schedules, rate limits, pools or `addr: "storage"`. */
   "0.4.0": "dd997af214d7efbab95e3e43758fc0c716de239d",
+  /** It cannot repair one item of a batch, skip a planned run, or summarize a chat in portions. */
   "0.5.0": "59e75ae97fc2a7cb8bf5cc2831a0a8d9b6f99190",
+  "0.6.0": "3e0747dd7d716b5bb2fbf51c9df8e7cfb53fcc6d",
 } as const;
 
 /** The name of a release. */

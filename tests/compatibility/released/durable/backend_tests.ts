@@ -28,15 +28,15 @@ import {
 import { forceRuns, handOver, openExport, openStored } from "./durable_checks.ts";
 import { refuseNewFeatures } from "./new_features.ts";
 import { findOldRuns } from "./old_runs.ts";
-import { shareSmallChats } from "./small_chat_upgrades.ts";
-import { repairOldBatches } from "./repairs.ts";
+import { continuePortions, shareSmallChats } from "./small_chat_upgrades.ts";
+import { continueRepairs, repairOldBatches } from "./repairs.ts";
 import { refuseTeams } from "./team_refusals.ts";
 import { importTeams, openTeams, shareTeams } from "./team_upgrades.ts";
 
 type Check = (storage: Storage, stack: AsyncDisposableStack) => Promise<void>;
 
 /** The releases that store collections and runs. */
-const RELEASES = ["0.2.0", "0.3.0", "0.4.0", "0.5.0"] as const;
+const RELEASES = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"] as const;
 
 type Release = typeof RELEASES[number];
 
@@ -66,9 +66,13 @@ export type CheckName =
   | "handBackChats"
   | "rollBackChats"
   | "smallChats"
+  | "storedPortions"
+  | "rollBackPortions"
   | "packOutputs"
   | "newFeatures"
   | "repairs"
+  | "storedRepairs"
+  | "rollBackRepairs"
   | "paused"
   | "retried"
   | "storedApp"
@@ -138,6 +142,13 @@ const CHECKS: Readonly<Record<Release, Checks>> = {
       (storage) => shareSmallChats("0.5.0", storage),
     ],
   },
+  "0.6.0": {
+    ...commonChecks("0.6.0"),
+    ...agentChecks("0.6.0"),
+    ...chatChecks("0.6.0"),
+    ...appChecks("0.6.0"),
+    ...repairChecks("0.6.0"),
+  },
 };
 
 /** All checks. Most need a backend that outlives its nodes. */
@@ -146,6 +157,7 @@ export const ALL_CHECKS: CheckChoice = {
   "0.3.0": Object.keys(CHECKS["0.3.0"]) as CheckName[],
   "0.4.0": Object.keys(CHECKS["0.4.0"]) as CheckName[],
   "0.5.0": Object.keys(CHECKS["0.5.0"]) as CheckName[],
+  "0.6.0": Object.keys(CHECKS["0.6.0"]) as CheckName[],
 };
 
 /** The checks for a backend with a server. The short form leaves most of them to SQLite. */
@@ -153,7 +165,8 @@ export const SERVER_CHECKS: CheckChoice = isLong ? ALL_CHECKS : {
   "0.2.0": ["storedJobs", "queues"],
   "0.3.0": [],
   "0.4.0": [],
-  "0.5.0": ["handOver"],
+  "0.5.0": [],
+  "0.6.0": ["handOver"],
 };
 
 /**
@@ -316,6 +329,28 @@ function appChecks(release: Release): Checks {
     packOutputs: [
       `today and ${release} read each other's packed outputs`,
       (storage) => sharePackedOutputs(release, storage),
+    ],
+  };
+}
+
+/** The checks for the releases that have journals of format 4, and summaries in portions. */
+function repairChecks(release: Release): Checks {
+  return {
+    storedRepairs: [
+      `batches in which ${release} has repaired an item open whole after a crash, and go on`,
+      (storage) => continueRepairs(release, "today", storage),
+    ],
+    rollBackRepairs: [
+      `${release} goes on with batches in which today has repaired an item`,
+      (storage) => continueRepairs("today", release, storage),
+    ],
+    storedPortions: [
+      `today continues an answer that ${release} has summarized in portions`,
+      (storage) => continuePortions(release, "today", storage),
+    ],
+    rollBackPortions: [
+      `${release} continues an answer that today has summarized in portions`,
+      (storage) => continuePortions("today", release, storage),
     ],
   };
 }

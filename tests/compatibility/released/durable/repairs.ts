@@ -1,6 +1,6 @@
 /**
- * Checks the retries of batches that 0.5.0 has left failed: beside it, after it, and after a
- * rollback.
+ * Checks the retries of batches across versions. 0.5.0 cannot repair one item of a batch, and later
+ * releases store such a repair in format 4.
  *
  * @module
  */
@@ -49,4 +49,24 @@ export async function repairOldBatches(storage: Storage): Promise<void> {
   await assert.rejects(back.host.stateOf("batch/0"), /has version 4/);
   for (const id of batches.slice(1)) assert.equal(await back.host.stateOf(id), "failed");
   for (const id of [...parents, "forced"]) assert.equal(await back.host.stateOf(id), "done");
+}
+
+/** One version repairs items, in one run without success, and crashes. The other finishes. */
+export async function continueRepairs(
+  writer: Version,
+  reader: Version,
+  storage: Storage,
+): Promise<void> {
+  {
+    await using first = await startNode<typeof start>(writer, PROGRAM, { storage, seeds: [] });
+    await first.host.fail(["repaired", "declined"]);
+    await first.host.retry("repaired", { from });
+    await first.host.retryInVain("declined", { from });
+    assert.deepEqual(await first.host.takeCharges(), ["repaired bob"]);
+  }
+  await using second = await startNode<typeof start>(reader, PROGRAM, { storage, seeds: [] });
+  assert.equal(await second.host.stateOf("repaired"), "done");
+  assert.equal(await second.host.stateOf("declined"), "failed");
+  await second.host.retry("declined", { from });
+  assert.deepEqual(await second.host.takeCharges(), ["declined bob"]);
 }

@@ -1,5 +1,5 @@
 /**
- * A node of `repairs.ts`. Today and 0.5.0 run this same file.
+ * A node of `repairs.ts`. Today and the releases since 0.5.0 run this same file.
  *
  * @module
  */
@@ -55,6 +55,14 @@ export class BatchHost {
   async retry(id: string, options: RetryOptions): Promise<void> {
     await this.#runs.at(id).retry(options);
     await this.#runs.at(id).result();
+  }
+
+  /** Retries a run while the service is still down, and waits until it has failed again. */
+  async retryInVain(id: string, options: RetryOptions): Promise<void> {
+    this.#isDown = true;
+    await this.#runs.at(id).retry(options);
+    await this.#runs.at(id).result().catch(() => {});
+    this.#isDown = false;
   }
 
   async stateOf(id: string): Promise<string> {

@@ -1,5 +1,6 @@
 /**
- * A node with a chat that has summaries and a small model. Today and 0.5.0 run this same file.
+ * A node with a chat that has summaries and a small model. Today and the releases since 0.5.0
+ * run this same file.
  *
  * @module
  */

@@ -60,6 +60,19 @@ export async function shareSmallChats(release: Version, storage: Storage): Promi
   assert.equal(await back.host.finish("cut"), "summaries 0, questions 6");
 }
 
+/** One version summarizes in three portions, and leaves the answer open. The other finishes it. */
+export async function continuePortions(
+  writer: Version,
+  reader: Version,
+  storage: Storage,
+): Promise<void> {
+  await using first = await startNode<typeof start>(writer, PROGRAM, storage, [], WINDOW.small);
+  await first.host.begin("open", turns(14));
+  await first.host.leave();
+  await using second = await startNode<typeof start>(reader, PROGRAM, storage, [], WINDOW.small);
+  assert.equal(await second.host.finish("open"), "summaries 3, questions 3");
+}
+
 /** Makes turns of about 1 000 characters as JSON. */
 function turns(count: number): UIMessage[] {
   return Array.from({ length: count }, (_, at) => [
