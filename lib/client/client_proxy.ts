@@ -15,9 +15,9 @@ import { subscription } from "./subscription.ts";
  * A proxy with the public methods of `T`, with the same types as on a node.
  *
  * Each call is sent at once. A method that the gateway does not expose fails with
- * `"actor-not-found"`.
- * If no actor has the name, a call fails with `"no-instance"`, or waits if it has a `timeoutMs`. A
- * call cannot set `headers`. A result may be a stream, but may not contain one.
+ * `"actor-not-found"`. If no actor has the name, a call fails with `"no-instance"`, or waits if it
+ * has a `timeoutMs`. A call cannot set `headers`. A result may be a stream, but may not contain
+ * one.
  */
 export type ClientProxy<T> =
   & { readonly [K in keyof T as K extends MethodName<T> ? K : never]: ProxyMethod<T[K]> }

@@ -256,7 +256,10 @@ export function describeProcess(pid: number, version: string): ActorProcess {
   }
 }
 
-/** A connection that keeps its end from the link. */
+/**
+ * A connection that does not tell the link when its socket closes. `PythonProcess` reports that
+ * later, when it knows the exit code.
+ */
 class HeldConnection extends SocketConnection {
   /** Resolves when the socket has ended, and all that it had was read. */
   readonly ended: Promise<void>;

@@ -74,8 +74,8 @@ test("troubles are named with their actor and method or their node, and usual wo
     [{ nodes: [{ addr: "b:1", nodeId: "n", state: "dead" }], deaths: [death] }, ["Dead node: b:1"]],
   ];
   for (const [parts, expected] of cases) {
-    const troubles = alertsIn(Object({ ...CALM, ...parts }), NOW);
-    assert.deepEqual(troubles.map(({ title, subject }) => `${title}: ${subject}`), expected);
+    const alerts = alertsIn(Object({ ...CALM, ...parts }), NOW);
+    assert.deepEqual(alerts.map(({ title, subject }) => `${title}: ${subject}`), expected);
   }
 });
 
@@ -83,8 +83,8 @@ test("the node with the longest delay comes first on the first screen", () => {
   const nodes = [600, 700, 4_000].map((loopDelayMs, at) => (
     { addr: `a:${at}`, state: "alive", report: { process: { loopDelayMs } } }
   ));
-  const troubles = alertsIn(Object({ ...CALM, nodes }), NOW);
-  assert.deepEqual(troubles.map(({ subject }) => subject), ["a:2", "a:1", "a:0"]);
+  const alerts = alertsIn(Object({ ...CALM, nodes }), NOW);
+  assert.deepEqual(alerts.map(({ subject }) => subject), ["a:2", "a:1", "a:0"]);
 });
 
 test("the label of a run leads to its timeline, unless its id was shortened", () => {

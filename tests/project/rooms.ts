@@ -28,8 +28,8 @@ export const FOLDERS: readonly string[] = [
 ];
 
 /**
- * The only files of `lib/actors/` that may import `lib/databases/`, which a program loads only if it
- * uses their option.
+ * The only files of `lib/actors/` that may import `lib/databases/`, which a program loads only if
+ * it uses their option.
  */
 export const DATABASE_USERS: readonly string[] = [
   "lib/actors/bootstrap/discovery.ts", // nodes find each other in PostgreSQL

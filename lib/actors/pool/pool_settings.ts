@@ -48,7 +48,7 @@ const NAMING_OPTIONS = ["name", "unique", "public"];
 
 /** What a pool is made from. */
 export interface PoolSettings {
-  /** Names the pool in logs and on the live page. */
+  /** Names the pool in logs and on the dashboard. */
   readonly id: string;
   readonly cls: PlacedClass;
   readonly className: string;

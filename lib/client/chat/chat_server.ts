@@ -161,7 +161,7 @@ function resolved<T>(given: T | (() => T | PromiseLike<T>)): T | PromiseLike<T> 
 }
 
 /**
- * Whether a status is temporary: a timeout, a server that is unavailable or out of a proxy's reach.
+ * Whether a status is temporary: a timeout, or a server that is unavailable or unreachable.
  */
 function isPassing(status: number): boolean {
   return status === 408 || status > 501;

@@ -73,7 +73,7 @@ export class Instance {
     if (isCount(cached)) this.#totals.cachedTokens += cached;
   }
 
-  /** What metrics and the live page show. */
+  /** What metrics and the dashboard show. */
   figures(now: number): ModelServerFigures {
     return {
       ...this.#totals,

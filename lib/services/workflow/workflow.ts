@@ -1,7 +1,7 @@
 /**
- * Defines `workflow`, which declares an async function that survives its process. Each call of it,
- * a run, stores the results of its steps in a journal. After a crash the function is replayed from
- * the top, and finished steps return their stored results instead of running again.
+ * Defines `workflow`, which declares an async function that survives its process. Each run of that
+ * function stores the results of its steps in a journal. After a crash the function is replayed
+ * from the top, and finished steps return their stored results instead of running again.
  *
  * Every program loads this file, so it has only what must work synchronously: the checks of
  * options, the entity class that stores the runs (`run_class.ts`), and their handles

@@ -8,7 +8,7 @@ import { test } from "../../harness.ts";
 
 function framesPerTurn(kind: FrameKind, bytes: number): number {
   const reader = { isStopped: false };
-  const turns = new ReadBudget({
+  const budget = new ReadBudget({
     clock: new ManualClock(),
     connection: { pause() {}, resume() {} },
     reader,
@@ -16,7 +16,7 @@ function framesPerTurn(kind: FrameKind, bytes: number): number {
     isReadPaused: () => false,
   });
   let frames = 0;
-  for (; !reader.isStopped; frames++) turns.frame(kind, bytes);
+  for (; !reader.isStopped; frames++) budget.frame(kind, bytes);
   return frames;
 }
 

@@ -34,7 +34,7 @@ const FACTS: WriteFacts = {
   keepMs: 1_000,
 };
 
-const LEASES: [string, RunFacts, ownLease: string, foreignLease: string, activity: string][] = [
+const LEASES: [string, RunFacts, ownLease: string, replicaLease: string, activity: string][] = [
   ["does not run here", STOPPED, "release", "keep", "working"],
   ["has only an attempt", { ...STOPPED, hasAttempts: true }, "keep", "keep", "working"],
   [
@@ -60,10 +60,10 @@ const LEASES: [string, RunFacts, ownLease: string, foreignLease: string, activit
   ["has ended", ENDED, "release", "release", "idle"],
 ];
 
-for (const [what, run, ownLease, foreignLease, activity] of LEASES) {
+for (const [what, run, ownLease, replicaLease, activity] of LEASES) {
   test(`a run that ${what} is "${activity}", and will ${ownLease} its lease`, () => {
     assert.equal(planLease(run, { isLeasedByReplica: false }), ownLease);
-    assert.equal(planLease(run, { isLeasedByReplica: true }), foreignLease);
+    assert.equal(planLease(run, { isLeasedByReplica: true }), replicaLease);
     assert.equal(activityOf(run), activity);
   });
 }

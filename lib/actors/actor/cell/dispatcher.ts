@@ -78,7 +78,7 @@ export class Dispatcher {
   #looksAt = MESSAGES_PER_LOOK;
   readonly #slice: TimeSlice;
   readonly #resume = (): void => this.#beginTurn();
-  /** Called with an actor before each {@link Runnable.runMessages}, and with `undefined` after it. */
+  /** Called with an actor before each of its `runMessages`, and with `undefined` afterwards. */
   onRun: ((runnable: Runnable | undefined) => void) | undefined = undefined;
 
   constructor(clock: Clock, limits: Limits, logger: Logger, timing: Timing) {

@@ -1,5 +1,5 @@
 /**
- * Reads pages of an entity's stored lists and maps for tools such as the live page. They come
+ * Reads pages of an entity's stored lists and maps for tools such as the dashboard. They come
  * straight from the storage, so the entity is neither woken nor waited for.
  *
  * @module

@@ -6,8 +6,8 @@
  * An _entry_ is a step, sleep, wait or child run. Several records add up to one entry: `attempt`,
  * `backoff`, `attempt` and `done` make a step that has succeeded in its second attempt.
  *
- * No record is ever taken back. A retry of a failed run appends a `retry` record, and applying that
- * record reopens the failed entries. `retry_rules.ts` explains which retries are safe.
+ * A retry of a failed run removes no record. It appends a `retry` record, and applying that record
+ * reopens the failed entries. `retry_rules.ts` explains which retries are safe.
  *
  * @module
  */
