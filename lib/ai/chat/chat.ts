@@ -25,7 +25,7 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { ARGUMENT_RULES } from "../../services/workflow/run_control.ts";
-import { workflow, WORKFLOW_OPTIONS } from "../../services/workflow/workflow.ts";
+import { entityOptionsOf, workflow, WORKFLOW_OPTIONS } from "../../services/workflow/workflow.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import type { HistoryBounds } from "../history/history.ts";
 import { isPlainWebUrl } from "../history/web_url.ts";
@@ -45,7 +45,7 @@ type UIMessage = ai.UIMessage;
 
 /**
  * The lower bound of `keepMs`. A client reads an answer's end from its run, up to a second late if
- * another replica has that run, so the run must still exist then.
+ * a process outside of this cluster has that run, so the run must still exist then.
  */
 const SHORTEST_KEEP_MS = 5_000;
 /**
@@ -116,16 +116,19 @@ export function chat(
   const read = readOptionBag(`chat "${name}"`, options, OPTIONS);
   const { path, maxBodyBytes, summarize, allowFileUrl, ...others } = read;
   const { maxHistory, maxHistoryCharacters, maxHistoryFileBytes, ...workflowOptions } = others;
-  const { version: _version, keepMs: _keepMs, concurrency: _limits, ...storage } = workflowOptions;
+  const storage = entityOptionsOf(workflowOptions);
 
   const body = (run: WorkflowContext, input: ChatInput) =>
     answerIn(run, input, { answer, summarize, parts });
+  // A run stores no files: these rules make it read them from the conversation (`run_input.ts`).
   Reflect.set(body, ARGUMENT_RULES, inputRules(() => parts));
   const keepMs = Math.max(read.keepMs, SHORTEST_KEEP_MS);
+  // The app's `concurrency.key` has to see file parts, and not the notes that a run stores for
+  // them.
   const concurrency = seeingFiles(read.concurrency);
   const runs = workflow(name, body, { ...workflowOptions, keepMs, concurrency });
-  // The method `list` is not declared read-only, so it queues behind the rows that conversations
-  // have sent before it.
+  // `list` is not declared read-only, so it waits for earlier calls. A client that has just posted
+  // a message therefore gets a list that has the conversation's update.
   const lists = entity(onDisk(ChatList), { ...storage, name: `chats-${name}` });
   class OwnConversation extends Conversation {
     constructor() {
@@ -135,7 +138,8 @@ export function chat(
   const conversations = entity(onDisk(OwnConversation), {
     ...storage,
     name: `chat-${name}`,
-    // Other nodes recognize 0.5.0 by "fileUrls"; see `lib/base/releases.ts`.
+    // Do not remove "fileUrls". Other nodes see this list, and take that name as the sign of
+    // release 0.5.0 or later; see `lib/base/releases.ts`.
     readOnly: ["messages", "page", "find", "current", "question", "fileUrls"],
   });
   const bounds: HistoryBounds = {

@@ -13,7 +13,7 @@
 
 import { entity, servicesOf } from "../entity/entity.ts";
 import type { KeysOptions } from "../entity/export/entity_management.ts";
-import type { Entities } from "../entity/entity_types.ts";
+import type { Entities, EntityOptions } from "../entity/entity_types.ts";
 import { RESERVED_KEYS, WORKFLOW_PREFIX } from "../entity/key.ts";
 import {
   abortSignal,
@@ -95,8 +95,8 @@ const COUNTS_OPTIONS: OptionTable<KeysOptions> = {
 /** The options of `list`. */
 const LIST_OPTIONS: Readonly<Record<string, Check>> = { ...COUNTS_OPTIONS, ...RUN_FILTER };
 
-/** The options of `workflow`. `entity` checks those that are passed on to it. */
-export const WORKFLOW_OPTIONS: OptionTable<WorkflowOptions> & { keepMs: Filled<number> } = {
+/** The options of `workflow` that are passed on to `entity`, which checks them. */
+const ENTITY_OPTIONS = {
   backend: anything,
   storagePath: anything,
   backendOptions: anything,
@@ -104,6 +104,11 @@ export const WORKFLOW_OPTIONS: OptionTable<WorkflowOptions> & { keepMs: Filled<n
   idleMs: anything,
   maxAwake: anything,
   system: anything,
+};
+
+/** The options of `workflow`. */
+export const WORKFLOW_OPTIONS: OptionTable<WorkflowOptions> & { keepMs: Filled<number> } = {
+  ...ENTITY_OPTIONS,
   keepMs: withDefault(duration, Infinity),
   concurrency: object,
   schedule: object,
@@ -196,6 +201,13 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   };
   definitions.set(declared, definition);
   return declared;
+}
+
+/** Picks those options of a workflow that `entity` takes, to declare other entities beside it. */
+export function entityOptionsOf(
+  options: Pick<EntityOptions, keyof EntityOptions & keyof WorkflowOptions>,
+): typeof options {
+  return Object.fromEntries(Object.entries(options).filter(([name]) => name in ENTITY_OPTIONS));
 }
 
 /** Returns the code and the options of a workflow that this process has declared. */
