@@ -27,8 +27,8 @@ import type { RunToolCalls } from "./tools/verdicts.ts";
 /** The state of the agent in one execution of a workflow. */
 export interface AgentState {
   /**
-   * The tool calls that the model has made. `Verdicts` adds them after each model step, and a tool
-   * looks its call up here to learn whether it needs an approval.
+   * The tool calls that the model has made. `tools/verdicts.ts` adds them after each model step,
+   * and a tool looks its call up here to learn whether it needs an approval.
    */
   readonly toolCalls: RunToolCalls;
   /** The failed tool calls whose errors a client may read. Tools write it for `readAnswer`. */

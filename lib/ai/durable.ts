@@ -216,6 +216,7 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   const agent = agentOf(run);
   const { client, toolCalls, exposedErrors, streams, telemetry } = agent;
   const isEmitting = given.emit ?? !isInToolOf(run);
+  // In a chat, the client runs the tools without `execute`, and the run waits for their results.
   const onClient = isEmitting && client ? addClientTools(run, client, given.tools ?? {}) : {};
   const clientTools = Object.keys(onClient);
   const tools = { ...given.tools, ...onClient };
@@ -223,6 +224,8 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   checkNames("steps", Object.keys(stepOptions), ["model", ...Object.keys(tools)]);
   checkNames("inWorkflow", inWorkflow, Object.keys(tools));
 
+  // `steps` begins the steps and emits their chunks. `verdicts` stores how each tool call was
+  // treated, so that a replay treats it alike after a deploy.
   const steps = new Steps(run, { isEmitting, clientTools });
   const approvals = new Approvals(steps, { tools, policy: given.toolApproval });
   const hasRule = (tool: string) => approvals.hasRule(tool);

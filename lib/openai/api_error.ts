@@ -2,6 +2,9 @@
  * The errors of the model router, which serves models behind the OpenAI API, and their response
  * bodies in the forms of OpenAI's and Anthropic's APIs.
  *
+ * An instance of a model is an actor that serves it, and its worker is the node of that actor. A
+ * model server, such as vLLM, is a separate program to which an instance may forward its requests.
+ *
  * @module
  */
 
@@ -44,6 +47,7 @@ export class LimitError extends HttpError {
 export function errorBody(error: HttpError): { readonly error: Fields } {
   const { status, body } = error;
   const { kind, code = kind, details, stack } = body;
+  // `stack` is set only if the app exposes its errors. The original message is then kept.
   const message = kind === "node-lost" && stack === undefined ? WORKER_LOST : body.message;
   const type = TYPES[status] ?? (status < 500 ? "invalid_request_error" : "server_error");
   const param = isFields(details) && isText(details["param"]) ? details["param"] : null;
@@ -82,7 +86,10 @@ function modelNotFound(name: string, why: string, headers: Record<string, string
   return new HttpError(404, "actor-not-found", message, fields);
 }
 
-/** 429: the user has as many open requests as one user may have. */
+/**
+ * 429: the user has as many open requests as one user may have. It is no {@link LimitError}, so the
+ * router does not log it as a limit of its own.
+ */
 export function tooManyOfUser(open: number): HttpError {
   const message = `Cannot take the request: the user has ${open} open requests, which is ` +
     'the limit "maxRequestsPerUser"; wait until one has ended';
@@ -132,7 +139,10 @@ export function tooSlow(
   return new LimitError(504, limit, `Cannot finish the answer: ${why} ${limits[limit]} ms`);
 }
 
-/** 501: only nodes of version 0.2 offer the model, and they forward nothing but chats. */
+/**
+ * 501: only nodes of version 0.2 offer the model, and they can serve only chat completions, and no
+ * other route.
+ */
 export function nodesTooOld(model: string): HttpError {
   const { message } = needsRelease("0.3.0", `serve this route for model "${model}"`);
   return new HttpError(501, "unsupported", message);

@@ -18,7 +18,10 @@ import { isToolResult } from "./answer_message.ts";
 import type { RunStreams, StreamedCall } from "../model/streamed_calls.ts";
 import { isInToolOf } from "../tools/tool_step.ts";
 
-/** The model calls and the errors that were read from one stream. */
+/**
+ * The model calls and the errors that were read from one stream. `model/streamed_calls.ts` explains
+ * the fields of a call.
+ */
 export interface Reading {
   /** The first element is not a real call. It has the chunks before the first durable call. */
   readonly calls: readonly StreamedCall[];
@@ -47,6 +50,7 @@ export async function chunksOf(
   const steps = control.stepsWithOutput();
   const isAllStreamed = steps.every((step) => calls.has(step));
   const items = isAllStreamed ? [] : await control.takeOutput(steps);
+  // If an earlier answer with this id has failed, this one is its fallback and continues it.
   const chunks = [...failedAnswers.get(id) ?? [], ...await weave(own, items, calls)];
   if (failures.length > 0) failedAnswers.set(id, chunks);
   else failedAnswers.delete(id);

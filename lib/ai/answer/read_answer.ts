@@ -120,6 +120,7 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
   const isDraft = failures.length > 0 || run.signal.aborted;
   const stepOptions: InternalStepOptions = {
     cancellable: false,
+    // Such a step undoes no work, so it prevents no retry. A retry drops a draft, and saves again.
     [SAVES]: isDraft ? "draft" : "result",
   };
   // The first failure is thrown, since a retry has to continue there.
@@ -133,7 +134,7 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
 function asLive(run: WorkflowContext, error: unknown): unknown {
   const isTimeout = error instanceof Error && error.name === "TimeoutError";
   if (!isTimeout || !controlOf(run).isAbortReason(error)) return error;
-  // `retry()` follows the cause to the step that was aborted.
+  // By the cause, the run finds the step that was aborted, at which `retry()` goes on.
   return Object.assign(new DOMException(String(error), "AbortError"), { cause: error });
 }
 

@@ -17,9 +17,13 @@ import { agentOf } from "../agent_state.ts";
 import { isChunk } from "./answer_chunks.ts";
 import { fitForModel, messageOf } from "./answer_message.ts";
 
+/** `[SAVES]` marks a step that only saves, and so undoes no work and prevents no retry. */
 const SAVE_OPTIONS: InternalStepOptions = { cancellable: false, [SAVES]: "result" };
 
-/** The id of the message, and where it is stored. */
+/**
+ * The id of the message, and where it is stored. `isFromApp` says that the app's code has written
+ * the text, and not a model.
+ */
 interface Destination {
   readonly id: string;
   save(message: UIMessage, step: StepContext, origin: { isFromApp: boolean }): Promise<void>;

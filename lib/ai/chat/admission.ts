@@ -53,6 +53,8 @@ export async function insteadOfStoring(
   { open, turnCount }: QueueState & { readonly turnCount: number },
   transcript: Transcript,
 ): Promise<Asked | undefined> {
+  // Only a browser page of `openChat` sends `request`. Its `seen` has the ids of the messages that
+  // the page knows, from the question on.
   if (turn === undefined) {
     if (request?.seen.includes(message.id)) return { refusal: "outdated" }; // removed meanwhile
     return open.length >= MAX_OPEN_ANSWERS ? { refusal: "full" } : undefined;
@@ -68,6 +70,7 @@ export async function insteadOfStoring(
   if (isRegenerated) return undefined;
   const stored = await transcript.withFiles(turn.question);
   if (!isSameData(stored.parts, message.parts)) return undefined;
+  // `isAbsent` marks the filler in place of an answer, as for a question that the app has appended.
   if (!turn.answer.isAbsent) return { answerId: turn.answer.id };
   // An appended question gets its first answer, but only an edit may remove later messages.
   return turn.position < turnCount - 1 ? { refusal: "passed" } : undefined;

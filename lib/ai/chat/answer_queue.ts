@@ -194,7 +194,9 @@ export class AnswerQueue {
   }
 
   /**
-   * Starts the run of an answer. Returns `false` if the run existed already, or was refused.
+   * Starts the run of an answer, and plans the cut of its history: the old messages that the model
+   * no longer gets, and that the run summarizes (`history/history_start.ts`). Returns `false` if
+   * the run existed already, or was refused.
    *
    * @param fresh The history and the body, if the current call has just stored the question. The
    * run cannot exist yet in that case, so it is started without being loaded first.
@@ -235,6 +237,8 @@ export class AnswerQueue {
     const { messages, summary, cutMessages } = this.#history.plan(answerId, history);
     const { runs: { name }, bounds } = this.#parts;
     const services = servicesOf(undefined);
+    // A run stores only notes for its files, and summarizes cut messages in portions. Older hosts
+    // can do neither; see `run_input.ts`.
     const older = await olderChatHosts(services, name);
     const hasPortions = cutMessages.length > 0 && !await hasHostWithoutPortions(services, name);
     return {

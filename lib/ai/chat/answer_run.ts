@@ -2,6 +2,10 @@
  * Interprets the status of the workflow run that produces one answer of a chat: whether it waits
  * for the user, which approvals it asks for, and how it has failed.
  *
+ * Before a tool that may need an approval runs, a step with the name `TOOL:approval`
+ * (`RULE_STEP_SUFFIX`) decides whether to ask the user. Its result has the approval's id and the
+ * tool's input. The run then waits for the user's decision as an event; see `tools/approvals.ts`.
+ *
  * @module
  */
 
@@ -22,7 +26,10 @@ import { RULE_STEP_SUFFIX } from "../tools/approvals.ts";
 import { outputEvent } from "../tools/client_tools.ts";
 import type { ChatApproval, ChatInput } from "./chat_types.ts";
 
-/** Bounds the read of a failed run's error, which waits only if a retry has reopened the run. */
+/**
+ * Bounds the call of `result()` that reads a failed run's error. It answers at once, unless a retry
+ * has reopened the run meanwhile.
+ */
 const ERROR_TIMEOUT_MS = 5_000;
 /** The `code` of {@link tooLong}. */
 const TOO_LONG = "too-long";
@@ -76,6 +83,8 @@ export function openApprovals({ waitingFor, steps }: RunStatus): ChatApproval[] 
  */
 export async function errorOf(run: AnswerRun, status: RunStatus): Promise<unknown> {
   const error = await run.$with({ timeoutMs: ERROR_TIMEOUT_MS }).result().catch((error) => error);
+  // `result()` rejects both with the run's error and if the call itself fails. An error that looks
+  // temporary (one that a chat's routes would retry) is the run's only if the status shows it too.
   const isPassing = isPulsingError(error, "timeout") || isWorthRepeating(error, "chat.route");
   const startOf = (text = "") => text.slice(0, 100).toWellFormed(); // `status.error` is truncated
   if (isPassing && startOf(asError(error).message) !== startOf(status.error)) throw error;
@@ -113,7 +122,8 @@ export function tooLong(cause: unknown): Error {
     TOO_LONG,
     "Cannot answer the message: it is too long for the model, or the results of its tools are",
   );
-  return Object.assign(error, { cause }); // `retry()` follows the cause to the model's step
+  // By the cause, the run finds the model's step that has failed, at which `retry()` goes on.
+  return Object.assign(error, { cause });
 }
 
 /** Whether an error that no step has thrown is temporary. The SDK's timeouts are such errors. */

@@ -73,6 +73,8 @@ async function answerAndSave(
   const history = input.uiMessages.map(withStandIns);
   const { answer, parts } = code;
   const [user = "", chatId = "", id = ""] = run.id;
+  // The state that this function shares with the calls of `durable` in the app's code. They apply
+  // its `modelRules` to each model, and note their tools in its `client`.
   const agent = agentOf(run);
   const control = controlOf(run);
   const middleware = modelFiles(history, {
@@ -85,6 +87,7 @@ async function answerAndSave(
   agent.modelRules = { ...rules, fit: new HistoryFit([]) }; // a summary must not miss a message
   const summary = input.cutMessages ? await renewSummary(run, input, code) : input.summary;
 
+  // It drops old messages and asks again if the model finds the history too long.
   const fit = new HistoryFit(history);
   agent.modelRules = { ...rules, fit };
   const client: ChatClient = {};

@@ -40,6 +40,7 @@ export function followChat(chat: UserChat, { signal, onChange, onError }: Change
   async function followConversation(): Promise<void> {
     const entity = { className: `chat-${runs.name}`, key: chat.key, signal };
     for await (const state of await quietChanges<ConversationState>(services, entity)) {
+      // `edits` is the conversation's log of changes to its messages; see `history/edits.ts`.
       version = versionOf(state.edits ?? []);
       const [id] = currentAnswers(state);
       if (id !== followed?.id) switchToAnswer(id);
@@ -74,6 +75,7 @@ export function followChat(chat: UserChat, { signal, onChange, onError }: Change
 
 function answerOf(id: string, run: RunSummary): ChatChange["answer"] {
   const { state, digest } = run;
+  // The length of the run's journal, which makes the events of two waits in a row differ.
   const recordCount = state === "running" ? undefined : digest?.length;
   return { id, state, isPaused: pauseOf(run) !== undefined, recordCount };
 }

@@ -31,9 +31,11 @@ const MAX_UNREAD = 32;
 /** All open feeds of one node, by user. They share one timer for their keep-alives. */
 export class ChatFeeds {
   readonly #services: ServiceHost;
+  /** Ends the feeds at a SIGTERM, and says whether new ones are refused after it. */
   readonly #endless: EndlessRequests;
   readonly #byUser = new Map<string, Set<Feed>>();
   #keepAlive: Timer | undefined;
+  /** The entry in `#endless`, while any feed is open. */
   #lastWork: Disposable | undefined;
 
   constructor(services: ServiceHost) {

@@ -185,6 +185,7 @@ export class Handle implements ChatHandle {
       const run = this.#chat.runOf(id);
       const status = await run.status({ lastSteps: SEARCHED_STEPS });
       if (hasEnded(status) || isPausedAndCancelled(status)) continue;
+      // An answer that waits for the user is about to be stopped if a later question is queued.
       const givesWay = id !== ids.at(-1) && waitsForUser(status);
       if (givesWay || !isAskingForApprovals(status)) return undefined;
       const approvals = openApprovals(await run.status({ values: true }));

@@ -65,7 +65,12 @@ export class ClientStream {
   readonly #isForPage: boolean;
   readonly #run: AnswerRun;
   readonly #reading = new AbortController();
+  /**
+   * The chunks that the client has got. Its `rewrite` returns `reset-step` and all chunks of the
+   * last round (one call of the model, with its tools).
+   */
   readonly #shown = new ShownChunks();
+  /** The tool calls without a result. It decides when the run waits only for the user. */
   readonly #calls = new ClientCalls();
   #finish: Chunk = { type: "finish", finishReason: "stop" };
   #continued: Continued | undefined;
@@ -126,7 +131,8 @@ export class ClientStream {
   }
 
   /**
-   * Yields the output that is stored as one batch, and then each new event as it arrives.
+   * Yields the output that is stored as one batch, and then each new event as it arrives. Events of
+   * the kind `"progress"` are not output, but a short form of the run's status.
    *
    * @param messageMetadata The stored answer's metadata. The run's output lacks the fields that
    * `update` has added to it.

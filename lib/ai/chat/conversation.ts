@@ -100,7 +100,9 @@ export class Conversation {
   turns: StoredMap<Turn> = storedMap();
   positions: StoredMap<number> = storedMap();
   files: StoredMap<string[]> = storedMap();
-  /** The `body` of each open answer. */
+  /**
+   * For each open answer, the `body` of its request: the fields that the app's client has added.
+   */
   bodies: StoredMap<ChatInput["body"]> = storedMap();
   /** The ids of the removed answers whose runs have yet to be deleted. */
   removedRuns: StoredMap<true> = storedMap();
@@ -108,9 +110,12 @@ export class Conversation {
     newId: () => randomId(servicesOf(undefined).random),
     now,
   });
+  /** Where the messages that the model gets begin, and the summary of those before. */
   readonly #history = new HistoryStart(this, this.#transcript);
+  /** Keeps the chat's row in the user's list of chats up to date. */
   readonly #listing = new Listing(this, this.#transcript);
   readonly #pauses = new Backoff(DELETION_PAUSE_MS.first, DELETION_PAUSE_MS.longest);
+  /** Starts and cancels the runs of `state.open`: the answers that are running or queued. */
   readonly #queue: AnswerQueue;
   readonly #parts: ChatParts;
   #hasLoggedDeletion = false;

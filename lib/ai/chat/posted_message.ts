@@ -74,7 +74,10 @@ export const DATA_URL: Check<string> = check(
 export interface Question extends Pick<ChatInput, "body"> {
   readonly message: UIMessage;
   readonly isRegenerated: boolean;
-  /** Present if the question comes from a page of `openChat`. */
+  /**
+   * Present if the question comes from a browser page of `openChat`, this package's client. It has
+   * the id for the answer, and the ids of the messages that the page has seen.
+   */
   readonly request?: PageRequest | undefined;
 }
 

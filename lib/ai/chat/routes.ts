@@ -118,6 +118,8 @@ async function list({ parts, services, user }: Visit, query: URLSearchParams): P
 async function post(visit: Visit): Promise<Response> {
   const posted = readPosted(await bodyOf(visit));
   const chat = chatOf(visit, posted.chatId);
+  // The replies are for an answer that a later question has stopped, so only end the client's
+  // stream.
   if (posted.kind === "outdated") return oneEvent(FINISH_FOR_GOOD);
   if (posted.kind === "question") {
     const { body, isRegenerated, request } = posted;

@@ -23,7 +23,10 @@ const MAX_CHARACTERS = 100_000;
  * cost a call of the model for each turn (a question with its answer).
  */
 const MIN_PORTION_CHARACTERS = 4_000;
-/** How many portions of one cut may be too long. At the next, the summary so far is kept. */
+/**
+ * How often the model may refuse a portion of the cut messages as too long. After one more refusal,
+ * the summary so far is kept.
+ */
 const MAX_REFUSALS = 16;
 
 const SUMMARY = check<string>(

@@ -2,6 +2,10 @@
  * The caller's side of one chat of one user. The HTTP routes and the handle from a chat's `at` both
  * use it to call the chat's `Conversation` entity, and the workflow runs of its answers.
  *
+ * A call that changes the conversation only stores the change. The conversation's method `advance`
+ * then starts, cancels and deletes runs to match, so most changes here are followed by a call of
+ * it.
+ *
  * @module
  */
 

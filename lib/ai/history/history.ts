@@ -158,6 +158,7 @@ async function* measured(
       load: total.load + (short === whole ? 0 : loadOf(whole, characters)),
     };
     const given = (messages: UIMessage[]) => isRefused ? [] : messages;
+    // `lastCutId` is the newest message for which the model of this answer had no room.
     if (!isRefused) cutIds.add(turn.lastCutId);
     yield {
       answerId: turn.answer.id,
@@ -187,6 +188,8 @@ async function* usable(
 ): AsyncGenerator<{ turn: PlacedTurn; messages: UIMessage[] }> {
   let isBlamed = false;
   for await (const turn of turns) {
+    // `isAppended` and `isFromApp` mark turns that no model has answered. `withheld` says what a
+    // failed answer keeps out of later histories; see `turn.ts`.
     const isAnswered = !turn.isAppended && !turn.isFromApp && turn.answer.parts.length > 0;
     if (isAnswered) isBlamed = false;
     else if (turn.withheld === "files" && !hasFiles(turn.question)) isBlamed = true;

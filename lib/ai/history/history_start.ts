@@ -30,7 +30,10 @@ export interface Cut {
   readonly answerId: string;
   readonly position: number;
   readonly summary: string | undefined;
-  /** Version 0.5.0 sets this when it removes a summarized turn. Such a cut is invalid. */
+  /**
+   * Only the older release 0.5.0 sets this, when it removes a summarized turn. Such a cut may still
+   * be stored, and is invalid.
+   */
   readonly hasLostSummary?: true;
 }
 
@@ -104,8 +107,9 @@ export class HistoryStart {
   }
 
   /**
-   * Handles the removal of a turn that is not the last, which `empty` now replaces. If the summary
-   * covers the turn, it undoes the cut, so that the next answer cuts and summarizes anew.
+   * Handles the removal of a turn that is not the last, and whose position the empty placeholder
+   * turn `empty` has taken. If the summary covers the turn, it undoes the cut, so that the next
+   * answer cuts and summarizes anew.
    */
   async onEmptied(removed: Turn, empty: PlacedTurn): Promise<void> {
     const { state } = this.#fields;
@@ -113,6 +117,7 @@ export class HistoryStart {
     if (state.cut?.lastId === removed.answer.id) {
       state.cut = { ...state.cut, lastId: empty.answer.id };
     }
+    // A question that was withheld from the model, as after a refusal, is in no summary.
     const isCovered = removed.withheld !== "question" && empty.position < await this.#position();
     if (isCovered && state.cut?.summary !== undefined) state.cut = undefined;
   }
@@ -155,7 +160,11 @@ export class HistoryStart {
     }
   }
 
-  /** Fills in the lengths of the files' URLs in a message that 0.4.0 has stored without them. */
+  /**
+   * A stored message has the length of each file's URL in place of that URL, so that its size is
+   * known without reading the file. Release 0.4.0 has stored `""` instead. This fills in those
+   * lengths.
+   */
   async #measured(message: UIMessage): Promise<UIMessage> {
     if (!urlsOf(message).includes("")) return message;
     return withUrlLengths(await this.#transcript.withFiles(message));

@@ -37,6 +37,7 @@ export function modelFiles(
   rules: FileRules,
 ): LanguageModelMiddleware[] {
   const links = linksOf(history);
+  // `STAND_IN_URL` is the placeholder of a file that is gone. The model gets a note instead.
   if (links.size === 0 && !history.flatMap(urlsOf).includes(STAND_IN_URL)) return [];
   const newLinks = linksOf(history.slice(-1));
   let hasFailed = false;

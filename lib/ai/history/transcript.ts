@@ -2,6 +2,9 @@
  * The stored messages of one chat, in the fields of its `Conversation` entity. They are kept as
  * turns, each a question with its answer, and a read loads only the turns that it needs.
  *
+ * `turn.ts` explains the fields of a turn. A turn that is removed from the middle is _emptied_: it
+ * keeps its position, with two filler messages (`isAbsent`).
+ *
  * @module
  */
 
@@ -231,6 +234,7 @@ export class Transcript {
     this.#onEdit(position);
   }
 
+  /** Notes a change in the log from which browser pages learn what to reload; see `edits.ts`. */
   #onEdit(position: number): void {
     const { state } = this.#fields;
     state.edits = withEdit(state.edits ?? [], position, this.#sources.now());

@@ -44,6 +44,8 @@ export function modelStepOptions(
     ...given,
     retryAfter: (error, step) =>
       given.retryAfter?.(error, step) ?? unlessShorter(askedPause(error), given, step.attempt),
+    // The run keeps its `concurrency` slot in a short backoff, so no queued run meets the same
+    // outage.
     [KEEPS_SLOT]: true,
   };
 }
@@ -97,7 +99,10 @@ export function isRefusal(error: unknown): boolean {
   return statuses.includes(400) || statuses.includes(404);
 }
 
-/** Whether the same call of a model would fail again. */
+/**
+ * Whether the same call of a model would fail again. That includes a history that the server has
+ * refused, for example as too long (`refusalOf`).
+ */
 export function isFinal(error: unknown): boolean {
   if (refusalOf(error) !== undefined) return true; // its status may be 500, or 200 in a stream
   const { name = "", isRetryable, statusCode } = asCallError(error);
@@ -115,7 +120,7 @@ export function restoreError(error: unknown): unknown {
   const stored = error as APICallError; // a copy has the fields of the original
   const { message, url, statusCode, responseBody, isRetryable } = stored;
   const facts = { message, url, statusCode, responseBody, isRetryable };
-  // `retry()` follows the cause to the step that has failed.
+  // By the cause, the run finds the step that has failed, at which `retry()` goes on.
   return new APICallError({ ...facts, requestBodyValues: undefined, cause: error });
 }
 

@@ -124,7 +124,8 @@ export function durableModel(given: Exclude<LanguageModel, string>, settings: Mo
     wrapStream: ({ model, params }) =>
       trackStream(plan, (watcher) => stream(model, params, { ...plan, watcher })),
   };
-  // The first middleware is the outermost, so the others run within the step.
+  // The first middleware is the outermost, so the others run within the step. The last repeats a
+  // refused request without the provider-specific data of earlier answers; see `plain_history.ts`.
   const middleware = [inStep, ...plan.middleware ?? [], PLAIN_AFTER_REFUSAL];
   return wrapLanguageModel({ model: given, middleware });
 }
@@ -183,6 +184,8 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
   }
   plan.fit?.follow(stored);
   const { calls, cutCount: _, ...answer } = stored;
+  // If the SDK goes on to reject this structured answer, a retry of the run has to repeat this
+  // step.
   if (request.responseFormat?.type === "json") blameIfRejected(control, contentOf(answer));
   verdicts.follow(contentOf(answer), calls);
   const mismatch = verdicts.findMismatch(activeTools(request));

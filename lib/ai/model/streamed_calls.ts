@@ -46,7 +46,8 @@ export interface RunStreams {
  *
  * The SDK copies that `request` into its part `start-step`, where {@link stepOf} finds the id.
  *
- * @param stream Makes the call. It has to give the watcher to the call's step.
+ * @param stream Makes the call. It has to give the watcher to the call's step, which then reports
+ * its id and a cancel to it.
  */
 export async function trackStream(
   { steps, streams }: { readonly steps: Steps; readonly streams: RunStreams },
@@ -107,7 +108,8 @@ function partsOf(items: readonly EmittedItem[]): ModelPart[] {
   for (const { value } of items) {
     const part = partOf(value as UIMessageChunk); // a model emits only chunks
     if (part === undefined) continue;
-    // The provider's metadata refers to a response that it has not completed.
+    // The provider's metadata refers to a response that it has not completed. Only our own mark
+    // stays, which `plain_history.ts` explains.
     if ("providerMetadata" in part) part.providerMetadata = markOf(part.providerMetadata);
     appendPart(parts, part);
     if (part.type === "text-start" || part.type === "reasoning-start") {

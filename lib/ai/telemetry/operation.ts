@@ -57,7 +57,10 @@ export function currentModelCall(control: RunControl, { objectCalls }: RunTeleme
   return { timeouts: new Timeouts(control, {}), reported: async (call) => await call() };
 }
 
-/** Runs a tool's code in its step, after the integrations have handled the tool's start event. */
+/**
+ * Runs a tool's code in its step, after the integrations have handled the tool's start event.
+ * `Report` holds start events back until `open` says that the call is not a replay.
+ */
 export async function reportTool<T>(execute: () => Promise<T>, signal: AbortSignal): Promise<T> {
   const call = toolCall.get();
   await call?.report.open(spanOf(call.event));

@@ -53,6 +53,8 @@ export class Timeouts {
     this.#unwatch?.();
     if (this.#recorded !== undefined) await this.#recorded.fired;
     const answer = await step();
+    // `record` writes a timeout into the journal, after this step. In a replay, `recorded` is that
+    // timeout, and its `fired` rejects when the replay reaches its place.
     const { recorded, record, onLoopEnd } = this.#control.timeoutAfterResult();
     this.#recorded = recorded;
     this.#onLoopEnd = onLoopEnd;

@@ -52,12 +52,15 @@ export interface ToolCall {
   readonly name: string;
   readonly input: unknown;
   readonly options: ToolExecutionOptions<unknown>;
-  /** The call as the model has made it, before a schema or a repair has changed it. */
+  /**
+   * The call as the model has made it, before a schema or a repair has changed it. A repair is what
+   * the SDK's option `repairToolCall` makes of a call that was not valid.
+   */
   readonly stored: StoredCall;
   /**
-   * The steps of the outer agent, if the caller is a sub-agent (an agent inside a tool) that emits
-   * nothing. The request for an approval is then emitted as the outer agent's, so that it reaches
-   * the user.
+   * The step runner (`steps.ts`) of the outer agent, if the caller is a sub-agent (an agent inside
+   * a tool) that emits nothing. The request for an approval is then emitted as the outer agent's,
+   * so that it reaches the user.
    */
   readonly relay: Steps | undefined;
 }

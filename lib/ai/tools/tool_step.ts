@@ -8,6 +8,11 @@
  * but the user still has to see its requests for approval. So the outer agent relays them: it emits
  * each such call, under a new id, as if it were its own.
  *
+ * A model may make an invalid call: its input does not fit the schema, or it names a tool that is
+ * not offered. The app's `repairToolCall`, an option of the SDK, can then _repair_ it by giving it
+ * another input or tool. The client has already got the call as the model made it, so the repaired
+ * call is emitted too.
+ *
  * @module
  */
 
@@ -51,13 +56,20 @@ export interface ToolPlan {
   readonly name: string;
   readonly options: StepOptions | undefined;
   readonly isInWorkflow: boolean;
+  /** The option of `durable`: whether clients may read the text of every error of a tool. */
   readonly exposeErrors: boolean;
+  /** Remembers `exposeErrors` for each failed call, so that `readAnswer` saves the same text. */
   readonly exposedErrors: ExposedErrors;
+  /**
+   * The agent's step runner (`steps.ts`), which begins its steps and emits their chunks. Each call
+   * of `durable` has one, so it also identifies an agent.
+   */
   readonly steps: Steps;
   readonly approvals: Approvals;
   /**
-   * Has the tool calls that the model's steps have stored, and whether each was valid and had an
-   * approval rule at that time.
+   * Has the tool calls that the model's steps have stored, each with its verdict: whether the call
+   * was valid, and whether its tool had an approval rule, when the model made it. A replay follows
+   * the verdict even if a deploy has changed the tool; see `verdicts.ts`.
    */
   readonly verdicts: Verdicts;
 }
@@ -67,20 +79,24 @@ type Execute = (options: DurableToolOptions) => unknown;
 /** How the result of one call appears in the run's output. */
 interface CallView {
   /**
-   * The steps that emit the result: the tool's own, or the outer agent's for a sub-agent's call.
+   * The step runner that emits the result: that of the tool's agent, or the outer agent's for a
+   * sub-agent's call.
    */
   readonly steps: Steps;
   /** The fields of each chunk with a result. */
   readonly fields: { toolCallId: string; providerMetadata?: ProviderMetadata; output?: null };
-  /** The chunks to emit before the result. They correct a call that was repaired. */
+  /**
+   * The chunks to emit before the result. After a repair, they replace the invalid call that the
+   * client shows.
+   */
   readonly before: readonly UIMessageChunk[];
 }
 
 const WRAP_MODEL = "wrap the model of prepareStep as durable(run, { model, tools }).model";
 
 /**
- * Tells a sub-agent which agent it runs in. While a tool in `inWorkflow` runs, this has the steps
- * of the nearest agent around it that emits. If none emits, it has the steps of the tool's own
+ * Tells a sub-agent which agent it runs in. While a tool in `inWorkflow` runs, this has the step
+ * runner of the nearest agent around it that emits. If none emits, it has that of the tool's own
  * agent.
  */
 const outerSteps = new AsyncScope<Steps>();
@@ -93,6 +109,7 @@ export function isInToolOf(run: WorkflowContext): boolean {
 /** Wraps the schema of a tool, and its `execute` if it has one. */
 export function durableTool(tool: Tool, plan: ToolPlan): Tool {
   const { execute } = tool;
+  // This schema accepts and refuses a stored call's input as its verdict says.
   const inputSchema = plan.verdicts.schemaOf(plan.name);
   if (execute === undefined) return { ...tool, inputSchema };
   const call = plan.isInWorkflow ? callInWorkflow : callInStep;
@@ -115,6 +132,7 @@ async function admit(
 ): Promise<{ input: unknown; view: CallView }> {
   const { name, steps, approvals, verdicts } = plan;
   const { toolCallId } = options;
+  // Find the call as the model has made it, before any repair. Each is handed out only once.
   const stored = verdicts.claim(name, toolCallId);
   const { providerMetadata } = stored ?? {};
   const fields = { toolCallId, ...(providerMetadata && { providerMetadata }) };
@@ -132,8 +150,9 @@ async function admit(
     ? await approvals.approve(call, onError)
     : { input: given };
   if (relayedId !== undefined) return { input, view: viewOf(relayedId) };
-  // An invalid call gets here only after a repair. If it had a request for an approval, that step
-  // has already emitted the repaired call.
+  // The client has to show the call that really runs. A valid call was emitted by the model's step.
+  // An invalid one gets here only if `repairToolCall` has repaired it. If it has a `decision`, the
+  // step that asked for the approval has emitted the repaired call. Otherwise that is done here.
   const isEmittedAsItRuns = stored.isValid || decision !== undefined;
   if (isEmittedAsItRuns) return { input, view };
   const before = approvals.correctionOf(call);
@@ -150,7 +169,10 @@ function relayedView(relay: Steps, toolCallId: string): CallView {
   return { steps: relay, fields: { toolCallId, output: null }, before: [] };
 }
 
-/** Returns the steps of the outer agent, if the given steps are those of a silent sub-agent. */
+/**
+ * Returns the outer agent's step runner, if the given one is that of a sub-agent that emits
+ * nothing.
+ */
 function relayOf({ run, isEmitting }: Steps): Steps | undefined {
   const outer = outerSteps.get();
   return !isEmitting && outer?.run === run && outer.isEmitting ? outer : undefined;
@@ -168,8 +190,9 @@ async function emitError(
   const { steps, before, fields: { output: _, ...fields } } = view;
   const errorText = errorTextForClient(error, { exposeErrors });
   const chunk = { type: "tool-output-error", ...fields, errorText } as const;
-  // `retry()` of the run discards a timeout, and also the steps that are marked as drafts. So the
-  // step that emits a timeout's error is marked as one, and is discarded with it.
+  // If a timeout has aborted the tool, `retry()` of the run runs the tool again, so the step that
+  // has emitted this error must be dropped. `[SAVES]: "draft"` marks a step that only records the
+  // state after a failure, and a retry drops such steps; see `run_control.ts` of workflows.
   const options = controlOf(steps.run).isAbortReason(error) ? { [SAVES]: "draft" as const } : {};
   await steps.emitInStep(`${name}:error`, [...before, chunk], options);
   exposedErrors.set(name, toolCallId, { exposeErrors });
@@ -180,7 +203,8 @@ async function emitError(
  * Handles a tool call that no stored model step has made. A replay might make a different call.
  *
  * That is only a warning, except in two cases, which fail the run. An approval could be applied to
- * another call in a replay. And after a cancel, nothing else stops a model that is not durable.
+ * another call in a replay. And after a cancel, the SDK would hand the tool's error to the model
+ * and go on. A durable model refuses that call, but any other model would keep the loop running.
  */
 async function onUnstoredCall({ name, steps: { run }, approvals }: ToolPlan): Promise<void> {
   const control = controlOf(run);
@@ -213,6 +237,7 @@ function callInStep(
     await emitChunk(outputChunk(view, output));
     return output;
   };
+  // The option `[CALLS]` stores the tool's input with the step, for the dashboard.
   const callee: Callee = { kind: "tool", readInput: () => plainInput(input) };
   const stepOptions = { ...given, retryAfter, [CALLS]: callee };
   return view.steps.runStep(

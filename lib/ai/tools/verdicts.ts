@@ -31,7 +31,10 @@ const MODES = {
 
 /** How the tools were set up for a call when the model made it. The model's step stores this. */
 export interface Verdict {
-  /** Whether the tool was active, and its schema has accepted the input. */
+  /**
+   * Whether the tool was active (offered to the model in that request), and its schema has accepted
+   * the input.
+   */
   readonly isValid: boolean;
   /**
    * Whether the tool had an approval rule, so that the call gets a step that evaluates the rule.
@@ -42,8 +45,8 @@ export interface Verdict {
    */
   readonly mode?: keyof typeof MODES | undefined;
   /**
-   * The names of all tools that had an approval rule. Only an invalid call has them, since
-   * `repairToolCall` may send it to any tool. Absent in 0.3.0.
+   * The names of all tools that had an approval rule. Only an invalid call has them, since the
+   * SDK's option `repairToolCall` may send it to any tool. Absent in 0.3.0.
    */
   readonly ruled?: readonly string[];
 }

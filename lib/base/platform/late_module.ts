@@ -5,7 +5,13 @@ import { PulsingRuntimeError } from "../errors.ts";
 
 const preloaded = new Set<LateModule<unknown>>();
 
-/** Imports a module once, and gives synchronous access to it afterwards. */
+/**
+ * Imports a module once, and gives synchronous access to it afterwards.
+ *
+ * The second argument, `"in simulations too"`, marks a module that is also used in simulated tests.
+ * A simulation imports all such modules before it begins, because an import during a simulated run
+ * would change the order of its tasks. An ordinary program still imports them on first use.
+ */
 export class LateModule<M> {
   /** The module; `undefined` until it is loaded. Code that imported it another way may set this. */
   loaded: M | undefined = undefined;
@@ -14,7 +20,7 @@ export class LateModule<M> {
 
   /**
    * @param load Calls `import()` with a literal, which caches, compilers and bundlers can see.
-   * @param use Makes {@link preloadLateModules} load it ahead of its first use.
+   * @param use If given, {@link preloadLateModules} loads the module before a simulation.
    */
   constructor(load: () => Promise<M>, use?: "in simulations too") {
     this.#load = load;

@@ -19,7 +19,10 @@ import { card, type Column, figure, link, note, search, table, toned } from "../
 import type { Scene, View } from "../view.ts";
 import { failedJobs } from "./failed_jobs.ts";
 
-/** The names that each node lists: more than a table shows, so that its sums are complete. */
+/**
+ * How many names each node reports. A row adds up the numbers of all nodes, so each has to report
+ * more names than a table shows.
+ */
 const MAX_NAMES = 1_000;
 
 const QUEUE_COLUMNS: readonly Column<GroupRow>[] = [
@@ -51,6 +54,7 @@ const TOPIC_COLUMNS: readonly Column<Snapshot["topics"][number]>[] = [
 ];
 
 export const queues: View = {
+  // In this view's URL, `name` is a queue or a search text, and `key` is a consumer group.
   pollerOptions: ({ name, key }) =>
     name && key
       ? { query: allNames(name), minIntervalMs: 5_000 } // the list reads all dead letters
@@ -63,6 +67,7 @@ export const queues: View = {
       { group: one },
       { group: other },
     ) => Number(!one?.failed) - Number(!other?.failed) || Number(!one?.lag) - Number(!other?.lag));
+    // The column in which an operator holds (pauses) or resumes the jobs of a queue.
     const holds = holdColumns<GroupRow>(scene, ({ queue }) => ({ queue: queue.name }));
     const cards = [
       card("Queues", list(scene, [...QUEUE_COLUMNS, ...holds], rows, "queue", idOf), [
@@ -79,7 +84,10 @@ function idOf({ queue, group }: GroupRow): string {
   return `queue ${JSON.stringify([queue.name, group?.name])}`;
 }
 
-/** A table with a note if the reports were cut. In that case it calls no name missing. */
+/**
+ * A table, with a note if the nodes have left names out of their reports. If they have, or if a
+ * node has not reported (`gapIn`), an empty table does not claim that nothing exists.
+ */
 function list<Row>(
   { snapshot, location }: Scene,
   columns: readonly Column<Row>[],

@@ -31,7 +31,11 @@ const PART = 1 / 32;
 /** How long an allowance lasts. An administrator may change the limit at any time. */
 export const ALLOWANCE_MS = 10_000;
 
-/** Whether a message has content, or is a marker. */
+/**
+ * Which room a message may use. `"content"` is refused when the stream is nearly full. A `"marker"`
+ * frees space or needs no more of it, and may use the reserve. It need not be a tombstone: an
+ * entity's record that does not grow is one too.
+ */
 export type MessageKind = "content" | "marker";
 
 /** How full a stream is. */

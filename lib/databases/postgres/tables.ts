@@ -14,8 +14,8 @@ import type { Statement } from "./statement.ts";
 /**
  * The tables of one part.
  *
- * A node refuses a later version than it knows. So what earlier releases must be able to run beside
- * goes into a new part.
+ * A node refuses a later version than it knows. So a new version locks earlier releases out. If
+ * they have to go on using the database, put the new tables into a new part instead.
  */
 export interface Tables {
   /** The name of the part in the table of versions, such as `"entities"`. */
@@ -37,7 +37,8 @@ const FIND = `SELECT c.oid IS NOT NULL AS "hasVersions" FROM pg_namespace n
   WHERE n.nspname = convert_from($1, 'UTF8')::name`;
 
 /**
- * Brings the tables to their newest version. Several nodes may do that at once.
+ * Brings the tables to their newest version. Several nodes may do that at once. A `Problem` that is
+ * `"final"` is not retried: the role may not create the tables, or they are newer than this node.
  *
  * If they are up to date, this only reads, so the role needs no privilege to create anything.
  */

@@ -14,7 +14,10 @@ import { type Fields, isAbsent, isCount, isFields, isListOf, isText } from "../t
 import { MAX_ID_LENGTH, positiveCount } from "./offer_format.ts";
 import { broken, reported } from "./server_failure.ts";
 
-/** Each model is an actor, whose name all nodes learn. */
+/**
+ * The most models that a server may list. Each becomes an actor whose name is sent to all nodes, so
+ * their number needs a bound.
+ */
 const MAX_MODELS = 1_024;
 
 /** The fields of a chunk that the router writes itself. All others are extras. */
@@ -30,7 +33,10 @@ const NO_OUTPUT = new Set(["role", "usage", EXTRAS]);
 export interface ListedModel {
   readonly id: string;
   readonly contextLength: number | undefined;
-  /** Set in llama.cpp's router mode, where each model has a process with slots of its own. */
+  /**
+   * Set in llama.cpp's router mode, where each model has a process with slots of its own. A slot
+   * serves one request at a time.
+   */
   readonly ownProcess?: ModelProcess;
 }
 

@@ -129,6 +129,10 @@ export interface EntityInstance {
   sleepIfIdle(): void;
   /** Ends the instance without another write. */
   fail(): void;
+  /**
+   * Logs a warning about this entity, at most once a minute for each message and class. So keep the
+   * message constant, and put what varies into `fields`.
+   */
   warn(message: string, fields?: LogFields): void;
   /** Logs a warning, unless this node has logged that message for the class before. */
   warnOnce(message: string, fields: LogFields): void;

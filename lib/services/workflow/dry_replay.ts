@@ -3,8 +3,8 @@
  * unfinished runs of an export against that code, to find those that would pause or fail. It uses
  * the same `Execution` as a node does.
  *
- * Each replay is stopped as soon as `ReplayGate` has decided whether the code fits the journal. No
- * step may begin, and no record is written or sent.
+ * Each replay is stopped as soon as its gate (`execution/replay_gate.ts`) has decided whether the
+ * code fits the journal. No step may begin, and no record is written or sent.
  *
  * @module
  */

@@ -135,7 +135,8 @@ export function leftOut(label: string, step: string): Error {
 
 /**
  * The error that fails a run after the retry of one item of a batch, if that item asks for a step
- * without a `key` whose stored result belongs to a later item; see `Entry.follows`.
+ * without a `key` whose stored result belongs to a later item. An item is a step or child with a
+ * `key`. `Entry.follows` in `journal/history.ts` has an example.
  */
 export function takesLaterStep(label: string, { step, kind, follows }: Entry): Error {
   const why = `it asks for "${step}" before "${follows}", so the repaired item would get the ` +

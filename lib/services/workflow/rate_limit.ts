@@ -45,9 +45,9 @@ export interface RateLimitOptions extends
   /** The most attempts that start in any `perMs`. */
   readonly count: number;
   /**
-   * No attempt starts while the model steps of `durable` have reported more tokens than this in the
-   * last `perMs`, input plus output. A step reports its tokens when it ends, so the steps that are
-   * running can exceed this number.
+   * No attempt starts while the steps in which `durable` calls a model have reported more tokens
+   * than this in the last `perMs`, input plus output. A step reports its tokens when it ends, so
+   * the steps that are running can exceed this number.
    *
    * @default Infinity
    */
@@ -73,12 +73,12 @@ const code = new LateModule(() => import("./rates/rate_limiter.ts"), "in simulat
  * Declares a limit for the attempts of steps. Give it to them as their option `rateLimit`.
  *
  * The limit holds by its name across the workflows and nodes of a cluster, also over a restart.
- * Steps wait for it in order, and waiting costs no attempt and no slot. Declare it once in each
- * process, beside the workflows that use it. A second declaration replaces the first, as in a hot
- * reload. `docs/workflows.md` has the details.
+ * Steps wait for it in order, and waiting costs no attempt and no slot of `concurrency`. Declare it
+ * once in each process, beside the workflows that use it. A second declaration replaces the first,
+ * as in a hot reload. `docs/workflows.md` has the details.
  *
- * An attempt costs the limit one commit before it starts, and up to two for its reports. It shares
- * them with the other attempts of its node.
+ * An attempt costs the limit one commit before it starts, and up to two for reporting its start and
+ * its tokens. It shares those commits with the other attempts of its node.
  *
  * In a simulation, pass a long wait with `cluster.skip`.
  *

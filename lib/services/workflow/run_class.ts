@@ -42,7 +42,10 @@ import type { WorkflowDefinition, WorkflowRun } from "./workflow_types.ts";
  */
 const LATEST_RUN_VERSION = 4;
 
-/** The code that runs workflows. Programs that use none do not load it. */
+/**
+ * The code that runs workflows. Programs that use none do not load it, and a simulated test loads
+ * it before it begins.
+ */
 export const workflowCode: LateModule<typeof import("./node_workflows.ts")> = new LateModule(
   () => import("./node_workflows.ts"),
   "in simulations too",
@@ -54,7 +57,8 @@ export const workflowCode: LateModule<typeof import("./node_workflows.ts")> = ne
  * `confirmOrders`, with which a parent and its child exchange commands. Only the limiter uses
  * `tickets`, the runs' requests for slots.
  *
- * @param runAt Returns the handle of a run, to which a stored request is then delivered.
+ * @param runAt Returns the handle of a run, to which a stored request is then delivered: a start or
+ * an event that a program without a node has left in the storage (`stored_requests.ts`).
  */
 export function runClass(
   definition: WorkflowDefinition,
@@ -87,6 +91,8 @@ export function runClass(
       this.#controller?.stop();
       this.#limiter?.stop();
     }
+    // `mark` says that the id is new, so that no stored run has to be looked for. `callId` lets
+    // `startAgain`, the repetition of a `start` whose answer was lost, recognize its own run.
     start(args: unknown[], mark?: unknown, callId?: string) {
       return this.#controller.start(args, mark, { callId });
     }
@@ -151,6 +157,7 @@ export function runClass(
     wake() {
       return this.#controller.wake();
     }
+    // A node reports that a replay of this run has not killed it; see `run/interrupted_replay.ts`.
     clearReplays(nodeId: string) {
       this.#controller.clearReplays(nodeId);
     }
@@ -178,6 +185,8 @@ export function runClass(
     [DEFAULT_BACKEND]: { value: "sqlite" },
     [ON_REQUEST]: { value: onRequest },
     [KEEP_SCHEDULE]: { value: definition.schedule && keepSchedule },
+    // These methods skip the usual check, before a call, that the state in memory is the stored
+    // one. The write or the check at their end finds a conflict, and the call is then repeated.
     [SELF_CHECKING]: { value: new Set(["changeTickets", "grant"]) },
   });
 }

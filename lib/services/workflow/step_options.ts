@@ -105,6 +105,7 @@ export interface CheckedStepOptions
    * not start and fail in the same outage.
    */
   readonly keepsSlot: boolean;
+  /** This option and the next two are set only by `lib/ai`; `run_control.ts` explains them. */
   readonly saves: Saved | undefined;
   readonly watcher: StepWatcher | undefined;
   readonly callee: Callee | undefined;

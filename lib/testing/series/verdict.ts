@@ -27,7 +27,7 @@ export interface Failure {
 export class Verdict {
   /** For each name of `sometimes`, whether it was true. */
   readonly reached: Map<string, boolean> = new Map();
-  /** The stage of the cluster that was started last. */
+  /** The internals of the test cluster that was started last. Checks are noted in its trace. */
   stage: Stage | undefined = undefined;
   readonly #failed = Promise.withResolvers<void>();
   readonly #invariants: (readonly [name: string, holds: () => unknown])[] = [];
@@ -42,7 +42,10 @@ export class Verdict {
     return this.#failed.promise;
   }
 
-  /** Fails the run; the second argument names the check, invariant or step that has thrown. */
+  /**
+   * Fails the run; the second argument names the check or invariant that has thrown, or has the
+   * number of the scenario's step that has.
+   */
   fail(error: unknown, { check, step }: { check?: string; step?: number } = {}): void {
     if (this.#failure !== undefined) return;
     const why = messageOf(error).replace(COLOURS, "").trim().replaceAll("\n\n", "\n");
@@ -115,6 +118,6 @@ function judge(result: unknown): void {
       'Cannot judge a promise: "always" needs a synchronous function, use "check"',
     );
   }
-  // The list of a checker is truthy whatever it contains.
+  // Other values are refused: a list of violations, for example, is truthy even if it is empty.
   throw new TypeError(`Cannot judge ${String(result)}: expected true, false or nothing`);
 }

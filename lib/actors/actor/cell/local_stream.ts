@@ -1,7 +1,7 @@
 /**
  * The producing end of a stream that an actor of this thread has returned, such as from a generator
  * method. It runs the generator as the reader asks for items, whether that reader is local or
- * behind a link.
+ * behind a link (a connection to another node or thread).
  *
  * Cancelling the call that returned the stream closes the stream. The actor counts that call as
  * running until the stream has ended.
@@ -37,6 +37,8 @@ export class LocalStream implements StreamSource<unknown> {
   readonly #next = () => {
     this.#requests++;
     const { loop } = this.#cell.node;
+    // `loop` measures which call blocks the event loop. It rests when it has measured enough for
+    // now.
     return loop.isResting ? this.#iterator.next() : loop.time(this.#envelope, this.#step);
   };
   readonly #end = new StreamEnd();
@@ -70,7 +72,10 @@ export class LocalStream implements StreamSource<unknown> {
     if (envelope.isCancelled) void this.#close();
   }
 
-  /** Whether it is read by another node or thread, or within a call. */
+  /**
+   * Whether another node or thread reads the stream, or a running call does. A shutdown lets such a
+   * stream go on, since other work may wait for its end, and fails the others.
+   */
   get isAwaited(): boolean {
     return !this.#isReadHere || isRunningCall(this.#envelope.from);
   }
@@ -86,7 +91,8 @@ export class LocalStream implements StreamSource<unknown> {
   }
 
   pull(): Promise<Step> {
-    // A link pauses its producers by itself.
+    // A local reader could keep the event loop busy, so pause when the time slice is used up. A
+    // link does that by itself for the streams that it reads.
     const pause = this.#isReadHere ? this.#cell.node.dispatcher.countStep() : undefined;
     return pause === undefined ? this.#pull() : pause.then(() => this.#pull());
   }
@@ -104,7 +110,7 @@ export class LocalStream implements StreamSource<unknown> {
   }
 
   /**
-   * Gives items to `take` until it returns `false`. It must not throw.
+   * Gives items to `take` until it returns `false`. `take` must not throw.
    *
    * Unlike `pull` this enters the context of the call only once, and makes no promise for each
    * item.
@@ -211,6 +217,7 @@ export class LocalStream implements StreamSource<unknown> {
     return failure;
   }
 
+  /** Copies an item if the node copies all messages between its actors, with its `clone`. */
   #isolated(result: IteratorResult<unknown>): Step | Promise<Step> {
     const { clone } = this.#cell.node;
     // The result is not done.

@@ -1,5 +1,6 @@
 /**
- * Keeps the messages that arrive over a link for one actor or stream in the order of sending.
+ * Keeps the messages that arrive over a link (a connection to another node or thread) for one actor
+ * or stream in the order of sending.
  *
  * A large message arrives in chunks, so small ones can overtake it. Those for the same actor or
  * stream wait here until it is complete, in a queue that is called a lane.
@@ -105,7 +106,7 @@ export class DeliveryOrder {
 
   #complete(bulkId: number, deliver: () => void): void {
     const entry = this.#bulk.get(bulkId);
-    if (entry === undefined) return deliver(); // this kind of frame has no lane
+    if (entry === undefined) return deliver(); // no place was reserved: its order is free
     this.#bulk.delete(bulkId);
     entry.deliver = deliver;
     const { lane } = entry;

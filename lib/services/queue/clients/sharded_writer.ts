@@ -79,6 +79,8 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
     what: T | readonly T[],
     options: QueuePutOptions = NO_OPTIONS,
   ): Promise<RecordPlace | RecordPlace[]> {
+    // Within an entity, its output gate delays the put until the entity's earlier changes are
+    // stored, and copies the records meanwhile. Other code has no gate.
     const gated = currentGate()?.pass(what, (copy) => this.#put(copy, options));
     if (gated !== undefined) return gated;
     // The usual put skips a promise and the checks of options; see `bench/queue_bench.ts`.
@@ -101,6 +103,7 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
         `Cannot put a list into queue "${this.queue}" with one "jobId": put each record with its own`,
       );
     }
+    // This warns if jobs go into a queue that is in memory only by default.
     if (jobId || delayMs) this.#options.handle.noteJobs();
     const count = isList(what) ? what.length : 1;
     const work = this.#options.host.observer()?.begin({
@@ -110,6 +113,7 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
       count,
     });
     const traceparent = work?.traceparent;
+    // What the bucket is told about these records besides their content.
     const label = jobId || delayMs || traceparent ? { jobId, delayMs, traceparent } : undefined;
     const stored: Promise<RecordPlace | RecordPlace[]> = isList(what)
       ? this.#putAll(what, timeoutMs, label)
@@ -121,6 +125,7 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
 
   remove(jobId: string, options: QueueWaitOptions = NO_OPTIONS): Promise<boolean> {
     const remove = () => this.#remove(jobId, options);
+    // Within an entity, wait for its earlier changes to be stored, as in `put`.
     return currentGate()?.pass(undefined, remove) ?? remove();
   }
 
@@ -133,8 +138,10 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
     const { handle, numBuckets, clock, host } = this.#options;
     const bucketId = bucketOf(jobId, numBuckets);
     const client = handle.bucket(bucketId);
+    // The random id lets the bucket give a repeated request the same answer.
     const request = { jobId, removal: randomId(host.random) };
     const operation = `remove job "${jobId}" from queue "${this.queue}"`;
+    // `withJobs` returns the bucket's actor, or throws if its node is too old to remove jobs.
     const call = (bucket: FoundBucket) =>
       client.withJobs("remove a job from", bucket, "remove").removeJob(request);
     const remove = async () => {

@@ -30,6 +30,7 @@ export interface AttemptOptions<T> {
   readonly host: ServiceHost;
   readonly queue: string;
   readonly handler: JobHandler<T>;
+  /** The worker's settings, such as its timeout, attempts and backoff. */
   readonly terms: WorkTerms;
   /** The timers of running attempts. The worker cancels them when it ends. */
   readonly timeouts: Set<Timer>;
@@ -37,7 +38,10 @@ export interface AttemptOptions<T> {
   readonly warnings: RateLimitedWarnings;
 }
 
-/** Calls the handler before it returns. Never rejects. */
+/**
+ * Runs one attempt, and returns its outcome. The handler is called synchronously, before the first
+ * `await`. Never rejects.
+ */
 export async function attempt<T>(
   options: AttemptOptions<T>,
   held: HeldJob,
@@ -66,11 +70,15 @@ export async function attempt<T>(
     return delayMs === "never" ? { kind: "fail", error } : { kind: "retry", delayMs, error };
   } finally {
     running.delete(listed);
+    // For the node's watch of its event loop: this job may be what has just blocked the loop.
     if (!loop.isResting) loop.resumed(listed);
   }
 }
 
-/** Logs an attempt that has failed, once the bucket has answered. */
+/**
+ * Logs an attempt that has failed, after its outcome was reported to the queue. `isAccepted` is the
+ * queue's answer, which is `false` if the job's lease was lost.
+ */
 export function logOutcome<T>(
   { host: { logger }, queue, terms: { group, attempts }, warnings }: AttemptOptions<T>,
   { jobId, leased: { attempt } }: HeldJob,

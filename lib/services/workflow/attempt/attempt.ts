@@ -64,6 +64,7 @@ export interface AttemptListener {
 export class Attempt {
   readonly env: RunEnvironment;
   readonly id: AttemptId;
+  /** The call context in which the step's function runs. Cancelling it aborts `step.signal`. */
   readonly envelope: BackgroundEnvelope;
   /** Gets the items and the outcome. A `Reporter` puts itself here when it takes over. */
   listener: AttemptListener;
@@ -200,6 +201,7 @@ export class Attempt {
     } catch (error) {
       return this.#fail(error);
     } finally {
+      // For the node's watch of its event loop: this step may be what has just blocked the loop.
       if (!loop.isResting) loop.resumed(envelope);
     }
     const tokens = this.#countTokens(result);
@@ -213,7 +215,10 @@ export class Attempt {
     work?.end();
   }
 
-  /** Adds the tokens of a model's answer to the metrics and the rate limit, and returns them. */
+  /**
+   * Adds the tokens of a model's answer to the metrics and the rate limit, and returns them. The
+   * option `callee`, which only `lib/ai` sets, says whether the step calls a model.
+   */
   #countTokens(result: unknown): Tokens | undefined {
     const { callee } = this.#plan.code.options;
     if (callee?.kind !== "model") return undefined;

@@ -24,6 +24,7 @@ export class NodeAttempts {
     const { ended, random } = services;
     this.#services = services;
     this.#lastToken = random.next();
+    // After an operator's `pulsing hold`, these attempts count as work that is still running.
     services.service(NodeHolds).addRunning(() => this.size, ended);
     ended.addEventListener("abort", () => {
       for (const attempt of this.#all) attempt.onReceipt({ kind: "over", reason: ended.reason });

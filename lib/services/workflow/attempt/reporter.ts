@@ -31,7 +31,10 @@ const LONGEST_PAUSE_MS = 1_000;
 /** The shortest time between two calls of `watchAttempt`, in case each stream ends at once. */
 const MIN_WATCH_MS = 250;
 
-/** Sends the reports of one attempt, until a receipt closes the attempt or the system ends. */
+/**
+ * Sends the reports of one attempt, until a receipt (the run's answer to a report) closes the
+ * attempt or the system ends.
+ */
 export class Reporter implements AttemptListener {
   readonly #attempt: Attempt;
   readonly #run: ReportTarget;

@@ -30,7 +30,7 @@ const CLEAN_UP_MS = 10_000;
  * in a new `round`. The names of the fields are fixed.
  */
 export interface ChildId {
-  /** The `uid` in the start record of the parent. */
+  /** The random id of the parent's start. A later run with the parent's run id has another one. */
   readonly uid: string;
   /** The id of the `run.child` call in the parent's journal, such as `"ship#1"`. */
   readonly step: string;
@@ -82,7 +82,10 @@ export interface ChildEnd extends ChildId {
 
 /** A child's stored link to its parent: the id of the command that the child follows. */
 export interface ParentLink extends ChildId {
-  /** Whether the parent has received the child's outcome. A new round of the child resets it. */
+  /**
+   * Whether the parent has received the child's outcome. It is reset when a retry of the parent
+   * asks for the child again.
+   */
   readonly isReported: boolean;
 }
 

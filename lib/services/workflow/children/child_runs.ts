@@ -8,6 +8,10 @@
  * while it has not confirmed its start, or is to be cancelled and has not ended. So a parent that
  * is loaded again after a crash sends exactly the commands that may still be missing.
  *
+ * A retry of the parent asks for a child again, in a new `round`, and messages of an earlier round
+ * are ignored. `journal/child_table.ts` explains these fields of a `Child`, and `child_commands.ts`
+ * the commands and their answers.
+ *
  * @module
  */
 
@@ -37,7 +41,11 @@ const ENTRIES_PER_IDLE_TIME = 10;
 export class ChildRuns {
   readonly #run: OwningRun;
   readonly #outbox: Outbox;
-  /** The commands whose child has answered `"replaceable"`. */
+  /**
+   * The commands whose child has answered `"replaceable"`: the run under its id cannot go on. They
+   * are sent again without `earlier` (the hint that the child may have finished steps), so that the
+   * child starts anew.
+   */
   readonly #replacing = new WeakSet<ChildCommand>();
   /** Whether a child has reported its end since the run was loaded. */
   #hasReports = false;

@@ -64,6 +64,7 @@ export class Cancellation {
 
   /** Rejects the cancellable entries, if the run has a cancel that has rejected no entry yet. */
   deliver(): void {
+    // `cancel` is "asked" once it is recorded, and "thrown" once it has rejected an entry.
     if (this.#run.journal.history.cancel !== "asked") return;
     const cancellable = [...this.#target.pending.values()].filter(isCancellable);
     const error = cancellable.length > 0 ? cancelled(this.#run.env.label) : undefined;
@@ -71,8 +72,9 @@ export class Cancellation {
   }
 
   /**
-   * Makes the output of all cancelled steps readable to the workflow and notifies their watchers,
-   * before the first of these steps is settled. This happens at most once in an execution.
+   * Makes the output of all cancelled steps readable to the workflow and notifies their watchers
+   * (with which `lib/ai` saves a partial answer), before the first of these steps is settled. This
+   * happens at most once in an execution.
    *
    * @param next The entry that would be settled now.
    * @returns Whether the cancel was announced just now. The execution's loop must then settle no

@@ -1,6 +1,9 @@
 /**
  * Handles a workflow's calls of `run.continueWith`, which starts the workflow's function again with
- * new arguments and a fresh journal. Each such start begins a new _round_ of the run.
+ * new arguments and a new journal. Each such start begins a new _round_ of the run. The new journal
+ * has none of the earlier steps, but it is not empty. It takes over the events that no wait has
+ * consumed, the ids of recent events, and the children that still have to be cancelled; see
+ * `journal/rounds.ts`.
  *
  * The call returns a thenable, and the current round ends when the workflow returns or awaits that
  * thenable. So a `finally` around `return run.continueWith()` runs as usual, with its steps. The
@@ -14,7 +17,10 @@ import { Attempt } from "../attempt/attempt.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 import { WARNINGS } from "../warnings.ts";
 
-/** The calls of `run.continueWith` in one execution. */
+/**
+ * The calls of `run.continueWith` in one execution, which is one call of the workflow's function. A
+ * round has several executions if it is replayed.
+ */
 export class Continuation {
   readonly #run: ReplayableRun;
   readonly #endRound: (nextArgs: Uint8Array) => void;
@@ -34,6 +40,7 @@ export class Continuation {
   readonly continueWith = (...args: unknown[]): never => {
     const { readArgs, env: { values, label, entity } } = this.#run;
     refuseInsideStep();
+    // Only a chat's run has `readArgs`, which adds the chat's files to the stored arguments.
     if (readArgs !== undefined) {
       throw new TypeError(`Cannot call continueWith in ${label}: a chat's run gives one answer`);
     }
@@ -67,6 +74,7 @@ function refuseInsideStep(): void {
     `Cannot call continueWith inside step "${outer.id.step}": a replay skips the code of steps, ` +
       "so move it out into the workflow",
   );
+  // Fail the step for good, even if its function catches the error. No further attempt would help.
   outer.refuse(error);
   throw error;
 }

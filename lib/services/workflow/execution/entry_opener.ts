@@ -95,6 +95,7 @@ export class EntryOpener {
     try {
       const id = replay.nextId(checkName(kind, name), checkKey(kind, name, key));
       const { promise, resolve, reject } = StepPromise.pending();
+      // Entries that are asked for together, as in a `Promise.race`, get the same `iteration`.
       const pending = { id, iteration: entries.settledCount, promise, resolve, reject };
       const planned = plan(id);
       replay.count(name, id);
@@ -197,6 +198,7 @@ export class EntryOpener {
     const { entries, gate, warnings } = this.#target;
     const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
     const watch = () => this.#watch(step);
+    // `isSkipped`: an earlier replay has gone on without this wait, so it is recorded anew.
     const isRecorded = recorded !== undefined && !isSkipped;
     // Waits of one name get events in the order in which they were asked for. So a recorded wait
     // must not overtake a new one that the replay gate has deferred.

@@ -47,6 +47,7 @@ export class Execution {
   readonly #run: ReplayableRun;
   /** The call context in which the workflow's own code runs. It carries the run's user. */
   readonly #envelope: Envelope;
+  /** Tracks which entry has made the workflow throw, so that a retry knows where to go on. */
   readonly #blame = new Blame();
   readonly #entries: PendingEntries;
   readonly #warnings: UsageWarnings;
@@ -56,6 +57,7 @@ export class Execution {
   readonly #cancellation: Cancellation;
   readonly #opener: EntryOpener;
   readonly #loop: ExecutionLoop;
+  /** The internal operations on the run that only `lib/ai` uses. */
   readonly #control: ExecutionControl;
   #isStopped = false;
   #onLateCode: (() => void) | undefined = undefined;
@@ -156,7 +158,8 @@ export class Execution {
 
   /**
    * Lets a waiting step try again to begin an attempt, because its rate limiter or `CrashIsolation`
-   * has answered it, or the rate limiter has room for it.
+   * has answered it, or the rate limiter has room for it. (`CrashIsolation` delays steps that were
+   * running when a process died.)
    */
   wakeStep(id: string): void {
     const step = this.#entries.byId.get(id)?.step;
@@ -271,6 +274,7 @@ export class Execution {
     if (refusal !== undefined) return this.#fail(refusal);
     const continues = nextArgs !== undefined && journal.history.cancel === undefined;
     if (!continues) this.#onReturn({ outcome: { value } });
+    // `admits` fails the run if a node that hosts the workflow is too old for the feature.
     else if (this.#opener.admits("continueWith")) this.#run.beginRound(nextArgs);
   }
 

@@ -28,10 +28,13 @@ import type { Ask } from "./run_context.ts";
 /** The parts of an execution that its control uses. */
 export interface ControlTarget extends Pick<RunControl, "refuseResult" | "fail" | "takeOutput"> {
   readonly ownCall: object;
+  /** Tracks which step or wait has made the workflow throw. */
   readonly blame: Blame;
+  /** Its `lastSettled` is the step or wait whose result the workflow has received last. */
   readonly gate: ReplayGate;
   readonly output: OwnOutput;
   readonly replay: Replay;
+  /** Asks for a step, sleep, wait or child run, as the workflow's own calls do. */
   readonly ask: Ask;
   wake(): void;
 }

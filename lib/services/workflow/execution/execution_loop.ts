@@ -38,7 +38,9 @@ const BYTES_IN_A_ROW = 1_048_576;
 export interface LoopParts {
   readonly entries: PendingEntries;
   readonly replay: Replay;
+  /** Defers changes of the journal until the replayed code is known to fit it. */
   readonly gate: ReplayGate;
+  /** Tracks which entry has made the workflow throw. */
   readonly blame: Blame;
   readonly warnings: UsageWarnings;
   readonly cancellation: Cancellation;
@@ -117,6 +119,8 @@ export class ExecutionLoop {
       outsideCalls(read).then(this.#queueIteration, (error) => parts.fail(error));
       return;
     }
+    // An entry is "ready" if the journal has its end. If none is, the replay has run out of
+    // results.
     const needsNew = entries.firstReady === undefined && entries.byId.size > 0;
     if (needsNew && !parts.passGate()) return;
     if (entries.firstReady === undefined) this.#doNewWork();

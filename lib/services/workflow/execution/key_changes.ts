@@ -45,10 +45,12 @@ export class KeyChanges {
 
 /**
  * Picks the recorded steps and children that the workflow would ask for, had its code not changed.
+ * That is certain for those that pass `isBinding` of `replay_rules.ts`.
  *
- * A skipped entry counts until the run has gone on with the other form of its id, as it does after
- * a retry with `force`. An entry with `isAhead`, which began after the failure of a keyed step that
- * is being retried, counts unless the run uses the name both with and without a key.
+ * A skipped entry (one that an earlier replay has gone on without) counts until the run has gone on
+ * with the other form of its id, as it does after a retry with `force`. An entry with `isAhead`,
+ * which began after the failure of a keyed step that is being retried, counts unless the run uses
+ * the name both with and without a key.
  */
 function expectedOf(unasked: readonly Entry[], history: History): Entry[] {
   if (unasked.length === 0) return [];

@@ -84,6 +84,8 @@ export class OpenSteps {
     this.#limited?.delete(step);
     if (this.#entry(step.id)?.end !== undefined) return; // its signal or the cancel has ended it
     const phase = step.advance();
+    // "ready" means that the step would begin, but the run does not allow that yet; see
+    // `StepPhase`.
     if (phase === "active") this.#active.add(step);
     else if (phase === "ready") this.#postponed.push(step);
     else this.#onRest(step);

@@ -29,6 +29,7 @@ export class OwnOutput {
 
   constructor(run: ReplayableRun) {
     this.#run = run;
+    // After a `continueWith`, skip the output from before it.
     this.#length = run.journal.history.start?.round?.outputLength ?? 0;
   }
 

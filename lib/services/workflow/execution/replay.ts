@@ -55,6 +55,7 @@ export class Replay {
    * @throws {TypeError} The workflow has used the key under this name before.
    */
   nextId(name: string, key?: string): string {
+    // After a `continueWith`, ids include the number of the round, so that none occurs twice.
     const { round } = this.#run.journal.history;
     if (key === undefined) return idInRound(`${name}#${this.#countOf(name) + 1}`, round);
     const id = idInRound(keyedId(name, key), round);
@@ -113,6 +114,8 @@ export class Replay {
     this.#isOver = true;
     const refusal = this.#handleUnasked("past-records");
     if (refusal !== undefined) return refusal;
+    // An entry with `isAhead` comes after a step that is being retried, so it may still be asked
+    // for.
     const first = this.unasked().find(({ isAhead }) => !isAhead);
     if (first !== undefined) this.#run.env.entity.warn(WARNINGS.notAsked, { step: first.step });
     return undefined;

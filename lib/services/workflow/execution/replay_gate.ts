@@ -193,7 +193,10 @@ export class ReplayGate {
     return leftUnasked(label, missed, this.#firstNew);
   }
 
-  /** The recorded entries that the workflow has not asked for, although unchanged code would. */
+  /**
+   * The recorded entries that the workflow has not asked for, although unchanged code would.
+   * `replay_rules.ts` calls those binding.
+   */
   #bindingUnasked(): Entry[] {
     return this.#replay.unasked().filter((entry) => isBinding(entry, this.#run.journal.history));
   }

@@ -103,6 +103,8 @@ export function decideUnasked(
   entry: Pick<Entry, "kind" | "end" | "isSkipped" | "isAhead" | "saves">,
   { moment, retry, cancel, hasAttempt }: UnaskedFacts,
 ): "keep" | "skip" | "forget" | "refuse" {
+  // `isSkipped`: an earlier replay has left the entry out already. `isAhead`: it began after a
+  // failed step that is being retried, so the workflow may reach it later.
   if (entry.isSkipped || entry.isAhead) return "keep";
   // A running attempt is left to finish, since the workflow may still come to its step.
   if (entry.end === undefined) return moment === "past-records" && !hasAttempt ? "skip" : "keep";
@@ -110,8 +112,8 @@ export function decideUnasked(
   if (moment === "failure") return retry === undefined ? "skip" : "keep";
   if (retry === undefined || cancel !== undefined) return "keep";
   if (retry !== "forced") return "refuse";
-  // A forced retry has already forgotten the clean-ups of the failed step. The other steps keep
-  // their results, since new code may still ask for them. But a step that has saved a draft (the
-  // partial result after the failure) has to run again.
+  // A forced retry has already forgotten the steps that began after the failure. The other steps
+  // keep their results, since new code may still ask for them. But a step that has saved a draft
+  // (the partial result after the failure) has to run again.
   return entry.saves === "draft" ? "forget" : "skip";
 }

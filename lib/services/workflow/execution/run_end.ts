@@ -19,7 +19,10 @@ import type { RunEnvironment } from "../run_environment.ts";
 import { TroubledRuns } from "../troubled_runs.ts";
 import { WARNINGS } from "../warnings.ts";
 
-/** How long `pulsing status` reports a failed run as needing attention: a day, as its text says. */
+/**
+ * How long `pulsing status` reports a failed run as needing attention. Its text, in
+ * `operations/queries/alerts.ts`, says "within a day".
+ */
 const FAILURE_SHOWN_MS = 86_400_000;
 
 /**
@@ -35,7 +38,10 @@ export interface Ending {
   readonly outcome: Outcome;
   /** The step whose failure `retry` would undo. */
   readonly culprit?: string | undefined;
-  /** The index of the first abort that the workflow made as it threw, as in a `finally`. */
+  /**
+   * A workflow that is throwing may abort its open steps and waits, as in a `finally`. This is the
+   * journal index of the first such abort, from which `retry` reopens them.
+   */
   readonly abortIndex?: number | undefined;
   /** Whether `cancel({ force: true })` ends the run. */
   readonly isForced?: true;
@@ -79,8 +85,10 @@ function lastRecord(
 
 /**
  * Encodes the error of a failed run. Two cases add an explanation to the message that `status`
- * shows: a failed child with a `key` cannot be retried since it was deleted, or the last retry has
- * run nothing. The second case is logged too.
+ * shows. Both concern an item of a batch, that is, a step or child with the option `key`:
+ *
+ * - The item is a failed child that cannot go on, because its run was deleted.
+ * - The last retry has run nothing, so the item is still failed. This is logged too.
  *
  * `result` still rejects with the workflow's own error.
  */
@@ -105,6 +113,7 @@ function countFailure(env: RunEnvironment, error: unknown): void {
  * caller of `result`, but a scheduled run has no such caller.
  */
 function needsAttention(error: unknown, { start, cancel }: History): boolean {
+  // Only a run that the schedule has started has `plannedAt`.
   if (start?.plannedAt !== undefined && cancel === undefined) return true;
   return !isPulsingError(error, "business") && !isPulsingError(error, "cancelled");
 }

@@ -5,6 +5,9 @@
  *
  * A `Step` lives for one call of the workflow's function. Each replay makes a new one.
  *
+ * The step's `Entry` is what the journal has recorded of it, such as its attempts and its `deaths`
+ * (the attempts that died with their process). `journal/history.ts` explains its fields.
+ *
  * @module
  */
 
@@ -91,6 +94,7 @@ export class Step {
    * step's last attempt.
    */
   keepsSlot({ dueAt = Infinity, history, limited }: Entry): boolean {
+    // `limited` is set while the step is queued at its rate limit.
     if (limited !== undefined) return limited.keepsSlot;
     const pauseMs = dueAt - (history.at(-1)?.endedAt ?? 0);
     return this.code.options.keepsSlot && Math.floor(pauseMs) <= SHORT_PAUSE_MS;
@@ -121,6 +125,7 @@ export class Step {
     let attempt: Attempt | undefined;
     const leave: () => void = services.service(CrashIsolation).enter({
       deaths: entry.deaths,
+      // `group` is how many suspects ran together when the step last died. Now half as many may.
       limit: entry.deaths === 1 ? Infinity : Math.ceil((entry.group ?? Infinity) / 2),
       begin: (group) => {
         if (!this.#run.mayBegin) {

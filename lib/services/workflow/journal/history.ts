@@ -154,7 +154,10 @@ export class History {
    * into its `stepId`, so that other services do not take the new call for a duplicate.
    */
   readonly generations: Map<string, number> = new Map();
-  /** The run's children; `undefined` until it has asked for one. */
+  /**
+   * The run's children, each with the state that the run wants it in (its `wish`); `undefined`
+   * until it has asked for one.
+   */
   children: ChildTable | undefined = undefined;
   /** The model tokens that the run had used before its last `continueWith`. */
   earlierTokens: Tokens | undefined = undefined;
@@ -470,6 +473,7 @@ export class History {
    */
   #retry({ isForced, abortIndex = Infinity, rewound, repaired }: RecordOf<"retry">): void {
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
+    // `rewound` is set by `retry({ from })`, and `repaired` by a repair; see `journal_records.ts`.
     const { culprit } = rewound ?? this.end ?? {};
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index;
     const steps = [...this.entries.values()].filter(hasEffects);

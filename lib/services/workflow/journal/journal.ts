@@ -68,8 +68,8 @@ export class Journal {
   }
 
   /**
-   * Begins a new history for `continueWith`. The write that stores its first records has to delete
-   * the earlier ones.
+   * Begins a new history for `continueWith`, with the records that `rounds.ts` carries over. The
+   * write that stores its first records has to delete the earlier ones.
    */
   beginRound(args: Uint8Array, version: number | undefined): void {
     const start = { args, version, outputLength: this.outputLength, now: this.#clock.wallTime() };

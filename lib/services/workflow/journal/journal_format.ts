@@ -6,8 +6,13 @@
  * any node that hosts the workflow is older. A run that has used it is stored with entity version
  * 3, which an older node refuses to load.
  *
- * Format 4 and entity version 4 came with 0.6.0. They protect in the same way a retry of a single
- * failed item of a batch; see `retry_rules.ts`.
+ * Format 4 and entity version 4 came with 0.6.0. They protect in the same way a retry of one failed
+ * step or child with a `key`, which keeps the results of the other keys; see `retry_rules.ts`.
+ *
+ * A journal format says which kinds and fields of records a release understands. It is not stored.
+ * What is stored is the version of the run's entity, which a node checks before it loads the run.
+ * Formats 3 and 4 have the entity version of the same number, and a run gets it only once it has
+ * used such a feature.
  *
  * @module
  */
@@ -29,7 +34,10 @@ export interface FeatureUser {
     readonly workflow: string;
     readonly entity: Pick<EntityInstance, "hosts">;
   };
-  /** The journal that gets the feature's records. Absent if the feature stores none in a run. */
+  /**
+   * The journal that gets the feature's records. Absent if the feature stores none in a run.
+   * `hasNewFormat` means format 3 only.
+   */
   readonly journal?: Pick<Journal, "hasNewFormat">;
 }
 

@@ -1,6 +1,8 @@
 /**
  * Builds the journal records with which `continueWith` begins a new _round_ of a workflow run: the
- * workflow starts again with new arguments and a fresh journal. All functions here are pure.
+ * workflow starts again with new arguments and a new journal. That journal takes over the events
+ * that no wait has consumed, the ids of recent events, and the open children, which are cancelled.
+ * All functions here are pure.
  *
  * One write appends these records and deletes all earlier ones, so a crash leaves either round
  * whole. The indexes of the journal and of the output go on counting.

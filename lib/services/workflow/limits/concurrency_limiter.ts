@@ -35,7 +35,8 @@ import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts
  */
 const TIMER = "checkTickets";
 /**
- * The period of the stored timer. It is longer than a lease, so a simulation can still skip time.
+ * The period of the stored timer. A simulated test skips time only while no stored timer is due
+ * within about 4 s, the length of a working run's lease. A shorter period would prevent that.
  */
 const CHECK_MS = RESEND_MS + 1_000;
 /** The time between audits, which repeat all grants. An audit frees the slots of vanished runs. */
@@ -47,8 +48,12 @@ export class ConcurrencyLimiter implements BackgroundWork {
   readonly #definition: WorkflowDefinition;
   readonly #store: TicketStore;
   readonly #outbox: Outbox;
+  /** Removes the queue's numbers from the node's metrics and status when it is disposed of. */
   readonly #figures: Disposable;
-  /** The slot table; `undefined` until the first call loads it, and again after a failed call. */
+  /**
+   * The slot table; `undefined` until the first call loads it, and again after a failed call. Its
+   * `held` has the tickets with a slot, and its `shares` counts the held and queued tickets.
+   */
   #table: SlotTable | undefined = undefined;
   /** The wall time since which the longest-waiting run has been queued, for the metrics. */
   #oldestSince: number | undefined = undefined;
@@ -99,6 +104,7 @@ export class ConcurrencyLimiter implements BackgroundWork {
     });
   }
 
+  /** Is called when the entity moves to another node, or its node shuts down. */
   finish(): undefined {
     this.stop();
   }

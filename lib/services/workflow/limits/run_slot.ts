@@ -74,7 +74,7 @@ export class RunSlot {
     return this.stored.phase === "queued" && this.stored.isTold && this.#queued > LONG_QUEUE;
   }
 
-  /** Accepts the slot, if the run waits for the grant of this ticket. */
+  /** Accepts the slot, if the run waits for the grant of the ticket with this number. */
   accept(number: number): void {
     if (this.stored.phase !== "queued" || this.stored.number !== number) return;
     this.stored = { ...this.stored, phase: "held", isTold: true };

@@ -14,6 +14,9 @@
  * So within a concurrency key, runs that have already begun come before new ones, and then older
  * runs before younger ones.
  *
+ * `uid` is the random id of a run's start, and `number` counts that run's tickets from 1. `since`
+ * is when the ticket was requested. `tickets.ts` has all fields.
+ *
  * @module
  */
 

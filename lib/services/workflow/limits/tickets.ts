@@ -18,7 +18,7 @@ import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 /** One request of one run for a slot. Tickets are stored and sent, so their fields are fixed. */
 export interface RunTicket {
   readonly id: EntityKey;
-  /** The `uid` in the start record of the run. */
+  /** The random id of the run's start. A later run with the same `id` has another one. */
   readonly uid: string;
   /** Counts the tickets of the run from 1. */
   readonly number: number;

@@ -66,7 +66,10 @@ export class RateClient {
   readonly #warnings: RateLimitedWarnings;
   /** The requests that have no answer yet, by the {@link keyOf} of their steps. */
   readonly #asks = new Map<string, OpenAsk>();
-  /** The `countedAt` of the used and the unused permits that the next batch reports. */
+  /**
+   * The used and the unused permits that the next batch reports. Each is identified by its
+   * `countedAt`, the time at which the limiter's window counts it.
+   */
   readonly #reported: Record<"used" | "unused", number[]> = { used: [], unused: [] };
   /** The tokens that models have used, and that the limiter has not confirmed yet. */
   #tokens = 0;

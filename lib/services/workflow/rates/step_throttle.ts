@@ -2,7 +2,7 @@
  * A workflow step's side of a rate limit. Before each attempt, the step asks the rate limiter for a
  * permit. If it gets a place in the limiter's queue instead, it records that place in the run's
  * journal, so that the run can leave memory. When there is room, the limiter notifies the run (it
- * _calls_ the step), and the step asks again.
+ * _calls_ the step) and reserves that room for a short time. The step then asks again.
  *
  * @module
  */
@@ -77,6 +77,7 @@ export class StepThrottle {
     const { journal, env } = this.#run;
     const now = env.services.clock.wallTime();
     const waitedMs = now - (this.#entry?.limited?.since ?? now);
+    // Releases before 0.5.0 do not know this record; see `journal/journal_format.ts`.
     journal.hasNewFormat = true;
     journal.add({
       kind: "limited",
@@ -97,8 +98,10 @@ export class StepThrottle {
  * Handles the limiter's notice that it has room for a step of an open run. If the step still waits
  * at that place, it is woken, so that it asks again.
  *
- * @param isElsewhere Whether another replica works on the run. This node does not know the requests
- * that the other replica has sent.
+ * @param isElsewhere Whether a replica (a process outside of this cluster, on the same storage)
+ * works on the run. This node does not know the requests that the replica has sent.
+ * @returns `"coming"` if the step will ask again, `"gone"` if it no longer waits at that place, and
+ * `"later"` if the limiter has to repeat the notice, since the place may not be recorded yet.
  */
 export function takeCall(run: ReplayableRun, call: StepCall, isElsewhere: boolean): CallAnswer {
   const { journal, env: { services, workflow, entity } } = run;

@@ -147,6 +147,7 @@ export async function detailsOf(
 }
 
 function repetitionFrom(entry: Entry, history: History): Repetition {
+  // This is defined if the retry would run only this failed step with a `key` again (a repair).
   const ofItem = forgottenByRepair(entry, history);
   if (ofItem === undefined) return repetitionOf(repeatedAfter(entry, history));
   return { ...repetitionOf(isGoneItem(entry) ? repeatedOf(ofItem) : []), isRepair: true };

@@ -6,6 +6,11 @@
  * does. Without permits, timers and callers would load runs faster than the storage and the
  * concurrency limiter can process them, and the loaded runs would pile up in memory.
  *
+ * Running work must not wait behind a backlog of loads, so not every load needs a permit. A run
+ * with a stored lease needs none, since it was working. Neither does a load for the grant of a slot
+ * or for the report of a running step (`RunLoader.changeNow`), nor one that only reads the run or
+ * prepares a delete (`RunLoader.load`).
+ *
  * @module
  */
 
@@ -14,16 +19,17 @@ import type { ServiceHost } from "../../../actors/system/services/service_host.t
 import type { Clock, Timer } from "../../../base/platform/clock.ts";
 
 /**
- * How many permits one workflow has for each reason. Further calls wait in their order, at most one
- * for each run.
+ * How many permits one workflow has for each reason. Further calls wait in their order. At most one
+ * waits for each run, because a run's entity handles one such call at a time.
  *
  * A child stays in memory until its parent has received its report, so parents must load faster
  * than children.
  */
 export const PERMITS = { "usual": 128, "child-end": 512 } as const;
 /**
- * A permit expires after this long, so that a run blocks no others while crash isolation delays its
- * replay, or the concurrency limiter does not answer.
+ * A permit expires after this long, so that a slow run blocks no others. For example, a replay that
+ * has killed its process before may have to wait for others (`execution/crash_isolation.ts`), or
+ * the concurrency limiter may not answer.
  */
 const PERMIT_MS = 5_000;
 

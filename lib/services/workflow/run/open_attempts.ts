@@ -122,6 +122,7 @@ export class OpenAttempts {
     const marks = { ...(group !== undefined && { group }), ...(saves && { saves }) };
     journal.add({ kind: "attempt", ...id, ...marks, ...this.#calleeFields(step, callee) });
     const entry = entries.get(step) as Entry; // the record has made the entry
+    // A step that a retry has dropped gets a new `stepId`, so that it is not taken for a duplicate.
     const generation = generations.get(step);
     const open = this.#add(id);
     const attempt = new Attempt(this.#run.env, {
@@ -204,6 +205,8 @@ export class OpenAttempts {
       open.silentRenewals++;
       if (services.clock.wallTime() < open.aliveUntil) continue;
       if (isInCluster(services, open.nodeId) && open.silentRenewals <= SILENT_RENEWALS) continue;
+      // If the step has died before and did not run alone this time, another step may have caused
+      // the crash. With `isShared`, the attempt does not count; see `execution/crash_isolation.ts`.
       const { deaths = 0, group } = journal.history.entries.get(open.step) ?? {};
       this.#end(open, { kind: "lost", ...(deaths > 0 && group !== 1 && { isShared: true }) });
     }

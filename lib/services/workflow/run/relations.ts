@@ -29,6 +29,10 @@ export class Relations {
   readonly #run: OwningRun;
   #resendAt = 0;
 
+  /**
+   * `link` is a child's stored note of the parent's command that it follows, and of whether the
+   * parent has its outcome.
+   */
   constructor(run: OwningRun, { parent, link, slot }: RunSummary) {
     const outbox = new Outbox(run.env.entity, () => run.writeSoon());
     this.#run = run;

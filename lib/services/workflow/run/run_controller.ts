@@ -93,7 +93,10 @@ export class RunController implements BackgroundWork {
     return replicaLease(this.env.services, this.#leaseAtWake) !== "none";
   }
 
-  /** Whether a replica holds the lease, and has time to renew it even if this node interrupts. */
+  /**
+   * Whether a replica (a process outside of this cluster, on the same storage) holds the run's
+   * lease, and has time to renew it even if a write of this node interrupts it; see `lease.ts`.
+   */
   get mayFence(): boolean {
     return this.#replicaLease === "fresh";
   }
@@ -174,7 +177,8 @@ export class RunController implements BackgroundWork {
     const { slot } = this.fields.state;
     if (slot?.number !== ticket.number || slot.phase === "free") return Promise.resolve(false);
     // A repeated grant must not interrupt a replica that works on the run. The limiter repeats its
-    // grants from time to time, so a later one compares the `uid`.
+    // grants from time to time, so a later one checks that the ticket is not that of an earlier run
+    // with this id, by its `uid`.
     if (slot.phase === "held" && this.#replicaLease !== "none") return true;
     return this.#loader.changeNow("continue", (run) => {
       const hasTicket = run.journal.history.start?.uid === ticket.uid;

@@ -204,6 +204,7 @@ export class RunReader {
       let next = from;
       const isComplete = () => hasEnded(fields.state);
       for await (const item of entity.followUntil(fields.emitted, from, isComplete)) {
+        // A chat's finished run stores its whole output as one packed item; see `run_output.ts`.
         const events = item.kind === "packed" ? unpack(this.env, item.value).slice(next) : [item];
         next += events.length;
         for (const event of events) yield event;

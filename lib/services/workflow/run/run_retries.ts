@@ -52,6 +52,7 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { journal } = run;
   const { entries, end, lastDrafts } = journal.history;
   const failed = entries.get(end?.culprit ?? "");
+  // The steps and children that began after the failure of the `culprit`, which has ended the run.
   const cleanUps = cleanUpsOf(journal.history);
   const canForget = mode === "forced" || entity.hosts.allHave("0.3.0");
   const later = cleanUps.find(({ saves }) => !canForget || saves === undefined);
@@ -106,6 +107,8 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   if (from === undefined) {
     throw wrongState("retry", label, `it has no step "${step}", use an id that status() shows`);
   }
+  // An item is a step or child with a `key`, and a gone one is a failed child that was deleted. A
+  // repair runs one failed item again, and keeps the results of the other items.
   if (mode === "usual" && isGoneItem(from)) throw childIsGone(`"${step}" of ${label}`, step);
   const ofItem = mode === "usual" || isGoneItem(from)
     ? forgottenByRepair(from, history)
@@ -125,6 +128,7 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   const abortIndex = from.end?.index ?? history.length;
   const drafts = history.lastDrafts.flatMap((draft) => history.entries.get(draft) ?? []);
   const forgotten = new Set([...forgottenFrom(from, history), ...drafts]);
+  // `rewound` marks the record as a `retry({ from })`, and names a failed step to reopen as well.
   const rewound = culprit === undefined || forgotten.has(culprit) ? {} : { culprit: culprit.step };
   if (childGoesOn) forgotten.delete(from);
   // Adding a record changes the history that `forgetting` reads, so all are made first.

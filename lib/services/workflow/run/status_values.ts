@@ -36,7 +36,8 @@ export async function withValues(
   const [args, ...found] = await readValues([firstIndex, ...indexes], source);
   return {
     ...status,
-    args: args as unknown[], // `start` has checked that
+    args: args as unknown[], // the call that started the run has checked that it is a list
+    // The user who has started the run, which the start record has as JSON.
     ...(start.user !== undefined && { user: JSON.parse(start.user) }),
     steps: status.steps.map((step, at) =>
       step.state === "done" && found[at] !== undefined ? { ...step, value: found[at] } : step

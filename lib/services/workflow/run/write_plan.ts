@@ -23,7 +23,7 @@ export type ExecutionFacts = Pick<
 
 /** The state of a run at the moment when it is written. */
 export interface RunFacts {
-  /** The state of the workflow's code. */
+  /** The state of the workflow's code; see `run_states.ts`. */
   readonly code:
     | { readonly kind: "not-running" | "awaiting-replay"; readonly execution?: undefined }
     | { readonly kind: "paused"; readonly nextTryAt: number; readonly execution?: undefined }
@@ -72,7 +72,8 @@ export function isWorking({ code, hasAttempts }: RunFacts): boolean {
 }
 
 /**
- * Decides about the lease of a run. `"keep"` leaves it as it is, for work that goes on elsewhere.
+ * Decides about the lease of a run. `"keep"` leaves it as it is, for work that goes on elsewhere:
+ * on another node, or in a replica (a process outside of this cluster, on the same storage).
  */
 export function planLease(
   run: RunFacts,

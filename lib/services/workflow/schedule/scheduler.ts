@@ -68,6 +68,7 @@ export class Scheduler implements BackgroundWork {
     const { state } = this.#fields;
     const { name: workflow, schedule: declared } = this.#definition;
     if (declared === undefined) return entity.delete();
+    // This throws while a node before 0.5.0 hosts the workflow.
     admitFormat3({ env: { workflow, entity } }, FEATURE);
     warnOfAwsCron(declared.cron, entity);
     await loadCron();

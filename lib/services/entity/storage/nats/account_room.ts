@@ -39,7 +39,8 @@ export class AccountRoom {
   }
 
   /**
-   * Reserves room for a message.
+   * Reserves room for a message. One of the kind `"marker"`, which frees space, may use a reserve
+   * that `"content"` may not. Servers from 2.11 on (`isCurrentServer`) need no check.
    *
    * @throws The same error as the server's, if the account is nearly full.
    */

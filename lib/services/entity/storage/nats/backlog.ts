@@ -27,7 +27,10 @@ const HEAD_BYTES = 5;
 /** An upper bound for what the encoding adds to the key and the bytes of a change. */
 const CHANGE_BYTES = 96;
 
-/** The changes of a large commit, in messages of their own. They are deleted once applied. */
+/**
+ * The changes of a commit that are too large for the record's message. They are stored in the
+ * stream of items, in `parts` messages of their own, which are deleted once applied.
+ */
 export interface Spill {
   /** What follows the key in their subjects. */
   readonly path: string;
@@ -36,7 +39,7 @@ export interface Spill {
 
 /** The changes that a reader must apply on top of the stream of items. */
 export interface Backlog {
-  /** Older than `changes`. */
+  /** Changes that are stored outside of the record. They are older than `changes`. */
   readonly spill: Spill | undefined;
   readonly changes: readonly ItemChange[];
   /**
@@ -46,7 +49,7 @@ export interface Backlog {
   readonly applied: number;
 }
 
-/** The backlog of a record without collections. */
+/** The backlog of a record without stored lists and maps. */
 export const NO_BACKLOG: Backlog = { spill: undefined, changes: [], applied: 0 };
 
 /** Only plain data is encoded here. */

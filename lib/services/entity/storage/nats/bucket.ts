@@ -20,11 +20,14 @@ import type { NatsOptions } from "../../../../databases/nats/options.ts";
 import type { NewStream } from "../../../../databases/nats/stream.ts";
 import { missingSetting, type StreamNeeds } from "../../../../databases/nats/stream_settings.ts";
 
-/** The `dueAt` of a record. */
+/** The header with a record's `dueAt`: the time of the entity's next timer. */
 export const DUE_HEADER = "Pulsing-Due";
 /** How key-value clients mark a key as deleted or purged. */
 export const OPERATION_HEADER = "KV-Operation";
-/** In the marker of a deleted key: its items are those below this sequence number. */
+/**
+ * A header of a deleted key's marker (its tombstone). The key's items below this sequence number in
+ * the stream of items have yet to be removed.
+ */
 export const ITEMS_HEADER = "Pulsing-Items-Before";
 
 /** One stream of a class. Only the last message of each subject is valid. */

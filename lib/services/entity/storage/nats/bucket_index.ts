@@ -5,9 +5,9 @@
  * NATS cannot change two keys at once, so a stored index could miss a timer after a crash. Instead,
  * the due time is a header of the record, and each node follows the headers of the bucket.
  *
- * The markers of deleted keys are never removed, and the server counts and lists them like records.
- * So a node remembers both the deleted and the existing keys, each up to a limit. Either set is
- * enough to count and list the records.
+ * The markers (tombstones) of deleted keys are never removed, and the server counts and lists them
+ * like records. So a node remembers both the deleted and the existing keys, each up to a limit.
+ * Either set is enough to count and list the records.
  *
  * @module
  */
@@ -20,8 +20,8 @@ import { KeySample } from "./key_sample.ts";
 import { listSubjects } from "./subject_listing.ts";
 
 /**
- * The most unfinished deletes that a node remembers. It finds the others when it rereads the
- * bucket.
+ * The most unfinished deletes that a node remembers: keys that are deleted, but whose lists and
+ * maps may still have items. The node finds the others when it rereads the bucket.
  */
 const MAX_UNFINISHED = 4_096;
 
@@ -40,12 +40,14 @@ export function markerOf(sequence: number, headers: MsgHdrs | undefined): Marker
 
 /** What one node knows of a bucket. */
 export class BucketIndex {
+  /** For each key with a timer, the time at which its next timer is due. */
   readonly dueAt: Map<string, number> = new Map();
   /** The markers of keys that may still have items. */
   readonly unfinished: Map<string, Marker> = new Map();
   readonly #stream: EntityStream;
   readonly #reader: HeaderReader;
   readonly #maxKeys: number | undefined;
+  /** The keys with a record. Above its limit, a `KeySample` is a sample, and has no `all`. */
   #living: KeySample;
   #deleted: KeySample;
   #reading: Promise<unknown> = Promise.resolve();

@@ -54,14 +54,22 @@ export interface Write {
   readonly headers?: Readonly<Record<string, string>>;
   /** The sequence number of the message to replace; 0 if there must be none. */
   readonly after: number;
-  /** A name of that message that is the same on all replicas. */
+  /**
+   * A name of that message that is the same on all replicas, such as the id of its write. Old
+   * servers need it to refuse the second of two racing writes; see `publishAfter`.
+   */
   readonly afterName?: string | undefined;
+  /**
+   * `"marker"` for any write that frees space or needs no more of it, which may use the reserve of
+   * a full stream. Otherwise `"content"`.
+   */
   readonly kind: MessageKind;
 }
 
 /**
  * A NATS stream of an entity class. Its methods retry their requests while the servers are
- * unavailable, and trust only the leader.
+ * unavailable, and trust only the leader. After an answer that may be outdated, they throw
+ * `notCurrent()`, which causes such a retry.
  */
 export class EntityStream extends NatsStream<EntityStreamPlan> {
   readonly #opening: EntityOpening;
@@ -118,7 +126,8 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
   }
 
   /**
-   * Whether replicas may number messages differently. Waits for a connection to learn the version.
+   * Whether replicas may number messages differently, as on clustered NATS servers before 2.10.3
+   * (`mayBeOldCluster`). Waits for a connection to learn the version.
    */
   async mayDrift(): Promise<boolean> {
     return this.config.num_replicas > 1 &&
@@ -277,6 +286,10 @@ export class EntityStream extends NatsStream<EntityStreamPlan> {
     });
   }
 
+  /**
+   * Whether to use NATS's direct reads, which any replica may answer. They are used when JetStream
+   * is behind a leaf node, where an ordinary read of a large message does not get through.
+   */
   get #readsDirectly(): boolean {
     const { client, config } = this;
     const mayDrift = config.num_replicas > 1 && client.mayBeOldCluster;

@@ -53,7 +53,10 @@ const NO_BYTES = new Uint8Array();
 
 type KeyChange = Extract<ItemChange, { key: unknown }>;
 
-/** The record that has committed some changes. */
+/**
+ * The record that has committed some changes. Its check `holds` is step 2 above: it stops a writer
+ * whose record has been replaced.
+ */
 export interface Fence {
   readonly revision: number;
   /**
@@ -131,7 +134,10 @@ export class Items {
     return { ...NO_BACKLOG, applied };
   }
 
-  /** Changes collections that no record refers to yet. They have no other writer. */
+  /**
+   * Writes the items of an import: changes lists and maps that no record refers to yet. They have
+   * no other writer.
+   */
   async stage(key: string, changes: readonly ItemChange[]): Promise<void> {
     await this.#free(key, changes);
     const filled = new Set(changes.flatMap((one) => one.kind === "put" ? one.collection : []));
@@ -145,7 +151,10 @@ export class Items {
     }
   }
 
-  /** Lists the spills of first records that were written before a time, once for each part. */
+  /**
+   * Lists the spills (see {@link Items.spill}) that were written before a time for a key that had
+   * no record yet, once for each part.
+   */
   async *firstSpills(before: number): AsyncGenerator<{ key: string; path: string }> {
     for await (const [, token = "", id] of olderThan(this.#stream, `${FIRST}.>`, before)) {
       const key = fromToken(token);
@@ -196,8 +205,8 @@ export class Items {
   }
 
   /**
-   * Writes one part of a spill and returns its sequence number. A lagging server's end would be too
-   * low.
+   * Writes one part of a spill and returns its sequence number. The stream's last sequence number
+   * would not do instead, since a lagging server reports one that is too low.
    */
   async #writePart(subject: string, bytes: Uint8Array): Promise<number> {
     const stream = this.#stream;
@@ -338,6 +347,7 @@ export class Items {
       const revision = Number(found?.header.get(REVISION_HEADER) ?? 0);
       return { change, after: found?.seq ?? 0, revision };
     }
+    // For the size limit, "marker" is a write that frees space. It may use a full stream's reserve.
     const kind = change.kind === "put" ? "content" : "marker";
     const after = await this.#stream.write({ subject, bytes: NO_BYTES, after: 0, kind });
     return { change, after: typeof after === "number" ? after : 0, revision: 0 };
@@ -360,7 +370,10 @@ export class Items {
     return sequence;
   }
 
-  /** What is trimmed or dropped is never used again, so this needs no fence. */
+  /**
+   * Removes dropped collections, and the trimmed starts of lists. Their subjects are never used
+   * again, so this need not check that the record is still current.
+   */
   async #free(key: string, changes: readonly ItemChange[]): Promise<void> {
     for (const change of changes) {
       const root = `${this.#rootOf(key)}${change.collection}.`;

@@ -4,7 +4,7 @@
  *
  * The last message of a key is either its record, or a _marker_ (a tombstone) that says that the
  * key is deleted. Each write names the message that it replaces, and is refused if that is no
- * longer the last one.
+ * longer the last one. `Head` describes that last message.
  *
  * @module
  */
@@ -17,7 +17,11 @@ import { DUE_HEADER, ITEMS_HEADER, OPERATION_HEADER, toToken } from "./bucket.ts
 import { BucketIndex, type Marker, markerOf } from "./bucket_index.ts";
 import type { EntityStream } from "./entity_stream.ts";
 
-/** Identifies a write, so that a retry can recognize it. */
+/**
+ * The header with the write id: a random id that each write puts into its message. If the answer to
+ * a write is lost, the writer reads the key's last message, and the id shows whether that is its
+ * own. On old NATS servers the id also names the message that a write replaces; see `#write`.
+ */
 const WRITE_HEADER = "Pulsing-Write";
 /** The size of the cache of heads. */
 const MAX_KNOWN_BYTES = 32 * 1_048_576;
@@ -36,14 +40,20 @@ export interface Head {
   readonly revision: number;
   readonly marker?: Marker;
   /**
-   * The id of its write. Unlike the revision, it is the same on replicas that have drifted.
+   * The id of the write that has stored the message. It is the same on all NATS servers of a
+   * replicated stream, whereas servers of 2.9.10 can give one message different sequence numbers.
    *
-   * A record without a backlog has none, because nodes before 0.2.0 may race to replace that
-   * record, and they identify it by its revision.
+   * It is left out for a record that is stored without a backlog. Nodes of Pulsing before 0.2.0 can
+   * read such a record, and name it by its revision when they replace it. Of two racing writers,
+   * one is certain to be refused only if both use the same name.
    */
   readonly writeId?: string | undefined;
+  /** The bytes of the record's message; 0 for a marker, or if there is no message. */
   readonly size: number;
-  /** The committed changes of the entity's lists and maps that may not be in their stream yet. */
+  /**
+   * The committed changes of the entity's lists and maps that may not be in the separate stream of
+   * items yet; see `backlog.ts`.
+   */
   readonly backlog: Backlog;
 }
 
@@ -55,7 +65,7 @@ export class Records {
   readonly stream: EntityStream;
   readonly index: BucketIndex;
   readonly #random: Random;
-  /** The oldest first. */
+  /** The cache of heads by key, the oldest first. */
   readonly #known = new Map<string, Head>();
   #knownBytes = 0;
 
@@ -79,6 +89,7 @@ export class Records {
     if (marker !== undefined) return { head: this.remember(key, { ...NO_HEAD, marker, writeId }) };
     const { record, backlog } = unpack(data);
     const head = { revision: last.seq, size: data.length, backlog };
+    // `unpack` returns the message itself if it was stored without a backlog.
     const named = record === data ? head : { ...head, writeId };
     return { head: this.remember(key, named), bytes: record };
   }
@@ -114,7 +125,11 @@ export class Records {
   }
 
   /**
-   * Replaces the message `after` with a marker; `undefined` if that is no longer the last message.
+   * Deletes a key: replaces its message with the sequence number `after` by a marker. Returns
+   * `undefined` if that is no longer the last message.
+   *
+   * @param itemsBefore The items of the key's lists and maps are in a second stream. Those below
+   * this sequence number have yet to be removed from it; 0 if there are none.
    */
   async mark(key: string, after: number, itemsBefore: number): Promise<Marker | undefined> {
     const headers = { [OPERATION_HEADER]: "DEL", [ITEMS_HEADER]: `${itemsBefore}` };
@@ -151,6 +166,10 @@ export class Records {
     this.#known.delete(key);
   }
 
+  /**
+   * Stores a record or a marker, if `old` is still the key's last message. Returns `undefined` if
+   * not.
+   */
   async #write(
     key: string,
     old: Head,
@@ -159,6 +178,11 @@ export class Records {
   ): Promise<{ revision: number; writeId: string } | undefined> {
     const writeId = randomId(this.#random);
     const after = sequenceOf(old);
+    // `mayBeOldCluster` means clustered NATS servers before 2.10.3, which do not check the expected
+    // sequence number safely. There, each write also gets a message id made from the name of the
+    // message that it replaces (`afterName`), so the server drops a second such write as a
+    // duplicate. All writers must use the same name, so look up the write id if the caller knows
+    // only the sequence number.
     if (after > 0 && old.writeId === undefined && this.stream.client.mayBeOldCluster) {
       const known = this.#known.get(key) ?? NO_HEAD;
       const head = sequenceOf(known) === after ? known : (await this.load(key)).head;
@@ -171,10 +195,14 @@ export class Records {
       headers: { ...headers, [WRITE_HEADER]: writeId },
       after,
       afterName: old.writeId,
+      // This `kind` is only about the stream's size limit, and does not make the message a
+      // tombstone. There, "marker" is any write that needs no additional room: a delete, or a
+      // record that does not grow. It may use the reserve of a full stream; see `MessageKind`.
       kind: bytes.length <= old.size ? "marker" : "content",
     });
     if (outcome === "refused") return undefined;
     if (outcome !== "unsure") return { revision: outcome, writeId };
+    // The write was refused, but an earlier try of it, whose answer was lost, may have been stored.
     const last = await this.#last(key, after + 1);
     if (last?.header.get(WRITE_HEADER) === writeId) return { revision: last.seq, writeId };
     throw this.stream.unusable("another write followed one whose answer was lost", {

@@ -20,7 +20,10 @@ const STAGED = "staged";
 /** The most attempts for a note that others keep writing. */
 const MAX_ROUNDS = 16;
 
-/** The notes in the stream of items. */
+/**
+ * The notes: for each key, the message with the ids of its staged collections. They are in the
+ * stream of items.
+ */
 export class StagedNotes {
   readonly #stream: EntityStream;
 
@@ -53,6 +56,10 @@ export class StagedNotes {
     }
   }
 
+  /**
+   * Rewrites the note of a key. `kind` is `"marker"` for a removal, which a full stream still
+   * accepts.
+   */
   async #change(
     key: string,
     change: (ids: Set<string>) => Set<string>,

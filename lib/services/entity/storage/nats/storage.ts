@@ -51,7 +51,7 @@ import { type Head, NO_HEAD, Records } from "./records.ts";
 
 /** A backlog is applied before it would pass this size. Each commit writes all of it again. */
 const BACKLOG_BYTES = 8_192;
-/** The most that one commit adds to its record. More is spilled. */
+/** The most that one commit adds to its record. More goes into a `Spill`. */
 const MAX_INLINE_BYTES = 65_536;
 /** An upper bound for what an empty backlog adds to a record. */
 const PACKING_BYTES = 160;
@@ -140,6 +140,7 @@ class NatsStorage implements EntityStorage {
     record: EntityRecord & { readonly changes: readonly ItemChange[] },
     expected: number,
   ): Promise<number | undefined> {
+    // The commit of an import expects the message that the key had before the import's first item.
     const pinned = expected === 0 ? this.#beforeImport.get(key) : undefined;
     this.#beforeImport.delete(key);
     return this.#try("store", async () => {
@@ -257,8 +258,8 @@ class NatsStorage implements EntityStorage {
   }
 
   /**
-   * One attempt. It has a spill of its own, which is safe to remove once the key has any later
-   * message.
+   * One attempt to store a record in place of `old`, the last message of its key. It has a spill of
+   * its own, which is safe to remove once the key has any later message.
    */
   async #replaceOnce(
     key: string,
@@ -303,6 +304,10 @@ class NatsStorage implements EntityStorage {
     return await (await this.#items()).spill(key, added, { id, revision: old.revision });
   }
 
+  /**
+   * Writes the backlog of a key's last record to the stream of items. Returns what is left of it;
+   * `undefined` if that record has been replaced.
+   */
   async #apply(key: string, head: Head): Promise<Backlog | undefined> {
     const { revision } = head;
     const holds = async (least: number) => await this.#records.revision(key, least) === revision;
@@ -331,7 +336,10 @@ class NatsStorage implements EntityStorage {
     await this.#records.mark(key, marker.sequence, 0);
   }
 
-  /** Applies or removes the spill of a first record whose writer has crashed or is frozen. */
+  /**
+   * Applies or removes the spill that was written for a key's first record, if its writer has
+   * crashed or is frozen.
+   */
   async #settle({ key, path }: { key: string; path: string }): Promise<void> {
     const { head } = await this.#records.load(key);
     if (head.backlog.spill?.path === path) await this.#apply(key, head);
@@ -339,7 +347,8 @@ class NatsStorage implements EntityStorage {
   }
 
   /**
-   * Makes all started writes of a key's first record fail. Returns `false` if the head is outdated.
+   * Makes all started writes of a key's first record fail, by writing a new marker: they expect the
+   * message before it. Returns `false` if the head is outdated.
    */
   async #fence(key: string, { revision, marker }: Head): Promise<boolean> {
     const { sequence = 0, itemsBefore = 0 } = marker ?? {};

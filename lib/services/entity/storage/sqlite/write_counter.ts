@@ -6,9 +6,10 @@
  * This version only writes it, for their sake. It is not needed once they no longer share the
  * database.
  *
- * The file has two numbers: the last transaction that has begun, and the last that has ended. While
- * both keep one value, nothing is committed. If a writer dies between the two, they differ until
- * the next write. Only running processes compare them, so the file is never synced.
+ * The file has two numbers: the last transaction that has begun, and the last that has ended. If a
+ * reader finds them equal, and later finds the same value again, nothing was committed in between.
+ * If a writer dies between the two, they differ until the next write. Only running processes
+ * compare them, so the file is never synced.
  *
  * @module
  */
