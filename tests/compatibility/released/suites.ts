@@ -354,7 +354,11 @@ const V0_6_0: Suite = {
     "lib/testing/processes/child_process.ts",
     "lib/testing/time/wait_until.ts",
   ],
-  patches: [["tests/pool/guide_test.ts", "${ROOT}deno.json", "${ROOT}../deno.json"]],
+  patches: [
+    ["tests/pool/guide_test.ts", "${ROOT}deno.json", "${ROOT}../deno.json"],
+    // The command runs only as the main module, and not behind the file that stands in for it.
+    ["tests/cli/running_command.ts", '"../../lib/cli/mod.ts"', '"../../../lib/cli/mod.ts"'],
+  ],
   outdated: OUTDATED["0.6.0"],
 };
 
