@@ -33,13 +33,22 @@ export interface AgentState {
   readonly toolCalls: RunToolCalls;
   /** The failed tool calls whose errors a client may read. Tools write it for `readAnswer`. */
   readonly exposedErrors: ExposedErrors;
-  /** The model calls of `streamText`. `trackStream` adds them, and `readAnswer` fills them. */
+  /**
+   * The model calls of `streamText`. `trackStream` (`model/streamed_calls.ts`) adds each call, and
+   * `readAnswer` adds the chunks that it reads for that call.
+   */
   readonly streams: RunStreams;
-  /** The chunks of failed answers, by message id. A fallback answer with that id continues them. */
+  /**
+   * The chunks of failed answers, by message id. If the app catches the failure and answers again
+   * under that id, for example with another model, the new message begins with these chunks.
+   */
   readonly failedAnswers: Map<string, UIMessageChunk[]>;
   /** What the SDK's telemetry hooks pass to the model's step, and how the SDK finds those hooks. */
   readonly telemetry: RunTelemetry;
-  /** What `chat` adds to each model of the run. */
+  /**
+   * What `chat` adds to each model of the run: for example, the cutting of a history that is too
+   * long for the model.
+   */
   modelRules?: ModelRules;
   /** The client that reads the run's output and can run tools. Only `chat` sets it. */
   client?: ChatClient;

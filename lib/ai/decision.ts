@@ -2,6 +2,9 @@
  * The decision about an AI agent's tool call that needs an approval, in its two forms: the error
  * that the model gets for a denial, and the chunks that report the decision to the client.
  *
+ * `tools/approvals.ts` gets the decision, and throws the error from the tool's `execute`. Code that
+ * later catches the error, such as `readAnswer`, recovers the decision from it.
+ *
  * @module
  */
 

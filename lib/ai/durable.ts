@@ -224,8 +224,9 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   checkNames("steps", Object.keys(stepOptions), ["model", ...Object.keys(tools)]);
   checkNames("inWorkflow", inWorkflow, Object.keys(tools));
 
-  // `steps` begins the steps and emits their chunks. `verdicts` stores how each tool call was
-  // treated, so that a replay treats it alike after a deploy.
+  // `steps` begins the steps and emits their chunks. `verdicts` stores with each answer of the
+  // model whether its tool calls were valid and had approval rules, so that a replay treats them
+  // alike even after a deploy has changed the tools (`tools/verdicts.ts`).
   const steps = new Steps(run, { isEmitting, clientTools });
   const approvals = new Approvals(steps, { tools, policy: given.toolApproval });
   const hasRule = (tool: string) => approvals.hasRule(tool);
@@ -249,10 +250,13 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
 
 /**
  * Installs the telemetry integration through which `durable` observes each call of `generateText`,
- * `streamText` or the like. Returns the settings that the SDK needs for that.
+ * `streamText` or the like. Returns the settings that the SDK needs for that. Only such an
+ * integration learns the call's `timeout`, and can keep replayed events from the user's
+ * integrations; see `telemetry/operation.ts`.
  *
  * Without the option `telemetry`, it returns no settings, and the SDK finds the integration in its
- * global list. A setting would replace a `telemetry` that the user has written before the spread.
+ * global list. Settings could do harm there: in `{ experimental_telemetry, ...durable(run, options)
+ * }`, they would replace the user's own option.
  */
 function watchOperations(
   run: WorkflowContext,

@@ -1,6 +1,7 @@
 /**
- * The AI SDK's types for a model and the parts of its answer, and the compact form in which a
- * workflow step of `durable` stores that answer for replays.
+ * The AI SDK's types for a model and the parts of its answer, and the compact form in which that
+ * answer is stored. `model/model_step.ts` runs each call of a model as a workflow step, and stores
+ * the answer in the run's journal, so that a replay need not call the model again.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
  * Converts the inputs and outputs of an AI agent's tools into plain data that a workflow step can
- * store. It also compares such data, and restores a stored input in a replay.
+ * store. It also compares such data, and restores a stored input in a replay. The steps of tools
+ * (`tools/tool_step.ts`) and of their approvals (`tools/approvals.ts`) use it.
  *
  * @module
  */
@@ -53,6 +54,11 @@ export function isSameData(plain: unknown, value: unknown): boolean {
 /**
  * Returns the `stored` input of a tool, with the class instances of a replay's `input` put back
  * wherever the two agree.
+ *
+ * An approved call has to run with the input that the user has seen, which is stored as plain data.
+ * But a replay parses the input again, and its schema may give other values or class instances. For
+ * example, if it gives a new random `id` and the same `URL`, the result has the stored `id` and the
+ * replay's `URL` object.
  *
  * @param toPlain The function that has made `stored`.
  * @returns `undefined` if an instance differs, since it cannot be made from its stored form.

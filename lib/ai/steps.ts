@@ -1,6 +1,6 @@
 /**
- * The wrapper around `run.step` through which `durable` runs an AI agent's calls of models and
- * tools as workflow steps. Each call of `durable` has one.
+ * The wrapper around `run.step` for the steps of an AI agent. `durable` (`durable.ts`) wraps a
+ * model and its tools so that their calls are workflow steps, and makes one `Steps` for them.
  *
  * It refuses new steps once the run is cancelled. It also gives each step the function that emits
  * the chunks of the AI SDK's UI message to the run's output, from which clients stream the answer.
@@ -71,7 +71,8 @@ export class Steps {
    * Returns a step's `emit`, which also adds `isForPage` to each call of a tool that the client
    * runs.
    *
-   * A chat's stream holds such a call back until the run waits for the tool's output. The field is
+   * A chat's stream holds such a call back until the run waits for the tool's output, since the
+   * chat ignores an output that the run does not wait for (`chat/client_calls.ts`). The field is
    * stored with the chunk, so its name is fixed.
    */
   #emitterOf({ emit }: StepContext): EmitChunk {

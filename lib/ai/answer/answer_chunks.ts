@@ -41,12 +41,15 @@ export async function chunksOf(
 ): Promise<UIMessageChunk[]> {
   const { streams: { calls }, failedAnswers } = agent;
   const streamed = own.flatMap(({ chunks }) => chunks);
-  // An empty stream names no model call, so it may belong to any call that was not read.
+  // An empty stream names no model call, so it may belong to any call that no `readAnswer` has
+  // read. It counts as emitted if all of those calls were.
   const isEmitted = streamed.length === 0
     ? calls.values().every((call) => call.isEmitted || call.reader !== undefined)
     : own.some((call) => call.isEmitted);
   if (!isEmitted || isInToolOf(run)) return streamed;
   const control = controlOf(run);
+  // These are the ended steps whose output no earlier answer has taken. If all of them are streamed
+  // model calls, the stream has everything, and the output need not be read.
   const steps = control.stepsWithOutput();
   const isAllStreamed = steps.every((step) => calls.has(step));
   const items = isAllStreamed ? [] : await control.takeOutput(steps);
@@ -84,13 +87,15 @@ async function weave(
   function addEmitted(chunk: UIMessageChunk): void {
     const isStreamed = (isToolResult(chunk) || chunk.type === "tool-input-available") &&
       streamedIds.has(chunk.toolCallId);
-    // The stream's result replaces the emitted one. It is added a second time here, since the
-    // chunks of an approval before it have moved the call's part back to the state of that
-    // approval.
+    // The stream's result replaces the emitted one. `addStreamed` has added that result already,
+    // but the chunks of an approval may have followed it, and would leave the tool call waiting for
+    // its result. So the result is added once more here.
     const kept = isStreamed ? results.get(chunk.toolCallId) : chunk;
     if (kept !== undefined) woven.push(kept);
   }
 
+  // An item of a tool, an approval or a step of the app is added. An item of a streamed model call
+  // is not: it only shows where that call's chunks from the stream belong.
   for (const { step, value } of items) {
     const call = calls.get(step);
     const chunk = value as UIMessageChunk; // a model emits only chunks, and the rest is checked

@@ -2,7 +2,8 @@
  * Builds the message that an AI agent's workflow saves as its answer, from the AI SDK's chunks, as
  * a client would. It also removes or completes the unfinished parts that a model would refuse when
  * it later gets the message as history. For example, a tool call that was stopped gets an error as
- * its result, since providers refuse a call without one.
+ * its result, since providers refuse a call without one. `read_answer.ts` and `text_answer.ts`
+ * build their messages with this file.
  *
  * A round is one call of the model with its tool results: the parts from one `step-start` to the
  * next.

@@ -1,6 +1,8 @@
 /**
  * `readAnswer`: reads the result of the AI SDK's `streamText` to its end inside a workflow, and
- * builds the answer's message from it.
+ * builds the answer's message from it. An app's workflow calls it, and so does `chat`. `durable`
+ * (`../durable.ts`) has made the model and tool calls steps, which stream the answer to clients.
+ * This function gives the workflow that answer as one message that it can store.
  *
  * @module
  */
@@ -120,7 +122,9 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
   const isDraft = failures.length > 0 || run.signal.aborted;
   const stepOptions: InternalStepOptions = {
     cancellable: false,
-    // Such a step undoes no work, so it prevents no retry. A retry drops a draft, and saves again.
+    // A run refuses a plain `retry()` if a step has begun after its failure, since that step may
+    // have undone earlier work, as a refund does. `[SAVES]` exempts this step. A "draft" is a
+    // partial answer: a retry drops the step that has saved it, and so saves again.
     [SAVES]: isDraft ? "draft" : "result",
   };
   // The first failure is thrown, since a retry has to continue there.
@@ -134,7 +138,8 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
 function asLive(run: WorkflowContext, error: unknown): unknown {
   const isTimeout = error instanceof Error && error.name === "TimeoutError";
   if (!isTimeout || !controlOf(run).isAbortReason(error)) return error;
-  // By the cause, the run finds the step that was aborted, at which `retry()` goes on.
+  // Keep the stored error as the `cause`. The run finds the aborted step by that cause, and
+  // `retry()` goes on at that step.
   return Object.assign(new DOMException(String(error), "AbortError"), { cause: error });
 }
 
@@ -151,6 +156,8 @@ async function readStream<Tools extends ToolSet>(
   streams.readerCount++;
   try {
     for await (const part of stream) {
+      // `start-step` begins a model call, and names that call's workflow step; see
+      // `../model/streamed_calls.ts`.
       const next = part.type === "start-step" && streams.calls.get(stepOf(part.request));
       if (next) {
         call = next;
@@ -171,7 +178,8 @@ async function readStream<Tools extends ToolSet>(
     failures.push(error);
   }
   streams.readerCount--;
-  // A tool that was stopped with the whole answer has no error of its own.
+  // A tool that was stopped together with the whole answer has not failed by itself, so its error
+  // chunk is dropped.
   const isStop = (error: unknown) =>
     failures.includes(error) || (run.signal.aborted && isPulsingError(error, "cancelled"));
   call.chunks = call.chunks.filter((chunk) =>

@@ -1,6 +1,7 @@
 /**
  * Emits and saves the answer of a chat whose answering function has returned a plain string,
- * instead of a stream of the AI SDK.
+ * instead of a stream of the AI SDK. `chat/answer_workflow.ts` calls it. Clients stream an answer
+ * from the output of its workflow run, so the text has to be emitted there as chunks.
  *
  * @module
  */
@@ -17,7 +18,10 @@ import { agentOf } from "../agent_state.ts";
 import { isChunk } from "./answer_chunks.ts";
 import { fitForModel, messageOf } from "./answer_message.ts";
 
-/** `[SAVES]` marks a step that only saves, and so undoes no work and prevents no retry. */
+/**
+ * A run refuses a plain `retry()` if a step has begun after its failure, since that step may have
+ * undone earlier work. `[SAVES]` exempts this step, which only saves.
+ */
 const SAVE_OPTIONS: InternalStepOptions = { cancellable: false, [SAVES]: "result" };
 
 /**
@@ -32,7 +36,8 @@ interface Destination {
 /**
  * Emits a text and saves it in one message with what the steps have emitted, as `readAnswer` does.
  *
- * The text of a `generateText` is in the output already, so returning it does not repeat it.
+ * If the app returns the text of a `generateText`, the model's step has emitted that text already.
+ * It is then not emitted a second time.
  */
 export async function answerWithText(
   run: WorkflowContext,
@@ -41,6 +46,7 @@ export async function answerWithText(
 ): Promise<UIMessage> {
   run.signal.throwIfAborted();
   const control = controlOf(run);
+  // Read back what the run's ended steps have emitted.
   const steps = control.stepsWithOutput();
   const items = steps.length > 0 ? await control.takeOutput(steps) : [];
   const emitted = await chunksIn(items);
@@ -71,6 +77,7 @@ function lastTextOf(chunks: readonly UIMessageChunk[]): string {
   return round.map((chunk) => chunk.type === "text-delta" ? chunk.delta : "").join("");
 }
 
+/** Returns the chunks of a text, as if one call of a model had written it. */
 function roundWith(delta: string): UIMessageChunk[] {
   return [
     { type: "start-step" },

@@ -29,7 +29,8 @@ export type Asked = Accepted | { readonly refusal: Refusal };
  *
  * - `"full"`: the chat has {@link MAX_OPEN_ANSWERS} answers that are running or queued.
  * - `"id-of-answer"`: the question has the id of a stored answer.
- * - `"passed"`: it repeats an appended question that has no answer, but later messages follow that.
+ * - `"passed"`: it repeats a question that the app has added with `append`, and that has no answer.
+ *   Answering it would remove the messages that follow it.
  * - `"outdated"`: the sender's copy of the chat is out of date. For example, its edit would remove
  *   messages that it has not seen.
  */
@@ -46,20 +47,22 @@ export interface Arrival {
 
 /**
  * Returns the existing answer of a repeated request, or a refusal. Returns `undefined` if the
- * question has to be stored, as a new turn or in place of the turn with its id.
+ * question has to be stored, as a new turn or in place of the turn with its id. The latter is an
+ * edit or a regeneration, which also removes all later turns.
  */
 export async function insteadOfStoring(
   { question: { message, isRegenerated, request }, answerId, turn }: Arrival,
   { open, turnCount }: QueueState & { readonly turnCount: number },
   transcript: Transcript,
 ): Promise<Asked | undefined> {
-  // Only a browser page of `openChat` sends `request`. Its `seen` has the ids of the messages that
-  // the page knows, from the question on.
+  // Only a browser page that uses `openChat`, this package's client, sends `request`. Its `seen`
+  // has the ids of the messages that the page knows, from the question on.
   if (turn === undefined) {
     if (request?.seen.includes(message.id)) return { refusal: "outdated" }; // removed meanwhile
     return open.length >= MAX_OPEN_ANSWERS ? { refusal: "full" } : undefined;
   }
   if (turn.answer.id === message.id) return { refusal: "id-of-answer" };
+  // The same request has arrived before, since a repetition keeps its `answerId`.
   if (turn.answer.id === answerId) return { answerId };
   if (request !== undefined) {
     const hasSeenAll = await transcript.endsAllIn(turn.position, new Set(request.seen));

@@ -150,8 +150,8 @@ export class AnswerQueue {
   async advance(seen: SeenRun | undefined): Promise<number> {
     const pauseMs = await this.#advance(seen);
     this.#watch();
-    // A run that fails before it saves its answer never calls the conversation. So check it before
-    // `keepMs` deletes the run, and its error with it.
+    // A run that fails before it saves its answer never calls the conversation. An ended run is
+    // deleted after `keepMs`, and its error with it, so check the run before then.
     return pauseMs < Infinity ? Math.min(pauseMs, this.#parts.keepMs / 2) : pauseMs;
   }
 
@@ -164,6 +164,7 @@ export class AnswerQueue {
     const [first, next] = this.#open;
     if (first === undefined) return Infinity;
     const isNew = first.phase === "queued" && await this.#start(first);
+    // The run's state, if it is known without a call of `status`.
     const known = isNew ? "running" : seen?.answerId === first.id && seen.state;
     if (known === "done") {
       this.#close(first);
@@ -173,12 +174,13 @@ export class AnswerQueue {
     if (known === "running" && first.phase !== "stopping") return pauseMs;
     const run = this.#runOf(first.id);
     const status = await run.status({ lastSteps: next === undefined ? 0 : SEARCHED_STEPS });
-    // A user who sends a new question will not reply to the earlier answer.
+    // The run waits for an approval or for a tool of the client. A user who has sent a new question
+    // will not give that reply any more.
     if (next !== undefined && waitsForUser(status)) first.phase = "stopping";
     const isStopping = first.phase === "stopping";
     if (isStopping && !hasEnded(status)) await run.cancel();
-    // Do not wait for a run that is paused because its code does not fit its journal. It has stored
-    // the cancel, and ends and saves its text once the code fits again.
+    // A run is paused if the deployed code no longer fits its journal. Do not wait for such a run.
+    // It has stored the cancel, and ends and saves its text after a deploy of code that fits.
     if (hasEnded(status) || (isStopping && status.paused)) {
       if (status.state === "failed") {
         const error = await errorOf(run, status);
@@ -190,6 +192,7 @@ export class AnswerQueue {
     if (this.#isAwaited) return pauseMs;
     // No further check is needed: the answer has begun, so the run will save it.
     if (waitsForUser(status)) return Infinity;
+    // The longer the run has lasted, the less often it is checked.
     return Math.max(pauseMs, servicesOf(undefined).clock.wallTime() - (status.startedAt ?? 0));
   }
 
@@ -237,8 +240,9 @@ export class AnswerQueue {
     const { messages, summary, cutMessages } = this.#history.plan(answerId, history);
     const { runs: { name }, bounds } = this.#parts;
     const services = servicesOf(undefined);
-    // A run stores only notes for its files, and summarizes cut messages in portions. Older hosts
-    // can do neither; see `run_input.ts`.
+    // A run normally stores only a note for each file, and summarizes the cut messages in several
+    // portions. During a rolling upgrade, it may be replayed by a node of an older release that
+    // cannot do one or the other; see `run_input.ts`.
     const older = await olderChatHosts(services, name);
     const hasPortions = cutMessages.length > 0 && !await hasHostWithoutPortions(services, name);
     return {
@@ -278,7 +282,7 @@ export class AnswerQueue {
 
 /**
  * Returns the ids of the open answers. If there are none, it returns the id of the last answer,
- * since a retry may have reopened its run.
+ * since `retry()` may have made its failed run go on, which the conversation is not told.
  */
 export function currentAnswers({ open, lastAnswerId }: QueueState): string[] {
   if (open.length > 0) return open.map(({ id }) => id);

@@ -1,6 +1,7 @@
 /**
  * Interprets the status of the workflow run that produces one answer of a chat: whether it waits
- * for the user, which approvals it asks for, and how it has failed.
+ * for the user, which approvals it asks for, and how it has failed. The chat's queue, routes and
+ * handle all use these functions.
  *
  * Before a tool that may need an approval runs, a step with the name `TOOL:approval`
  * (`RULE_STEP_SUFFIX`) decides whether to ask the user. Its result has the approval's id and the
@@ -27,8 +28,8 @@ import { outputEvent } from "../tools/client_tools.ts";
 import type { ChatApproval, ChatInput } from "./chat_types.ts";
 
 /**
- * Bounds the call of `result()` that reads a failed run's error. It answers at once, unless a retry
- * has reopened the run meanwhile.
+ * Bounds the call of `result()` that reads a failed run's error. That call answers at once, unless
+ * `retry()` has made the run go on meanwhile. It would then wait for the run's next end.
  */
 const ERROR_TIMEOUT_MS = 5_000;
 /** The `code` of {@link tooLong}. */
@@ -50,7 +51,11 @@ export function waitsForUser({ state, waitingFor, steps }: RunProgress): boolean
   return state === "waiting" && waitingFor.some(isEventOfUser);
 }
 
-/** Identifies the wait that a run is in, by a text that differs between any two of its waits. */
+/**
+ * Identifies the wait that a run is in, by a text that differs between any two of its waits. A
+ * browser page compares it with the last one that it has seen, to learn whether the answer has gone
+ * on.
+ */
 export function waitMark({ state, outputLength, waitingFor }: RunProgress): string | undefined {
   return state === "waiting" ? [outputLength, ...waitingFor].join(" ") : undefined;
 }
@@ -97,6 +102,9 @@ export type FailureCause = Pick<RunStatus, "failedStep"> & { readonly error: unk
 /**
  * Decides which text the user gets for a failed answer, and whether its question or its files are
  * left out of the history of later answers.
+ *
+ * A business error before any text means that the app has refused the question, so no model may get
+ * that question later. Nor may it get a question that was too long.
  */
 export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage): Failure {
   const failure = failureText(error);
@@ -105,7 +113,8 @@ export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage
   if (isRefused && (answer.parts.length === 0 || isTooLong)) {
     return { failure, withheld: "question" };
   }
-  // A file that cannot be read would fail each later answer too.
+  // If a retry would fail in the same way, a file that the model cannot read may be the reason.
+  // That file would fail each later answer too, so the turn's files are left out.
   const causes = causeChain(error);
   const isLasting = failedStep === undefined
     ? !causes.some(isOutage)
@@ -122,7 +131,8 @@ export function tooLong(cause: unknown): Error {
     TOO_LONG,
     "Cannot answer the message: it is too long for the model, or the results of its tools are",
   );
-  // By the cause, the run finds the model's step that has failed, at which `retry()` goes on.
+  // Keep the model's error as the `cause`. The run finds the failed step by that cause, and
+  // `retry()` goes on at that step.
   return Object.assign(error, { cause });
 }
 

@@ -1,7 +1,7 @@
 /**
- * The body of a chat's workflow, of which each run answers one question. If old messages were cut
- * from the history, it first adds them to the chat's summary. Then it calls the app's function, and
- * saves the answer in the chat's `Conversation` entity.
+ * The body of the workflow that `chat` declares, of which each run answers one question. If old
+ * messages were cut from the history, it first adds them to the chat's summary. Then it calls the
+ * app's function, and saves the answer in the chat's `Conversation` entity.
  *
  * @module
  */
@@ -69,12 +69,14 @@ async function answerAndSave(
   code: ChatCode,
 ): Promise<ai.UIMessage> {
   const { body } = input;
-  // In `checkReplay` the files have not been read from the chat, so they get placeholder URLs.
+  // A run stores only notes for its files, and usually gets the files back before this code runs
+  // (`run_input.ts`). If not, as in the test helper `checkReplay`, they get placeholder URLs.
   const history = input.uiMessages.map(withStandIns);
   const { answer, parts } = code;
   const [user = "", chatId = "", id = ""] = run.id;
-  // The state that this function shares with the calls of `durable` in the app's code. They apply
-  // its `modelRules` to each model, and note their tools in its `client`.
+  // The state that this function shares with the calls of `durable` in the app's code. `durable`
+  // wraps a model and its tools as workflow steps. It applies `modelRules` to the model, and notes
+  // the tools in `client`.
   const agent = agentOf(run);
   const control = controlOf(run);
   const middleware = modelFiles(history, {
@@ -87,7 +89,7 @@ async function answerAndSave(
   agent.modelRules = { ...rules, fit: new HistoryFit([]) }; // a summary must not miss a message
   const summary = input.cutMessages ? await renewSummary(run, input, code) : input.summary;
 
-  // It drops old messages and asks again if the model finds the history too long.
+  // `fit` drops old messages and asks again if the model finds the history too long.
   const fit = new HistoryFit(history);
   agent.modelRules = { ...rules, fit };
   const client: ChatClient = {};
@@ -103,6 +105,7 @@ async function answerAndSave(
     author?: Origin,
   ): Promise<void> {
     const stored = await withModelOutputs(message, client.declaredTools ?? {});
+    // Record which messages the model had no room for, so that later histories leave them out.
     const { lastCutId } = fit;
     const origin = { ...author, ...lastCutId !== undefined && { lastCutId } };
     const conversation = parts.conversations.at([user, chatId]);
@@ -110,6 +113,7 @@ async function answerAndSave(
   }
 
   if (typeof result === "string") return await answerWithText(run, result, { id, save });
+  // Without `declaredTools`, the app has not called `durable` for a model that emits its answer.
   if (result?.stream === undefined || client.declaredTools === undefined) {
     throw new TypeError(
       `Cannot read the answer of chat "${parts.runs.name}": ` +
@@ -138,6 +142,7 @@ async function renewSummary(
 ): Promise<string | undefined> {
   const [user = "", chatId = "", answerId = ""] = run.id;
   const summary = summarize ? await nextSummary(run, input, summarize) : input.summary;
+  // A conversation on a node of release 0.4.0 lacks `saveSummary`. The answer then goes on anyway.
   return await run.step("summary:save", async ({ signal }) => {
     const conversation = parts.conversations.at([user, chatId]);
     const save = () => conversation.saveSummary(answerId, summary);

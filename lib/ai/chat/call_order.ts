@@ -1,7 +1,8 @@
 /**
  * Orders the calls that one node makes to a chat. A `send` checks its question asynchronously
  * before it stores it. Later calls, such as `stop`, wait for that, so they cannot overtake a `send`
- * that the program has not awaited.
+ * that the program has not awaited. `user_chat.ts` makes all calls of a chat's entity through this
+ * order.
  *
  * @module
  */

@@ -44,8 +44,10 @@ import { UserChat } from "./user_chat.ts";
 type UIMessage = ai.UIMessage;
 
 /**
- * The lower bound of `keepMs`. A client reads an answer's end from its run, up to a second late if
- * a process outside of this cluster has that run, so the run must still exist then.
+ * The lower bound of `keepMs`. That option says when the run of an ended answer is deleted. A
+ * client reads the answer's end from its run, so the run must still exist then. The client is up to
+ * a second late if a replica (a process outside of this cluster that uses the same storage) has
+ * executed the run.
  */
 const SHORTEST_KEEP_MS = 5_000;
 /**

@@ -2,7 +2,7 @@
  * Produces the events of a chat's change feed, from which a browser page learns that it has to
  * reload messages. It follows the stored states of the chat's `Conversation` entity and of the
  * workflow run of the current answer. Neither has to be in memory, and no storage is read while
- * both stay the same.
+ * both stay the same. `chat_feeds.ts` writes the events to an HTTP response.
  *
  * @module
  */
@@ -39,6 +39,7 @@ export function followChat(chat: UserChat, { signal, onChange, onError }: Change
 
   async function followConversation(): Promise<void> {
     const entity = { className: `chat-${runs.name}`, key: chat.key, signal };
+    // `quietChanges` yields an entity's stored state, and then each change of it.
     for await (const state of await quietChanges<ConversationState>(services, entity)) {
       // `edits` is the conversation's log of changes to its messages; see `history/edits.ts`.
       version = versionOf(state.edits ?? []);
@@ -66,6 +67,7 @@ export function followChat(chat: UserChat, { signal, onChange, onError }: Change
       if (signal.aborted) return;
       answer = answerOf(id, run);
       onChange({ version, answer });
+      // A failed run is still followed, since `retry()` can make it go on.
       if (hasEndedForGood(run)) return;
     }
   }
@@ -75,7 +77,9 @@ export function followChat(chat: UserChat, { signal, onChange, onError }: Change
 
 function answerOf(id: string, run: RunSummary): ChatChange["answer"] {
   const { state, digest } = run;
-  // The length of the run's journal, which makes the events of two waits in a row differ.
+  // The length of the run's journal, which grows as the run works. A feed drops an event that
+  // equals the previous one. Without this number, a page could miss that the run has left one wait
+  // and begun the next.
   const recordCount = state === "running" ? undefined : digest?.length;
   return { id, state, isPaused: pauseOf(run) !== undefined, recordCount };
 }

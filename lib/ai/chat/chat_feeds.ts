@@ -1,7 +1,7 @@
 /**
  * Serves a chat's route `/changes`, and tracks its open responses on one node. Each response is a
- * feed: a stream of server-sent events that notify a browser page of `openChat` whenever its chat
- * has changed, for example in another tab.
+ * feed: a stream of server-sent events that notify a browser page that uses `openChat`, this
+ * package's client, whenever its chat has changed, for example in another tab.
  *
  * A feed never ends by itself, and an app's HTTP server waits for its open responses before it
  * shuts the actor system down. So that a shutdown does not hang, all feeds also end when the
@@ -50,6 +50,7 @@ export class ChatFeeds {
    * @throws {HttpError} 429: the user has too many feeds. 503: the node shuts down.
    */
   async open(chat: UserChat): Promise<Response> {
+    // During a rolling upgrade, this throws while a node before release 0.5.0 hosts the chat.
     await chat.requireUpgradedHosts("follow");
     const { draining } = this.#services;
     if (draining.aborted || chat.parts.disposed.aborted || this.#endless.isClosed) {
@@ -62,6 +63,7 @@ export class ChatFeeds {
       throw new HttpError(429, "limit-exceeded", message);
     }
     if (this.#byUser.size === 0) this.#begin();
+    // A feed outlives the call that opens it, so it must not inherit that call's async context.
     const feed: Feed = outsideCalls(() => new Feed(chat, () => this.#remove(user, feed)));
     feeds.add(feed);
     this.#byUser.set(user, feeds);

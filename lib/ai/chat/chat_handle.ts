@@ -153,6 +153,11 @@ export class Handle implements ChatHandle {
     return { ...await this.#chat.askInOrder(() => this.#questionOf(parts, body)), signal };
   }
 
+  /**
+   * Waits for an answer, which is the result of its workflow run. The run may not exist: the answer
+   * was stopped or refused while it was queued, or the run has been deleted. The chat's stored copy
+   * of the answer then says what has happened.
+   */
   async #resultOf({ answerId, isStarted, signal }: Sent): Promise<UIMessage> {
     if (!isStarted) await this.#chat.untilStarted(answerId, signal);
     const run = this.#chat.runOf(answerId);
@@ -177,13 +182,17 @@ export class Handle implements ChatHandle {
     }
   }
 
-  /** Returns the approvals that the open answer waits for, or `undefined` while it works. */
+  /**
+   * Returns the approvals that the chat's current answer waits for, or `[]` if all answers have
+   * ended. Returns `undefined` if it is too early to say, so that the caller asks again.
+   */
   async #findApprovals(): Promise<ChatApproval[] | undefined> {
     const ids = await this.#chat.currentAnswers();
     for (const id of ids) {
       if ((await this.#chat.find(id))?.isQueued) return undefined;
       const run = this.#chat.runOf(id);
       const status = await run.status({ lastSteps: SEARCHED_STEPS });
+      // A cancelled run that is paused, since a deploy does not fit its journal, counts as ended.
       if (hasEnded(status) || isPausedAndCancelled(status)) continue;
       // An answer that waits for the user is about to be stopped if a later question is queued.
       const givesWay = id !== ids.at(-1) && waitsForUser(status);

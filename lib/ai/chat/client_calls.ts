@@ -1,6 +1,7 @@
 /**
  * Rewrites the tool calls in the stream of a chat's answer, so that the client runs a tool only
- * when the answer's workflow run is waiting for its result.
+ * when the answer's workflow run is waiting for its result. `client_stream.ts` passes each chunk
+ * through it.
  *
  * The AI SDK's `useChat` calls the app's `onToolCall` for each chunk `tool-input-available`. It
  * does so in a resumed stream too, so a reload would run finished calls again. To show a call
@@ -48,9 +49,13 @@ export class ClientCalls {
    * Returns the last chunks of the stream, which may be none, if the run waits only for the user.
    * Returns `undefined` if the stream has to stay open.
    *
-   * The client replies only when all other calls have results. So the stream goes on while another
-   * call may get its result from a child, a sleep or an event. Otherwise the other calls depend on
-   * the user too, as the tool around a sub-agent does, and they are hidden until the next stream.
+   * `useChat` sends the user's reply only when all other tool calls in its message have results. So
+   * if such a call may still get its result from a child run, a sleep or an event, the stream stays
+   * open. Otherwise that call is itself held up by the user. An example is a tool that runs a
+   * sub-agent, which has asked for the approval. Such calls are hidden from the client until the
+   * next stream, so that it does reply.
+   *
+   * @param shown The chunks that the client has got, from which calls can be taken back.
    */
   handOver({ state, waitingFor, steps }: RunProgress, shown: ShownChunks): Chunk[] | undefined {
     const asked = [...this.#approvals].filter(([id]) => waitingFor.includes(approvalEvent(id)));

@@ -2,7 +2,7 @@
  * Streams one answer of a chat to an HTTP client, as the AI SDK's chunks. It reads the output of
  * the answer's workflow run, up to the answer's end or until the run waits for the user: for an
  * approval, or for the result of a tool that the client runs. The client's reply opens a new
- * stream.
+ * stream. `routes.ts` makes a `ClientStream` for each such response.
  *
  * @module
  */
@@ -40,7 +40,10 @@ const BROKEN_OFF =
 interface Continued {
   /** The status of the run before it got the client's replies. */
   readonly status: RunStatus;
-  /** How many rounds of the SDK's loop the client has: its parts of the type `step-start`. */
+  /**
+   * How many rounds the client has. A round is one call of the model with its tools, and begins
+   * with a part of the type `step-start`.
+   */
   readonly roundCount: number;
   /** The chunks of the replies that were sent to the run. */
   readonly sent: readonly Chunk[];
@@ -49,9 +52,9 @@ interface Continued {
 /** The answer that a stream reads. */
 interface Streamed extends Accepted {
   /**
-   * Whether the client is a browser page of `openChat`, and not plain `useChat`. Such a page
-   * reconnects by itself, and needs the extra fields `index` and `waitMark`, which
-   * `client/chat/page_protocol.ts` describes.
+   * Whether the client is a browser page that uses `openChat`, this package's client, and not plain
+   * `useChat`. Such a page reconnects by itself, and needs the extra fields `index` and `waitMark`,
+   * which `client/chat/page_protocol.ts` describes.
    */
   readonly isForPage?: boolean;
 }
@@ -97,8 +100,8 @@ export class ClientStream {
     checkAdded(added.map(({ value }) => value), MAX_REPLY_VALUES);
     const sent: Chunk[] = [];
     for (const { event, value, chunk } of added) {
-      // The run counts an event's id once, so only the first of two tabs counts. With `roundCount`,
-      // a later tool call gets another id even if the model repeats its `toolCallId`.
+      // The run ignores an event whose id it has seen, so if two tabs reply, only the first counts.
+      // The id includes `roundCount`, since a model may use the same `toolCallId` in a later round.
       const id = `${event} ${roundCount}`;
       try {
         await retryInterrupted(this.#chat.services, () => this.#run.send(event, value, { id }));
@@ -161,6 +164,8 @@ export class ClientStream {
         continue;
       }
       state = event.progress.state;
+      // A queued or paused run may have a decision that it cannot emit yet. Hide that request for
+      // an approval, so that the user is not asked again.
       const withdrawn = withdrawAnswered(event.progress, this.#shown);
       if (withdrawn.length > 0) yield this.#calls.pass(withdrawn);
       const last = this.#lastChunks(event.progress);
@@ -171,6 +176,7 @@ export class ClientStream {
 
   async #storedChunks(events: readonly OutputEvent[]): Promise<Chunk[]> {
     const chunks: Chunk[][] = [];
+    // Skip the output that a retry of the run has discarded, if the client could not take it back.
     for (const event of withoutForgotten(events)) chunks.push(await this.#chunksOf(event));
     return chunks.flat();
   }
@@ -206,6 +212,7 @@ export class ClientStream {
 
   /** Returns the stream's last chunks if the run is open but has nothing more for this client. */
   #lastChunks(progress: RunProgress): Chunk[] | undefined {
+    // Such a run ends only after a deploy of code that fits its journal, so do not wait for that.
     if (isPausedAndCancelled(progress)) return this.#stopped();
     const awaited = this.#calls.handOver(progress, this.#shown);
     const cursor = this.#isForPage && { waitMark: waitMark(progress) };
@@ -220,7 +227,9 @@ export class ClientStream {
       return [...closing, { type: "error", errorText }];
     }
     if (state !== "done") return this.#stopped();
-    // Unlike plain `useChat`, a page posts only its own replies, so any finish reason is safe.
+    // Plain `useChat` may post a message back by itself if that ends with the result of a tool, and
+    // an ended run cannot go on. `FINISH_FOR_GOOD` prevents that post. A page of `openChat` posts
+    // only its own replies, so it can get the real finish reason.
     if (this.#isForPage) return [...closing, this.#finish];
     const endsWithCall = [...lastStep, ...closing].some(({ type, providerExecuted }) =>
       type.startsWith("tool-output-") && !providerExecuted

@@ -8,6 +8,7 @@
  * `submit` stores a question and, if no earlier answer is open, starts its run in the same call.
  *
  * The fields are stored and other nodes call the methods, so all their names are fixed.
+ * `user_chat.ts` makes most of those calls.
  *
  * @module
  */
@@ -68,7 +69,10 @@ export interface ChatParts {
   isAllowedUrl(url: URL, user: string): Promise<boolean>;
 }
 
-/** Which messages a page of `openChat` asks for. Without either field, it gets the newest. */
+/**
+ * Which messages a browser page asks for: those that have changed `since` a version of the chat, or
+ * those `before` a message. Without either field, it gets the newest.
+ */
 export interface PageQuery {
   readonly since?: number | undefined;
   readonly before?: string | undefined;
@@ -81,7 +85,10 @@ export interface FoundAnswer extends Pick<Turn, "answer" | "failure"> {
 
 /** The `state` of a conversation. */
 export interface ConversationState extends CutState, ListingState, QueueState {
-  /** How many turns (questions with their answers) the chat has, including emptied ones. */
+  /**
+   * How many turns (questions with their answers) the chat has, including the empty ones that keep
+   * the positions of removed turns.
+   */
   turnCount: number;
   /** The log from which a browser page learns which turns it has to load again. */
   edits?: Edits;
@@ -182,6 +189,8 @@ export class Conversation {
       mayStart ? this.#history.read(turnCount, question.message, this.#parts.bounds) : undefined,
       question.request !== undefined && this.#isUsed(answerId),
     ]);
+    // A browser page chooses the id of its answer. If that id is taken by anything but this
+    // question's answer, the page is out of date.
     if (isIdUsed && turn?.answer.id !== answerId) return { refusal: "outdated" };
     const asked = await this.#add({ question, answerId, turn });
     if (!isQueued(this.state, answerId)) return asked;
@@ -314,6 +323,8 @@ export class Conversation {
 
   async #stop(ids: readonly string[]): Promise<void> {
     if (ids.length === 0) return;
+    // With no open answer, `ids` names the last one. `retry()` may have made its failed run go on
+    // without telling the conversation. So it is opened again, and `advance` cancels its run.
     if (this.state.open.length === 0) this.state.open = ids.map((id) => ({ id, phase: "started" }));
     this.#queue.stop(ids);
     await this.#onChange();
@@ -338,8 +349,9 @@ export class Conversation {
     const entries = this.removedRuns.entries({ limit: DELETED_AT_ONCE });
     const ids = await Array.fromAsync(entries, ([id]) => id);
     const ended = ids.filter((id) => id !== this.state.open[0]?.id);
-    // A run refuses a delete while it has an unsent message for a child. The workflow's own handle
-    // would then repeat the delete for a minute, so this calls the run's entity directly.
+    // A run refuses a delete while it has yet to tell a child run something, such as its cancel.
+    // The workflow's own handle would then repeat the delete for a minute, so this calls the run's
+    // entity directly.
     const runs = entity(WORKFLOW_PREFIX + this.#parts.runs.name);
     const results = await Promise.allSettled(ended.map(async (id) => {
       await runs.at([...context().key, id]).$delete();

@@ -1,13 +1,14 @@
 /**
- * Filters the stored output of a chat's answer before it is streamed to a client. When the answer's
- * workflow run is retried from an earlier step, its output still has the chunks of the steps that
- * the retry has discarded, followed by a `retry` event for each such step.
+ * Filters the stored output of a chat's answer before `client_stream.ts` streams it to a client.
+ * When the answer's workflow run is retried from an earlier step, its output still has the chunks
+ * of the steps that the retry has discarded, followed by a `retry` event for each such step.
  *
  * The AI SDK's client can undo only the chunks after its last `start-step`, which begins a round
  * (one call of the model). For example, if a run is retried from round 1 after round 2 has begun,
- * the client could not take back the text of round 1. So such chunks are removed here. Discarded
- * chunks that the client can undo stay, since a client that continues an answer has counted the
- * rounds in them.
+ * the client could not take back the text of round 1. So such chunks are removed here.
+ *
+ * Discarded chunks that the client can undo stay. A client that continues an answer says how many
+ * rounds it has, and its count includes those chunks. Removing them would shift the count.
  *
  * @module
  */

@@ -86,6 +86,7 @@ export class Listing {
     this.#sent = undefined;
     if (updatedAt === undefined && !state.isTitleUnlisted) return;
     const title = state.title ?? await this.#firstText();
+    // A list on a node of release 0.4.0 lacks `rename`, so a change of the title alone is skipped.
     if (state.turnCount === 0) await list.remove(id);
     else if (updatedAt === undefined) await list.rename(id, title).catch(ignoreMissingMethod);
     else if (listed?.updatedAt !== updatedAt || listed.title !== title) {

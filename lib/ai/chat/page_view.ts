@@ -1,6 +1,7 @@
 /**
- * Builds the response of a chat's route `GET /:id/messages`, with which a browser page of
- * `openChat` catches up: the messages that have changed, and the state of the current answer.
+ * Builds the response of a chat's route `GET /:id/messages`, with which a browser page that uses
+ * `openChat`, this package's client, catches up: the messages that have changed, and the state of
+ * the current answer. `client/chat/page_protocol.ts` explains the fields.
  *
  * @module
  */
@@ -30,6 +31,13 @@ export async function viewOf(
   return { ...await chat.page({ since }), answer };
 }
 
+/**
+ * Derives an answer's state from its workflow run. An answer has no run while it is queued or after
+ * its run was deleted, and then the chat's stored copy decides.
+ *
+ * A run is paused if the deployed code no longer fits its journal. If it is also cancelled, it
+ * counts as ended.
+ */
 async function stateOf(chat: UserChat, id: string): Promise<AnswerState> {
   const run = chat.runOf(id);
   const status = await run.status({ lastSteps: 0 });
@@ -41,7 +49,7 @@ async function stateOf(chat: UserChat, id: string): Promise<AnswerState> {
     return { id, isOpen: false, failure: failureText(await errorOf(run, status)) };
   }
   if (hasEnded(status) || isPausedAndCancelled(status)) return { id, isOpen: false };
-  // The run of a removed answer may still be cleaning up, but it has no stream.
+  // The run of a removed answer may not have ended yet, but the page must not stream that answer.
   if (await chat.find(id) === undefined) return { id, isOpen: false };
   return { id, isOpen: true, isPaused: status.paused !== undefined, waitMark: waitMark(status) };
 }

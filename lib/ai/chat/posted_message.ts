@@ -1,7 +1,7 @@
 /**
  * Parses and checks what a client posts to a chat: a new question, or its replies (approvals and
  * the outputs of tools) to an answer that waits for them. It keeps only the fields that a client
- * may set.
+ * may set. `routes.ts` calls it, and the chat's handle uses the same checks for server code.
  *
  * @module
  */
@@ -105,7 +105,10 @@ export interface Reply {
 /** An answer that the client posts back with its replies, so that the answer's run can go on. */
 export interface Continuation {
   readonly answerId: string;
-  /** How many rounds of the SDK's loop the client has: its parts of the type `step-start`. */
+  /**
+   * How many rounds the client has. A round is one call of the model with its tools, and begins
+   * with a part of the type `step-start`. Only the last round can have replies.
+   */
   readonly roundCount: number;
   readonly replies: readonly Reply[];
   /** Whether the client is a page of `openChat`. */

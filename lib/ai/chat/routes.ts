@@ -1,7 +1,7 @@
 /**
- * The HTTP routes behind the `fetch` of a chat, which `openChat` and the AI SDK's
- * `DefaultChatTransport` call. They post questions, stream, resume and stop answers, and list,
- * read, follow, rename and delete the chats of a user.
+ * The HTTP routes behind the `fetch` of a chat, which `openChat` (this package's browser client)
+ * and the AI SDK's `DefaultChatTransport` call. They post questions, stream, resume and stop
+ * answers, and list, read, follow, rename and delete the chats of a user.
  *
  * @module
  */
@@ -125,6 +125,7 @@ async function post(visit: Visit): Promise<Response> {
     const { body, isRegenerated, request } = posted;
     const message = await questionOf(posted.message, chat);
     const accepted = await chat.ask({ message, body, isRegenerated, request });
+    // Only `openChat` sends `request`, and its stream gets some extra fields.
     const isForPage = request !== undefined;
     return events(new ClientStream(chat, { ...accepted, isForPage }), chat.services);
   }
@@ -159,6 +160,10 @@ async function rename(chat: UserChat, visit: Visit): Promise<Response> {
   throw notFound(chat.key[1], "the chat has no message yet");
 }
 
+/**
+ * Serves `GET /:id/messages`, with which a browser page catches up or loads older messages; see
+ * `client/chat/page_protocol.ts`.
+ */
 async function view(chat: UserChat, query: URLSearchParams): Promise<Response> {
   await chat.requireUpgradedHosts("load");
   const before = beforeOf(query);

@@ -1,10 +1,12 @@
 /**
  * The argument of the workflow run that answers a question in a chat: the chat's history, its
- * summary, and the `body` of the request.
+ * summary, and the `body` of the request (the fields that the app's client has added).
+ * `answer_queue.ts` builds it, and `answer_workflow.ts` reads it.
  *
- * A run stores the history, since a replay must not depend on later changes of the chat. But it
- * stores only a note for each attached file, and reads the files from the chat whenever its code
- * starts or is replayed. Once the run can no longer be replayed, it keeps only its question.
+ * A run stores the history, since a replay must not depend on later changes of the chat. But files
+ * are large, so it stores only a note for each attached file, and reads the files from the chat
+ * whenever its code starts or is replayed. Once the run can no longer be replayed, it keeps only
+ * its question.
  *
  * @module
  */
@@ -32,8 +34,9 @@ export interface RunInput extends ChatInput {
 
 /**
  * What a run stores in place of a file: a text part which says that the file is no longer attached,
- * with all of the file's fields but its URL. Version 0.4.0 writes the same text for the files that
- * it drops, so a host of 0.4.0 just gives that text to the model.
+ * with all of the file's fields but its URL. During a rolling upgrade, a node of release 0.4.0 may
+ * get the run. It knows nothing of these notes, and just gives the text to the model, as it does
+ * for the files that it drops itself.
  */
 type FileNote = TextUIPart & { readonly pulsingFile: Omit<FileUIPart, "url"> };
 
@@ -69,7 +72,9 @@ export function seeingFiles(limits: ChatOptions["concurrency"]): ChatOptions["co
 }
 
 /**
- * Copies the newest files into a history, for version 0.4.0, which cannot read them from a chat.
+ * Prepares a history for nodes of release 0.4.0, whose runs cannot read files from the chat. The
+ * run then has to store the files itself. To keep it small, only the newest message with files
+ * keeps them.
  */
 export function withNewestFiles(
   messages: readonly UIMessage[],
@@ -83,7 +88,7 @@ export function withNewestFiles(
 
 /**
  * Returns the rules for the stored argument of a chat's runs: how a run gets its files back, and
- * what it keeps after its end.
+ * what it keeps after its end. `ArgumentRules` says when the workflow calls each.
  */
 export function inputRules(partsOf: () => ChatParts): ArgumentRules<[RunInput]> {
   return {
@@ -92,6 +97,7 @@ export function inputRules(partsOf: () => ChatParts): ArgumentRules<[RunInput]> 
       if (lacking.length === 0) return { args: [input], addedBytes: 0 };
       const conversation = partsOf().conversations.at([user, chatId], systemOf(services));
       const read = () => conversation.fileUrls(lacking.map(({ id }) => id));
+      // A conversation on a node of release 0.4.0 lacks `fileUrls`. The notes then stay.
       const urls = await retryInterrupted(services, read, signal).catch(ignoreMissingMethod) ?? [];
       const uiMessages = input.uiMessages.map((message) => {
         const found = urls[lacking.indexOf(message)];

@@ -3,10 +3,11 @@
  * each in a workflow run. A watcher follows the current run, and calls `advance` of the chat's
  * `Conversation` entity when that run has ended, waits for the user, or is paused after a cancel.
  *
- * A watcher belongs to its node and not to the entity, so it goes on while the conversation sleeps.
- * The conversation's timer renews the watcher, or starts another if the node was lost. A watcher
- * that is not renewed expires. That cleans up after a conversation that has moved, was deleted, or
- * has stopped waiting on another replica.
+ * A watcher belongs to its node and not to the entity, so it goes on while the idle conversation is
+ * unloaded from memory. The conversation's timer renews the watcher, or starts another if the node
+ * was lost. A watcher that is not renewed expires. That removes the watcher of a conversation that
+ * has moved to another node or was deleted. It also covers a conversation whose queue was advanced
+ * by a replica: a process outside of this cluster that uses the same storage.
  *
  * @module
  */
@@ -75,7 +76,12 @@ export class RunWatchers {
     if (this.#watchers.get(name) === watcher) this.#watchers.delete(name);
   }
 
-  /** Follows a run to its end, and calls `advance` whenever the conversation may go on. */
+  /**
+   * Follows a run to its end, and calls `advance` whenever the conversation may go on. That
+   * includes a run that waits for an approval or a client's tool, which a later question stops. It
+   * also includes a cancelled run that is paused, since that ends only after a deploy of code that
+   * fits its journal.
+   */
   async #tell(name: string, watcher: Watcher): Promise<void> {
     const { parts, key, answerId, ending } = watcher;
     const services = this.#services;

@@ -1,6 +1,7 @@
 /**
  * Calls the app's `summarize` when old messages are cut from a chat's history. It runs in the
  * workflow run of the next answer, but neither its output nor its failure reaches that answer.
+ * `answer_workflow.ts` calls this first, and then stores the summary in the chat.
  *
  * @module
  */
@@ -58,6 +59,7 @@ export async function nextSummary(
   const turns = turnsOf(cutMessages);
   let summary = earlier;
   let room = portionCharacters ?? Infinity;
+  // Without `portionCharacters`, an older release may replay this run, and expects a single call.
   let refusalsLeft = portionCharacters === undefined ? 0 : MAX_REFUSALS;
   while (turns.length > 0) {
     const portion = firstPortion(turns, room);
@@ -116,8 +118,9 @@ function firstPortion(turns: readonly UIMessage[][], room: number): UIMessage[][
 }
 
 /**
- * Returns a context whose steps emit nothing. They get names of their own, so that no replay gives
- * the answer a result of `summarize`, whatever a deploy does to that function.
+ * Returns a context whose steps emit nothing. Their names get a prefix, since a replay matches
+ * steps by name and count. Without it, a deploy that removes `summarize` would give the stored
+ * result of its step `model#1` to the answer's first model call.
  */
 function silenced(run: WorkflowContext): WorkflowContext {
   const emit = () => Promise.resolve();

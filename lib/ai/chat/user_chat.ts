@@ -95,18 +95,21 @@ export class UserChat {
     return this.#call((conversation) => conversation.page(query));
   }
 
-  /** Returns the stored question with this id, with its files. A host of 0.4.0 finds none. */
+  /**
+   * Returns the stored question with this id, with its files. A node of release 0.4.0 lacks that
+   * method, so none is found if such a node hosts the chat during a rolling upgrade.
+   */
   question(id: string): Promise<UIMessage | undefined> {
     return this.#call((conversation) => conversation.question(id)).catch(ignoreMissingMethod);
   }
 
-  /** Returns the ids of the open answers, or else of the last one. */
+  /** Returns the ids of the open (queued or running) answers, or else of the last one. */
   currentAnswers(): Promise<string[]> {
     return this.#call((conversation) => conversation.current());
   }
 
   /**
-   * Throws unless all hosts of the chat run 0.5.0 or a later release.
+   * Throws unless all nodes that can host the chat's entity run release 0.5.0 or a later one.
    *
    * @param verb Completes "Cannot … the chat".
    * @throws {PulsingRuntimeError} Kind `"unsupported"`: it names the nodes to upgrade.
@@ -154,7 +157,8 @@ export class UserChat {
    * Stores a question, and starts its answer unless another one is open.
    *
    * @throws {PulsingRuntimeError} Kind `"mailbox-full"` or `"invalid-message"`. Nothing was stored.
-   * @throws {HttpError} 409: a page of `openChat` has not seen all that its request would remove.
+   * @throws {HttpError} 409: a browser page's edit would remove messages that the page has not
+   * seen.
    */
   async ask(question: Question): Promise<Accepted> {
     if (question.request !== undefined) await this.requireUpgradedHosts("write to");
@@ -210,7 +214,10 @@ export class UserChat {
     return this.#access.parts.runs.at([...this.key, answerId], systemOf(this.services));
   }
 
-  /** Returns the call that stores a question. A host without `submit` gets the older `ask`. */
+  /**
+   * Returns the call that stores a question. A node of an older release lacks `submit`, which also
+   * starts the answer, and gets `ask` instead.
+   */
   #storing(question: Question): Call<Asked> {
     const answerId = question.request?.answerId ?? randomId(this.services.random);
     return async (conversation) =>

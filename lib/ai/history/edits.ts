@@ -2,6 +2,7 @@
  * The short log of changes that a chat stores with its messages. Each change gets a version, and
  * records the position of the turn (a question with its answer) that it has touched. A browser page
  * sends the version that it has, and loads only the turns from the first changed one on.
+ * `transcript.ts` adds to the log, and the `page` method of `chat/conversation.ts` reads it.
  *
  * @module
  */
@@ -15,7 +16,8 @@ const MAX_EDITS = 8;
 /**
  * The log of the turns that were stored or removed, oldest first. It is a stored format. Both
  * fields rise from each edit to the next, since an edit replaces all earlier ones at or after its
- * position.
+ * position. For example, edits at the positions 3, 7 and then 5 leave 3 and 5: a page that reloads
+ * from 5 on gets turn 7 anyway.
  */
 export type Edits = readonly { readonly version: number; readonly position: number }[];
 

@@ -3,6 +3,8 @@
  *
  * A `data:` URL contains the whole file. So a chat stores each URL once, apart from its message and
  * from the workflow runs that answer. The stored message has only the URL's length in its place.
+ * `transcript.ts` converts messages when it stores and reads them, and `chat/run_input.ts` does so
+ * for a run.
  *
  * @module
  */
@@ -13,8 +15,9 @@ import type { FileUIPart, TextUIPart, UIMessage } from "ai";
 export const STAND_IN_DATA = "W0EgZmlsZSB0aGF0IGlzIG5vIGxvbmdlciBhdHRhY2hlZF0=";
 
 /**
- * The placeholder for a file's URL when the real one cannot be read: in `checkReplay`, and after
- * the file's message was removed. The part stays a file, so that a replay takes the same steps.
+ * The placeholder for a file's URL when the real one cannot be read: in `checkReplay` (which
+ * replays exported runs in a test, without their chat), and after the file's message was removed.
+ * The part stays a file, so that a replay takes the same steps.
  */
 export const STAND_IN_URL: string = `data:text/plain;base64,${STAND_IN_DATA}`;
 

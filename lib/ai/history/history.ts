@@ -1,6 +1,7 @@
 /**
  * Chooses the history for an answer of a chat: the earlier messages that the model gets with a new
  * question. It keeps or drops whole turns (a question with its answer), and shortens huge messages.
+ * `history_start.ts` calls it, and remembers where it has cut.
  *
  * The history is not a sliding window. Providers cache the start of a request, and some bind their
  * reasoning to it, so that start should rarely change. A history therefore grows until it exceeds a
@@ -30,9 +31,9 @@ const HUGE_CHARACTERS = 80_000;
  */
 const REFUSED_CHARACTERS = 200;
 /**
- * A turn that gets shortened must still be read whole for each answer. Its `load` measures that
- * cost, from 0 up to 1 at either of these sizes. A history is also cut if the sum of its loads
- * exceeds `MAX_LOAD`.
+ * A shortened turn takes little room in the history, but must still be read whole from storage for
+ * each answer. Its `load` measures that cost, from 0 up to 1 at either of these sizes. A history is
+ * also cut if the sum of its loads exceeds `MAX_LOAD`, as with five turns of 8 MB each.
  */
 const FULL_LOAD = { characters: 8_000_000, values: 25_000 };
 const MAX_LOAD = 4;
@@ -43,7 +44,10 @@ type Size = Readonly<Record<typeof MEASURES[number], number>>;
 
 /** The upper bounds of a history. The files of the new question count toward `fileBytes` too. */
 export interface HistoryBounds extends Omit<Size, "load"> {
-  /** How many characters of the cut messages are returned for `summarize`. With 0, none are. */
+  /**
+   * How many characters of the cut messages are returned for `summarize`, the app's function that
+   * sums them up for later answers. With 0, none are.
+   */
   readonly cutCharacters: number;
 }
 
@@ -181,7 +185,9 @@ function loadOf(messages: readonly UIMessage[], characters: number): number {
  *
  * When an answer has failed permanently, the files of its turn are suspected. If that turn has no
  * files, the suspects are those of the turns just before it that no model has answered: turns that
- * were stopped, imported, or answered with a text of the app.
+ * were stopped, imported, or answered with a text of the app. For example, a user sends a broken
+ * image and stops the answer, and the next question, "Why?", fails. Later histories then have a
+ * note in place of the image.
  */
 async function* usable(
   turns: AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>,

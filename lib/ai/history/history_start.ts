@@ -19,9 +19,9 @@ import type { PlacedTurn, Turn } from "./turn.ts";
 /** A cut of the history. Its fields are stored. */
 export interface Cut {
   /**
-   * The id of the answer in the last turn that is cut. An edit of that turn or of an earlier one
-   * removes this id, which invalidates the cut even if a node of 0.4.0 makes the edit. A position
-   * alone would not reveal such an edit.
+   * The id of the answer in the last turn that is cut. An edit of a question removes its turn and
+   * all later ones. So the cut is valid only while the chat still has this id. That check also
+   * notices an edit by a node of release 0.4.0, which knows nothing of cuts.
    */
   readonly lastId: string;
   /** The position of the first kept turn, so the history can be read while `lastId` is checked. */
@@ -61,6 +61,7 @@ export interface PlannedHistory {
   readonly cutMessages: UIMessage[];
 }
 
+/** `positions` has the turn's position for the id of each message that the chat still has. */
 type Fields = Pick<TranscriptFields, "positions"> & { readonly state: CutState };
 
 /** Reads a chat's history from its latest cut on, and stores new cuts. */
@@ -90,6 +91,7 @@ export class HistoryStart {
     const { summary } = state.cut ?? {};
     const cutMessages = cut?.messages ?? [];
     state.pendingCut = cut && { lastId: cut.lastId, start: cut.start, answerId, position, summary };
+    // With nothing to summarize, the cut is final at once.
     if (cutMessages.length === 0) this.confirm(answerId, summary);
     return { messages, summary, cutMessages };
   }

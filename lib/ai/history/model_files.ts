@@ -1,6 +1,7 @@
 /**
  * A model middleware for the answers of a chat. It handles the attached files that are links, and
- * not inline `data:` URLs.
+ * not inline `data:` URLs. `chat/answer_workflow.ts` adds it to each model of an answer's workflow
+ * run.
  *
  * If a model does not support a URL, the AI SDK downloads it. That would happen in workflow code,
  * so again in each replay, and without the chat's `allowFileUrl`. So the middleware claims that the
@@ -43,9 +44,10 @@ export function modelFiles(
   let hasFailed = false;
 
   /**
-   * Downloads a file. A failure for a file of the new question fails the model's step. The files of
-   * earlier questions cause at most one retry together. Otherwise one that fails is replaced by a
-   * note, so that it cannot fail every later answer.
+   * Downloads a file. A failure for a file of the new question fails the model's step. A temporary
+   * failure for an earlier file does so too, so that the step is retried, but only the first such
+   * failure of the answer. After any other, the model gets a note in place of the file. So an old
+   * link that has died cannot fail every later answer.
    */
   async function downloaded(file: FilePart, url: URL, downloads: Downloads): Promise<UserPart> {
     try {

@@ -1,7 +1,8 @@
 /**
  * Shortens a message of a chat that would fill most of the history that a model gets. Large tool
  * results are replaced first, then tool inputs, and as a last resort only the files and the start
- * of the text remain. The stored message does not change.
+ * of the text remain. The stored message does not change. `history.ts` decides which messages are
+ * shortened.
  *
  * @module
  */

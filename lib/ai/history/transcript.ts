@@ -1,6 +1,7 @@
 /**
- * The stored messages of one chat, in the fields of its `Conversation` entity. They are kept as
- * turns, each a question with its answer, and a read loads only the turns that it needs.
+ * The stored messages of one chat, in the fields of its `Conversation` entity (a durable actor; see
+ * `chat/conversation.ts`). They are kept as turns, each a question with its answer, and a read
+ * loads only the turns that it needs.
  *
  * `turn.ts` explains the fields of a turn. A turn that is removed from the middle is _emptied_: it
  * keeps its position, with two filler messages (`isAbsent`).
@@ -71,7 +72,8 @@ export class Transcript {
   async find(messageId: string): Promise<PlacedTurn | undefined> {
     const position = await this.#fields.positions.get(messageId);
     const turn = position === undefined ? undefined : await this.at(position);
-    // An edit may have replaced the turn between the two reads of a read-only call.
+    // A read-only call of the entity runs beside other calls, so an edit may have replaced the turn
+    // between these two reads.
     return turn?.question.id === messageId || turn?.answer.id === messageId ? turn : undefined;
   }
 
@@ -208,7 +210,8 @@ export class Transcript {
   }
 
   /**
-   * Removes the turns from a position on, and returns the ids of the answers that may have runs.
+   * Removes the turns from a position on. Returns the ids of the answers that may have workflow
+   * runs, which the caller has to delete. An appended turn has no run.
    */
   async removeFrom(position: number): Promise<string[]> {
     const { state, turns } = this.#fields;

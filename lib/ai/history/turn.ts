@@ -1,6 +1,7 @@
 /**
  * A turn is a user's question together with its answer. It is the unit in which a chat stores,
- * removes and cuts its messages. The types here are a stored format.
+ * removes and cuts its messages. The types here are a stored format. `transcript.ts` stores the
+ * turns, and `history.ts` chooses those that a model gets as the history of a new question.
  *
  * @module
  */
@@ -8,12 +9,15 @@
 import type { UIMessage } from "ai";
 import { isObject } from "../../base/options.ts";
 
-/** A message of a turn. In place of its URL, each file has the length of that URL, or `""`. */
+/**
+ * A message of a turn. The URLs of its files are stored apart (`file_parts.ts`). In place of its
+ * URL, each file has the length of that URL, or `""` if release 0.4.0 has stored it.
+ */
 export interface StoredMessage extends UIMessage {
   /**
-   * Marks an empty filler for a message that was removed or never existed. Version 0.4.0 needs two
-   * messages in each turn, and a turn at each position: with a gap, its edits would remove too
-   * much.
+   * Marks an empty filler for a message that was removed or never existed. Nodes of release 0.4.0
+   * may use the same chat during an upgrade. They need two messages in each turn, and a turn at
+   * each position: with a gap, their edits would remove too much.
    */
   readonly isAbsent?: true;
 }
@@ -24,7 +28,8 @@ export interface Failure {
   readonly failure: string;
   /**
    * What is left out of the history of later answers: the whole question, the turn's files, or
-   * nothing. A failure that 0.4.0 has stored lacks this field, and its files are left out.
+   * nothing. This keeps whatever has caused the failure from failing those answers too. A failure
+   * that 0.4.0 has stored lacks this field, and its files are left out.
    */
   readonly withheld: "question" | "files" | "nothing";
 }
@@ -33,7 +38,8 @@ export interface Failure {
 export interface Origin {
   /**
    * Whether the app's code wrote the text, and not a model. Such an answer does not prove that a
-   * model can read the files of its question.
+   * model can read the files of its question. So those files are still suspected if a later answer
+   * fails.
    */
   readonly isFromApp?: boolean;
   /**
@@ -47,7 +53,10 @@ export interface Origin {
 export interface Turn extends Partial<Failure>, Origin {
   readonly question: StoredMessage;
   readonly answer: StoredMessage;
-  /** Whether the app has added the messages, so that they have no run. */
+  /**
+   * Whether the app has added the messages with `append`, so that no workflow run has answered the
+   * question.
+   */
   readonly isAppended?: true;
   /**
    * The metadata that the app has added with `update`. It is merged in again when the answer is

@@ -2,7 +2,7 @@
  * A fast path for the workflow step that streams a model's answer. The AI SDK normally converts
  * each delta (a piece of text) into a chunk for the client, and the web streams of that conversion
  * take two fifths of the CPU time of an answer on Deno. A delta that continues the previous one
- * bypasses it here.
+ * bypasses it here. `model_output.ts` offers each part to this shortcut first.
  *
  * The delta's chunk is a copy of the chunk that the SDK has made of the previous delta, with other
  * text. So it has the id and the metadata that the SDK would give it.

@@ -1,6 +1,8 @@
 /**
  * Changes the history in a chat's request and sends the request again when a model refuses that
  * history. Otherwise each later answer of the chat would fail in the same way.
+ * `chat/answer_workflow.ts` makes a `HistoryFit` for each answer, and `model_step.ts` sends the
+ * model's requests through it.
  *
  * If the history is too long, the older half of its turns (questions with their answers) is cut
  * off, again and again until it fits. For example, a prompt with eight turns is sent with the
@@ -40,7 +42,10 @@ interface Attempt<Result> {
   call(prompt: Prompt, emitChunk: EmitChunk): Promise<Result>;
 }
 
-/** Fits the history of one answer to its models. Each execution of the run has its own. */
+/**
+ * Fits the history of one answer to its models. Each call of the workflow's function makes a new
+ * one, so a replay has to restore the cut with {@link follow}.
+ */
 export class HistoryFit {
   readonly #history: readonly UIMessage[];
   #cutCount = 0;
@@ -95,8 +100,9 @@ export class HistoryFit {
 }
 
 /**
- * The output that the repeated requests of one attempt share. A refusal within a stream comes after
- * the chunk `start-step`, so only the first such chunk is passed on.
+ * The output that the repeated requests of one attempt share. Each request emits the chunk
+ * `start-step` before its stream can report a refusal. The client should see one model call and not
+ * several, so only the first such chunk is passed on.
  */
 class SharedOutput {
   /** Whether more than `start-step` was emitted. The request is then not sent again. */

@@ -1,7 +1,8 @@
 /**
  * Batches the deltas (pieces of text) that a model streams within its workflow step. They are
  * buffered until the next tick of a timer that all runs of a node share, so that many tokens share
- * one commit to storage.
+ * one commit to storage. (Each chunk that a step emits is stored in the run's output.)
+ * `model_output.ts` converts the merged parts into those chunks.
  *
  * The parts of the stream keep their order. A part that is not a delta, such as a tool call,
  * flushes the buffer and is passed on at once. The first text after such a part is not buffered
@@ -25,6 +26,7 @@ export interface MergePlan extends Pick<RunControl, "onNextTick"> {
   read(): Promise<ModelPart | undefined>;
   /**
    * Gets each part before the merged stream does, and may handle the part in the stream's place.
+   * `delta_shortcut.ts` uses this to emit most deltas directly.
    *
    * @returns `undefined` to leave the part to the stream, or a promise that resolves when more
    * parts may be read.

@@ -1,6 +1,6 @@
 /**
- * Handles the errors of a model's call that `durable` runs as a workflow step. It decides whether
- * and when the step is retried, and rebuilds the AI SDK's error from its stored copy.
+ * Handles the errors of a model's call that runs as a workflow step (`model_step.ts`). It decides
+ * whether and when the step is retried, and rebuilds the AI SDK's error from its stored copy.
  *
  * @module
  */
@@ -44,8 +44,9 @@ export function modelStepOptions(
     ...given,
     retryAfter: (error, step) =>
       given.retryAfter?.(error, step) ?? unlessShorter(askedPause(error), given, step.attempt),
-    // The run keeps its `concurrency` slot in a short backoff, so no queued run meets the same
-    // outage.
+    // A workflow's option `concurrency` limits how many runs work at once, and a run usually gives
+    // up its slot during a backoff. Here it keeps the slot if the backoff is short. Otherwise a
+    // queued run would start, and spend its attempts on the same outage.
     [KEEPS_SLOT]: true,
   };
 }
@@ -66,7 +67,10 @@ export function retryAfterOf(error: unknown): Pause {
   return isFinal(error) ? "never" : askedPauseOf(error);
 }
 
-/** Returns the pause that a 429 asks for, if any. A middleware may have wrapped the error. */
+/**
+ * Returns the pause that a 429 asks for, if any. If the step has a rate limit, that limit is paused
+ * for so long. A middleware may have wrapped the error.
+ */
 export function pauseMsOf(error: unknown): number | undefined {
   const refusal = causeChain(error).find((one) => asCallError(one).statusCode === 429);
   return refusal === undefined ? undefined : askedPauseOf(refusal);
@@ -88,6 +92,7 @@ function askedPauseOf(error: unknown): number | undefined {
 
 /**
  * Whether a provider has refused the content of a request, or a stored item that the request names.
+ * `plain_history.ts` then repeats the request without provider-specific data.
  *
  * That is usually the status 400 or 404, in an error that a middleware may have wrapped. But if the
  * request has the result of another provider's tool, the provider's package fails to validate that
@@ -120,7 +125,8 @@ export function restoreError(error: unknown): unknown {
   const stored = error as APICallError; // a copy has the fields of the original
   const { message, url, statusCode, responseBody, isRetryable } = stored;
   const facts = { message, url, statusCode, responseBody, isRetryable };
-  // By the cause, the run finds the step that has failed, at which `retry()` goes on.
+  // Keep the step's error as the `cause`. If the workflow fails with this error, the run finds the
+  // failed step by that cause, and `retry()` goes on at that step.
   return new APICallError({ ...facts, requestBodyValues: undefined, cause: error });
 }
 

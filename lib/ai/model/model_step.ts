@@ -1,7 +1,8 @@
 /**
  * Wraps a language model of the AI SDK so that each of its calls runs as a step of a workflow. The
  * step stores the model's answer in the journal, so a replay after a crash gets the same answer
- * without calling the model. `durable` gives the wrapped model to the SDK.
+ * without calling the model. `durable` (`../durable.ts`) returns the wrapped model among its
+ * settings for the SDK.
  *
  * Clients and the SDK get the answer at different times. The step emits it to the run's output
  * while it arrives, so clients see the text at once. The SDK gets it only when it is complete and
@@ -169,7 +170,9 @@ async function stream(model: Model, params: ModelRequest, plan: StepPlan): Promi
  * Runs or replays the model's next step, and returns its answer.
  *
  * It pauses the run if the deployed code cannot use a stored result: the result is not a model's
- * answer, or it calls a tool that has since been removed or that runs in another way.
+ * answer, or it calls a tool that has since been removed or that runs in another way. The run then
+ * stays paused until a deploy of code that fits, or until a forced retry overrides the refusal.
+ * Only after such a retry does `refuseResult` return.
  */
 async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Promise<ModelResponse> {
   const { steps, verdicts } = plan;
@@ -184,8 +187,8 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
   }
   plan.fit?.follow(stored);
   const { calls, cutCount: _, ...answer } = stored;
-  // If the SDK goes on to reject this structured answer, a retry of the run has to repeat this
-  // step.
+  // The SDK parses a structured answer only after the step has succeeded. If it rejects the answer,
+  // a retry of the run has to repeat this step; see `rejected_answers.ts`.
   if (request.responseFormat?.type === "json") blameIfRejected(control, contentOf(answer));
   verdicts.follow(contentOf(answer), calls);
   const mismatch = verdicts.findMismatch(activeTools(request));
@@ -221,6 +224,7 @@ async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Pr
       return { ...answer, calls: await verdicts.judge(contentOf(answer), activeTools(request)) };
     }, withSignal(options, request.abortSignal));
   } catch (error) {
+    // The app may fall back on another model, which may have room for the whole history.
     if (steps.isEmitting) fit?.undoCut();
     throw restoreError(error);
   }

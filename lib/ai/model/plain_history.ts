@@ -1,7 +1,7 @@
 /**
- * A middleware for the models of `durable`. When a provider refuses a request because of
- * provider-specific data in earlier answers, it sends the request again in plain form: with only
- * the content that every provider understands.
+ * A middleware that `model_step.ts` puts around each model of a workflow's agent. When a provider
+ * refuses a request because of provider-specific data in earlier answers, it sends the request
+ * again in plain form: with only the content that every provider understands.
  *
  * Anthropic binds each thinking block to all that came before it, Gemini signs its calls, and
  * OpenAI refers to items that it keeps only for a while. Such data becomes invalid when old
@@ -166,6 +166,8 @@ function marked<Part extends { type: string; providerMetadata?: ProviderMetadata
   { provider }: Model,
 ): Part {
   const { type, providerMetadata } = part;
+  // A later part of a text that has metadata replaces the metadata of the text's start, so it needs
+  // the mark too.
   const replacesMark = type.startsWith("text-") && providerMetadata !== undefined;
   if (!MARKED_TYPES.includes(type) && !replacesMark) return part;
   return { ...part, providerMetadata: { ...providerMetadata, pulsing: { plainFor: provider } } };

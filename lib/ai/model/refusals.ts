@@ -1,7 +1,7 @@
 /**
  * Recognizes the errors with which a model's server refuses a chat's history: it is too long for
  * the model, or the user and the assistant do not alternate in it. A chat can mend both, and then
- * send the request again.
+ * send the request again (`history_fit.ts`).
  *
  * The errors are recognized by their text. The HTTP status does not identify them: it may be 400,
  * 500, or 200 with an error in the stream.
@@ -95,7 +95,10 @@ export function refusalOf(error: unknown): Refusal | undefined {
   return undefined;
 }
 
-/** Notes the refusal in an error, since its stored copy loses a long `responseBody`. */
+/**
+ * Notes the refusal in an error, before the model's workflow step stores that error. The stored
+ * copy loses a long `responseBody`, so a replay could not recognize the refusal by its text.
+ */
 export function withRefusal(error: unknown): unknown {
   const refusal = refusalOf(error);
   if (refusal !== undefined && error instanceof Error) Reflect.set(error, FIELD, refusal);

@@ -2,8 +2,10 @@
  * Traces an error of the AI SDK's structured `output` back to the workflow step whose model gave
  * the answer that does not fit the schema.
  *
- * The SDK parses an answer after the model's step has stored it as a success. A retry has to repeat
- * that step, or it would parse the same answer again.
+ * The SDK parses an answer after the model's step has stored it as a success. If the run then
+ * fails, its `retry()` would by default keep that step's result, and parse the same answer again.
+ * So `model_step.ts` registers the step as a suspect, and a retry repeats the suspect that the
+ * run's error points to.
  *
  * @module
  */

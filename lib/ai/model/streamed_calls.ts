@@ -1,7 +1,8 @@
 /**
  * Records which workflow step is behind each model call of the AI SDK's `streamText`. `readAnswer`
  * builds the saved message from both the SDK's stream and the run's output, and needs this record
- * to recognize the same model call in the two.
+ * to recognize the same model call in the two. `model_step.ts` makes each streamed call through
+ * {@link trackStream}.
  *
  * It also handles a cancel in the middle of a call. The SDK normally gets an answer only when its
  * step is complete. After a cancel, it gets the text that the step has emitted so far. So the
@@ -33,7 +34,9 @@ export interface StreamedCall {
   chunks: UIMessageChunk[];
 }
 
-/** The part of a run's `AgentState` that is about streamed model calls. */
+/**
+ * The streamed model calls of a run, as part of its agent's in-memory state (`../agent_state.ts`).
+ */
 export interface RunStreams {
   /** The calls by the ids of their steps. */
   readonly calls: Map<string, StreamedCall>;
@@ -62,6 +65,8 @@ export async function trackStream(
       streams.calls.set(step, call);
     },
     beforeCancel() {
+      // A cancel has ended the step after it has emitted output. If a `readAnswer` is there to save
+      // the partial text, read the step's chunks back from the run's output.
       if (streams.readerCount > 0) stopped.resolve(controlOf(steps.run).takeOutput([pulsingStep]));
     },
   });
@@ -109,7 +114,8 @@ function partsOf(items: readonly EmittedItem[]): ModelPart[] {
     const part = partOf(value as UIMessageChunk); // a model emits only chunks
     if (part === undefined) continue;
     // The provider's metadata refers to a response that it has not completed. Only our own mark
-    // stays, which `plain_history.ts` explains.
+    // stays, which says that this answer's request had to be sent without provider-specific data
+    // (`plain_history.ts`).
     if ("providerMetadata" in part) part.providerMetadata = markOf(part.providerMetadata);
     appendPart(parts, part);
     if (part.type === "text-start" || part.type === "reasoning-start") {

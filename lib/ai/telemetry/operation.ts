@@ -1,12 +1,16 @@
 /**
- * Gives the workflow steps of `durable` the timeouts and the telemetry of their operation. An
- * operation is the AI SDK's term for one call of `generateText`, `streamText` or the like, which
- * may call a model and its tools many times.
+ * Tells the workflow steps of an AI agent which operation they belong to. An _operation_ is the AI
+ * SDK's term for one call of `generateText`, `streamText` or the like, which may call a model and
+ * its tools many times. `durable` (`../durable.ts`) makes each of those inner calls a step.
+ *
+ * A step needs two things of its operation. One is the `timeout`: the SDK cannot enforce that
+ * alone, since it gets only complete answers, and a replay is too fast for its timers
+ * (`timeouts.ts`). The other is the user's telemetry, which must hear of a call only if it really
+ * runs, and not again in each replay (`report.ts`).
  *
  * The SDK reveals its operations and their `timeout` only to telemetry integrations. So `durable`
- * always adds an integration of its own, {@link watcher}. For each operation, that makes a
- * `Timeouts`, and a `Report`, which forwards the events to the user's integrations unless they are
- * replayed.
+ * always adds an integration of its own, {@link watcher}. That makes a `Timeouts` and a `Report`
+ * for each operation, and passes them to the steps in async variables.
  *
  * @module
  */
@@ -29,7 +33,7 @@ export interface ModelCall {
   readonly reported: Reported;
 }
 
-/** The part of a run's `AgentState` that is about telemetry. */
+/** The telemetry of a run, as part of its agent's in-memory state (`../agent_state.ts`). */
 export interface RunTelemetry {
   /**
    * The model calls that `generateObject` and `streamObject` have announced and not yet made.
@@ -37,7 +41,11 @@ export interface RunTelemetry {
    * Those functions have no hook around the call, so {@link modelCall} cannot carry it.
    */
   readonly objectCalls: ModelCall[];
-  /** Wraps the integrations of `registerTelemetry`. It is absent until `durable` is called. */
+  /**
+   * Puts a {@link watcher} in front of the integrations that the app has registered globally with
+   * the SDK's `registerTelemetry`; see `registered_integrations.ts`. Absent until `durable` is
+   * called.
+   */
   wrapper?: Wrapper;
 }
 
@@ -49,7 +57,11 @@ const modelCall = new AsyncScope<ModelCall>();
 /** The current tool call. It is set only while the SDK executes a tool. */
 const toolCall = new AsyncScope<{ report: Report; event: { readonly toolCallId: string } }>();
 
-/** Returns the model call that the SDK is making. Warns if an option of the SDK hides that call. */
+/**
+ * Returns the model call that the SDK is making. If the app has given the SDK its own
+ * `integrations`, or turned telemetry off there, the {@link watcher} has not seen the call. This
+ * then logs a warning, and returns a call without timeouts and reports.
+ */
 export function currentModelCall(control: RunControl, { objectCalls }: RunTelemetry): ModelCall {
   const call = modelCall.get() ?? objectCalls.shift();
   if (call !== undefined) return call;
@@ -68,7 +80,11 @@ export async function reportTool<T>(execute: () => Promise<T>, signal: AbortSign
   return await reportToolAtOnce(execute);
 }
 
-/** Like {@link reportTool}, without the wait. In workflow code, a wait would reorder the steps. */
+/**
+ * Like {@link reportTool}, but does not wait for the integrations. It is for a tool that runs as
+ * workflow code, and not in a step. Waiting there could change the order in which tools begin their
+ * steps, and a replay matches steps to their stored results by that order.
+ */
 export function reportToolAtOnce<T>(execute: () => Promise<T>): PromiseLike<T> {
   const call = toolCall.get();
   if (call === undefined) return execute();
@@ -97,7 +113,8 @@ export function watcher(
   integrations: readonly Telemetry[],
 ): Telemetry {
   const control = controlOf(run);
-  // Events may follow the end of an operation, so none is removed. The journal bounds their number.
+  // Events may follow the end of an operation, so none is removed. The map is still bounded, since
+  // each operation adds a step to the run's journal, whose length is limited.
   const operations = new Map<string, { report: Report; timeouts: Timeouts }>();
   const of = ({ callId }: OperationEvent) => operations.get(callId);
   const start = (span: Span, hook: Hook) => (event: OperationEvent) =>
@@ -152,6 +169,8 @@ export function watcher(
       if (operation === undefined) return execute();
       const { report, timeouts } = operation;
       return timeouts.runTool(() => toolCall.run({ report, event }, execute)).catch((error) => {
+        // The SDK reports no execution of a tool call that was denied. Here the denial is an error
+        // of `execute` (`../decision.ts`), so the events have to be suppressed.
         if (denialOf(error) !== undefined) report.omit(spanOf(event));
         throw error;
       });

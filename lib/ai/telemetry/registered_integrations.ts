@@ -1,11 +1,13 @@
 /**
  * Wraps the telemetry integrations that an app has registered with the AI SDK's
  * `registerTelemetry`, so that the replay of a workflow does not report its calls to them again.
- * Only workflow code sees the wrapper.
+ * `durable`, the function that makes an agent's calls workflow steps, installs the wrapper, and
+ * `operation.ts` implements it.
  *
- * A setting of `durable` cannot do that: the user's `telemetry` would replace it, or be replaced by
- * it. So the SDK's global list gets a getter. All other code, including that of steps, still reads
- * the plain list.
+ * The wrapper cannot be one of the settings that `durable` returns for the SDK. The user may pass a
+ * `telemetry` setting too, and one of the two would replace the other. So the SDK's global list of
+ * integrations gets a getter, which returns the wrapper to workflow code. All other code, including
+ * that of steps, still reads the plain list.
  *
  * @module
  */
@@ -17,7 +19,11 @@ import { outsideScopes } from "../../base/platform/async_scope.ts";
 /** Makes the one integration that the SDK finds in place of the registered ones. */
 export type Wrapper = (registered: readonly Telemetry[]) => Telemetry;
 
-/** How the getter finds the wrapper of the workflow that is running. */
+/**
+ * How the getter finds the wrapper of the workflow that is running. `currentCall` returns an object
+ * that identifies the running code, such as one call of a workflow's function. `wrapperOf` returns
+ * a wrapper only if that code is a workflow that has called `durable`.
+ */
 export interface WrapperLookup extends Pick<RunControl, "currentCall"> {
   readonly wrapperOf: (call: object) => Wrapper | undefined;
 }

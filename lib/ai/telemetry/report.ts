@@ -1,14 +1,16 @@
 /**
  * Forwards the AI SDK's telemetry events from a workflow to the user's integrations, and keeps a
- * replay from reporting its model and tool calls a second time.
+ * replay from reporting its model and tool calls a second time. `operation.ts` makes a `Report` for
+ * each call of `generateText` or the like.
  *
  * The SDK sends the start event of a call before it is known whether the call's step will run or be
  * replayed. So each start event is held back until a step really runs in its span, or the span ends
  * with a new result. For example, if a run continues after a crash with two model calls in its
  * journal, only the third call is reported.
  *
- * Only steps wait for an async integration. If workflow code did, a replay would take its steps in
- * another order, and they would get each other's results.
+ * Only steps wait for an async integration. A replay sends no events, so it would not wait where
+ * the first execution did. If workflow code waited, the two could begin their steps in different
+ * orders, and the steps would get each other's results.
  *
  * @module
  */
@@ -121,7 +123,10 @@ export class Report {
     return wrapped();
   }
 
-  /** Ends an operation whose execution has stopped. Integrations would keep its spans for ever. */
+  /**
+   * Ends an operation that the workflow will not finish here, for example because its run was
+   * unloaded from memory. Otherwise the integrations would keep its spans open for ever.
+   */
   abandon(callId: string): void {
     const reason = new DOMException("The run was unloaded, or has ended", "AbortError");
     if (this.#starts.get("operation")?.isSent) this.#send("onAbort", { callId, steps: [], reason });

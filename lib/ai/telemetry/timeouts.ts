@@ -1,6 +1,7 @@
 /**
- * Makes the AI SDK's option `timeout` work when `durable` runs the model's calls as workflow steps.
- * Two things would break it:
+ * Makes the AI SDK's option `timeout` work when a model's calls run as workflow steps
+ * (`../model/model_step.ts`). `operation.ts` makes a `Timeouts` for each call of `generateText` or
+ * the like. Two things would break the option:
  *
  * - The SDK gets an answer only when its step is complete, so it cannot see pauses in the model's
  *   stream. The step therefore enforces `firstChunkMs` and `chunkMs` itself.
@@ -40,7 +41,9 @@ export class Timeouts {
   /**
    * The error part of a recorded timeout, which a replay appends to the latest streamed answer.
    *
-   * The next model call would fail with that timeout too, but `stopWhen` may allow no such call.
+   * Without it, a replay would meet the timeout only at the next model call. If the SDK's
+   * `stopWhen` ends the loop before that call, the replay would succeed where the first execution
+   * has failed.
    */
   get lastParts(): ModelPart[] {
     return this.#recorded ? [{ type: "error", error: this.#recorded.reason }] : [];

@@ -1,5 +1,6 @@
 /**
  * Lets an AI agent's tool call wait in its workflow run until the user approves or denies it.
+ * `tool_step.ts` calls this before it runs a tool.
  *
  * A tool has an approval rule if the option `toolApproval` or its own `needsApproval` covers it.
  * Before a call of such a tool runs, the run takes up to two steps and one wait:
@@ -73,7 +74,10 @@ export interface Decided {
   readonly relayedId?: string | undefined;
 }
 
-/** The tool call that a request asks to approve. Version 0.3.0 has stored no `toolCallId`. */
+/**
+ * The tool call that a request asks to approve. A request that release 0.3.0 has stored lacks the
+ * `toolCallId`.
+ */
 interface Subject {
   readonly input: unknown;
   readonly toolCallId?: string;
@@ -87,7 +91,10 @@ interface ApprovalRequest extends Subject {
   readonly relayedId?: string;
 }
 
-/** The approvals of one call of `durable`. */
+/**
+ * The approvals for the tools of one call of `durable`, the function that wraps an agent's model
+ * and tools as workflow steps.
+ */
 export class Approvals {
   readonly #steps: Steps;
   readonly #tools: Tools;
@@ -171,7 +178,8 @@ export class Approvals {
       ? await this.#wait(approvalId, abortSignal)
       : { approved: type === "approved", reason: request.reason };
     const decision = { approvalId, ...answer };
-    // Only a request that was stored as relayed uses the relay, so a replay adds no step.
+    // The stored request says whether it was relayed (see `ToolCall.relay`). So a replay takes the
+    // same steps as the first execution, even if a deploy has added a relay.
     const steps = relayedId && relay ? relay : this.#steps;
     await steps.emitInStep(`${name}:decision`, decisionChunks(relayedId ?? toolCallId, decision));
     return { input, decision, relayedId };
@@ -198,6 +206,8 @@ export class Approvals {
    * Returns the input that the user was asked to approve. A replay may have computed another one.
    *
    * The run pauses if the request was for another call, or if its input cannot be restored.
+   * `refuseResult` does that: the run stops without failing, until a deploy of code that fits its
+   * journal or a forced retry.
    */
   async #inputFor({ name, input, stored }: ToolCall, subject: Subject): Promise<unknown> {
     const control = controlOf(this.#steps.run);

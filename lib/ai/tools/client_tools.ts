@@ -3,6 +3,9 @@
  * the server, each gets an `execute` that makes the workflow run wait for the client's result as an
  * event.
  *
+ * `durable`, which wraps an agent's tools for its workflow, calls {@link addClientTools}. When the
+ * client posts a result, `chat/client_stream.ts` sends that event to the run.
+ *
  * @module
  */
 
@@ -15,7 +18,10 @@ type Tools = Readonly<Record<string, Tool>>;
 
 /** The client of a chat's answer, such as `useChat` in a browser. */
 export interface ChatClient {
-  /** The tools of all calls of `durable` that emit chunks. Absent before the first such call. */
+  /**
+   * The tools of all calls of `durable` that emit chunks to this client. Absent before the first
+   * such call. The chat needs their `toModelOutput` functions when it saves the answer.
+   */
   declaredTools?: Tools;
 }
 

@@ -2,6 +2,11 @@
  * How a workflow step stores the error of an AI agent's tool, and which text of that error the
  * model and the client get.
  *
+ * The model always gets the real text. That text may reveal details of the server, so a client gets
+ * it only for a `PulsingBusinessError`, or if the app has set the option `exposeErrors`.
+ * `tool_step.ts` applies this rule to the chunks that it emits, and `readAnswer` to the message
+ * that it saves.
+ *
  * @module
  */
 
@@ -29,7 +34,10 @@ class ThrownValue extends Error {
   }
 }
 
-/** The failed tool calls of a run whose `durable` has the option `exposeErrors`. */
+/**
+ * The failed tool calls of a run whose tools were wrapped with the option `exposeErrors` of
+ * `durable`. `readAnswer` does not get that option, so it looks each call up here.
+ */
 export class ExposedErrors {
   readonly #calls = new Set<string>();
 

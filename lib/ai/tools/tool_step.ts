@@ -1,8 +1,8 @@
 /**
- * Wraps a tool of the AI SDK, for `durable`, so that each of its calls is a step of a workflow run.
- * A tool that is listed in `inWorkflow` runs as workflow code instead. A call first waits for its
- * approval, if it needs one. Its result or error is emitted to the run's output, which clients
- * read.
+ * Wraps a tool of the AI SDK so that each of its calls is a step of a workflow run. `durable`
+ * (`../durable.ts`) does this to all tools of an agent. A tool that is listed in `inWorkflow` runs
+ * as workflow code instead. A call first waits for its approval, if it needs one. Its result or
+ * error is emitted to the run's output, which clients read.
  *
  * A tool in `inWorkflow` may run another agent, a sub-agent. By default a sub-agent emits nothing,
  * but the user still has to see its requests for approval. So the outer agent relays them: it emits
@@ -200,11 +200,13 @@ async function emitError(
 }
 
 /**
- * Handles a tool call that no stored model step has made. A replay might make a different call.
+ * Handles a tool call that no stored model step has made. That happens if the model was not wrapped
+ * by `durable`. A replay then asks that model again, and might get a different call.
  *
  * That is only a warning, except in two cases, which fail the run. An approval could be applied to
  * another call in a replay. And after a cancel, the SDK would hand the tool's error to the model
- * and go on. A durable model refuses that call, but any other model would keep the loop running.
+ * and go on. A model that `durable` has wrapped refuses all calls after a cancel, but any other
+ * model would keep the loop running.
  */
 async function onUnstoredCall({ name, steps: { run }, approvals }: ToolPlan): Promise<void> {
   const control = controlOf(run);
@@ -256,6 +258,7 @@ async function callInWorkflow(
   steps.run.signal.throwIfAborted();
   const call = () =>
     outerSteps.run(relayOf(steps) ?? steps, () => finalOutput(execute(options), view));
+  // Such a tool runs again in each replay, but telemetry must report it only once.
   const output = await (controlOf(steps.run).isReplaying() ? call() : reportToolAtOnce(call));
   await view.steps.emitInStep(`${name}:output`, [
     ...view.before,

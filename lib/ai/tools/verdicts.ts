@@ -10,6 +10,8 @@
  * tool had an approval rule, and how the tool was executed. Replays follow the verdict, not the
  * deployed code. Where they cannot, as when the tool was removed, the run pauses.
  *
+ * `model/model_step.ts` makes and loads the verdicts, and `tool_step.ts` obeys them.
+ *
  * @module
  */
 
@@ -20,7 +22,9 @@ type ToolCallPart = Extract<ModelPart, { type: "tool-call" }>;
 type Parts = readonly { readonly type: string; readonly id?: string }[];
 
 /**
- * How the valid calls of a tool are executed. The keys are stored, and the texts are for messages.
+ * How the valid calls of a tool are executed: as a workflow step, as workflow code (the option
+ * `inWorkflow`), outside of the SDK's loop, or not at all. The keys are stored, and the texts are
+ * for messages.
  */
 const MODES = {
   step: "a step",
@@ -41,7 +45,9 @@ export interface Verdict {
    */
   readonly hasRule: boolean;
   /**
-   * How the call is executed. Absent in 0.3.0, and for a tool that the model's `durable` lacked.
+   * How the call is executed. Absent in verdicts of release 0.3.0. Also absent if the request
+   * offered the tool, but the `durable` that wraps the model was not given it (see
+   * {@link Verdicts}).
    */
   readonly mode?: keyof typeof MODES | undefined;
   /**
@@ -80,9 +86,10 @@ interface ToolRules {
 }
 
 /**
- * The part of a run's `AgentState` that is about tool calls.
+ * The tool calls of a run, as part of its agent's in-memory state (`../agent_state.ts`).
  *
- * All calls of `durable` share it, since a model from `prepareStep` calls the tools of another one.
+ * All calls of `durable` share it, since the model of one may call the tools of another; see
+ * {@link Verdicts}.
  */
 export interface RunToolCalls {
   /** The calls in stored answers that the SDK has not passed to a tool's `execute`. */
@@ -98,6 +105,10 @@ export interface RunToolCalls {
  *
  * `durable` is the function that wraps a model and its tools as steps. A workflow may call it
  * several times. Each such call ("a `durable`") has its own tools and its own `Verdicts`.
+ *
+ * For example, the SDK's `prepareStep` may switch to another model in the middle of a loop, and the
+ * app wraps that model with a second `durable`. The second one then makes the verdicts, while the
+ * SDK still executes the tools of the first.
  */
 export class Verdicts {
   readonly #schemas: ReadonlyMap<string, Schema>;
@@ -182,10 +193,14 @@ export class Verdicts {
   /** Whether a claimed call needs the step that evaluates the approval rule of the tool `name`. */
   needsApprovalStep(name: string, call: StoredCall): boolean {
     const hasOwnRule = this.#rules.hasRule(name);
+    // The verdict says nothing about this tool, for example because `repairToolCall` has sent the
+    // call here. Then a rule counts if the tool has it now, or had it when the model made the call.
     if (!this.#isAbout(name, call) || call.mode === "inactive") {
       return hasOwnRule || call.ruled?.includes(name) === true;
     }
-    // The stored verdict holds, unless a `durable` that was called after the answer adds the rule.
+    // The stored verdict holds, so a rule that a deploy has added is ignored. The exception is a
+    // rule of a `durable` that the workflow calls only after it has got the answer. No verdict
+    // could have known that rule, so it applies.
     return call.hasRule || (hasOwnRule && !call.hasDeployedRule);
   }
 
@@ -199,7 +214,9 @@ export class Verdicts {
         const call = this.#latestCall(name, value);
         const result = await schema.validate?.(value) ?? { success: true, value };
         if (call === undefined || call.isValid === result.success) return result;
-        // Another `durable` may have a different tool of this name.
+        // The schema disagrees with the verdict. Either a deploy has changed the schema, or the
+        // verdict is from another `durable`, which has a different tool of this name. It is the
+        // latter if the two deployed schemas disagree, and then this schema decides.
         const isOtherTool = call.source !== this &&
           await call.source.#isValid(name, value) !== result.success;
         if (isOtherTool) return result;
@@ -219,7 +236,8 @@ export class Verdicts {
   /**
    * Whether the verdict of a call applies to the tool `name`.
    *
-   * A verdict without `mode` applies only to the call of `durable` that made it.
+   * A verdict without `mode` may be from a `durable` that did not know the tool, and so took the
+   * call as invalid. Such a verdict must not bind another `durable` that has the tool.
    */
   #isAbout(name: string, call: StoredCall): boolean {
     return call.name === name && (call.source === this || call.mode !== undefined);
