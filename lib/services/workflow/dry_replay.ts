@@ -1,10 +1,12 @@
 /**
  * Implements `checkReplay`, which tests new workflow code before a deploy. It replays the
  * unfinished runs of an export against that code, to find those that would pause or fail. It uses
- * the same `Execution` as a node does.
+ * the same `Execution` (one call of the workflow's function) as a node does, but gives it a
+ * stand-in for the run.
  *
- * Each replay is stopped as soon as its gate (`execution/replay_gate.ts`) has decided whether the
- * code fits the journal. No step may begin, and no record is written or sent.
+ * A run pauses if the code does not fit its journal, as when it leaves out a stored step. Each
+ * replay is stopped as soon as `execution/replay_gate.ts` has decided that. No step may begin, and
+ * no record is written or sent.
  *
  * @module
  */
@@ -90,8 +92,9 @@ async function replay(
     readOutput,
     attempts: { has: isRunning, begin: beyondGate, abort: () => {} },
     end,
-    beginRound: () => finish(undefined),
-    onMatch: () => inMicrotask(() => finish(undefined)), // this iteration may still end the run
+    beginRound: () => finish(undefined), // the code has reached `continueWith`
+    // The code fits. Wait a microtask, since the execution may still fail the run right after this.
+    onMatch: () => inMicrotask(() => finish(undefined)),
     pause: ({ message }) => finish(message),
   }, undefined);
   const stuck = `Cannot replay ${env.label}: it awaits something outside of its steps`;

@@ -53,7 +53,7 @@ export function ended(label: string): Error {
   });
 }
 
-/** The error that aborts the steps that are open at a `continueWith`. */
+/** The error that aborts the steps that are open when `continueWith` restarts the workflow. */
 export function roundEnded(label: string): Error {
   return new PulsingRuntimeError(`Cannot finish the step: ${label} has begun a new round`, {
     kind: "cancelled",
@@ -75,7 +75,7 @@ export function givenUp(label: string): Error {
   });
 }
 
-/** The error for attempts that are still running when their share of a shutdown is over. */
+/** The error for attempts that still run after their part of `shutdownTimeoutMs` has passed. */
 export function outOfShutdownTime(workflow: string): Error {
   return new PulsingRuntimeError(
     `Cannot finish the step here: workflow "${workflow}" has left this node, raise the limit ` +
@@ -91,6 +91,7 @@ export function timedOut(label: string, { kind, step, names, timeoutMs }: Entry)
   return new PulsingTimeoutError(`${method}(${argument}) in ${label}`, timeoutMs);
 }
 
+/** The error of a step that has no attempt left after its process has died. */
 export function died(step: string): Error {
   return new PulsingRuntimeError(
     `Cannot finish step "${step}": its last attempt has died with its process`,
@@ -98,6 +99,7 @@ export function died(step: string): Error {
   );
 }
 
+/** The error that fails a run whose replays keep killing their process. */
 export function killsProcess(label: string, times: number): Error {
   return new PulsingRuntimeError(
     `Cannot continue ${label}: its code has killed its process ${times} times in a row, look for ` +
@@ -107,7 +109,9 @@ export function killsProcess(label: string, times: number): Error {
 }
 
 /**
- * The error that refuses a retry, because a step began after the failure.
+ * The error that refuses a retry, because a step began after the failure. That step may be a
+ * clean-up, such as a refund, after which the run must not simply go on; see
+ * `journal/retry_rules.ts`.
  *
  * @param repeated The finished steps that a forced retry would run again.
  */
@@ -147,6 +151,8 @@ export function takesLaterStep(label: string, { step, kind, follows }: Entry): E
 
 /**
  * Returns the advice that is added to a run's error if its retry ran no step, and it failed again.
+ * That happens in a batch of steps with keys: a plain retry leaves a failed one alone if a later
+ * step may have cleaned up after it.
  */
 export function idleRetryAdvice({ step }: Entry): string {
   return "the retry ran no step, since a later step may be the clean-up of a failed item; repeat " +

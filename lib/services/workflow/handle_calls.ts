@@ -81,7 +81,7 @@ export interface RunAccess {
 
 /**
  * Yields a run's output from the index `from` on. Ends without an error when `cancelled` aborts.
- * With the method `follow`, it also yields the run's progress.
+ * With the method `follow`, it also yields short statuses of the run, the `"progress"` events.
  *
  * After an interruption, it reads the last yielded event again and compares the two. If they
  * differ, the run was replaced or its storage has lost writes. It then throws, because continuing
@@ -186,9 +186,9 @@ export async function statusWithValues(
 /**
  * Repeats a failed call until it succeeds, its error is not worth repeating, or time is up.
  *
- * A `start` or `send` that was cut off may have taken effect. If its repetition is refused, as by a
- * host that lacks `startAgain`, the caller gets the earlier error. The refusal would wrongly tell
- * the caller that nothing has happened.
+ * A `start` or `send` that was cut off may have taken effect. If its repetition is refused, as by
+ * an older node that lacks `startAgain` (the method that repeats a `start`), the caller gets the
+ * earlier error. The refusal would wrongly tell the caller that nothing has happened.
  */
 export async function repeat<R>(
   { proxy, options: { timeoutMs } }: RunAccess,
@@ -204,7 +204,9 @@ export async function repeat<R>(
     await sleep(clock, pauseMs, signal);
     try {
       const answer = await call(proxy.$with(sender.optionsLeft() ?? {}));
-      if (method === "start" && answer === undefined) break; // see `RunController.startAgain`
+      // The run cannot tell whether this call has started it, so the caller gets the earlier error;
+      // see `RunController.startAgain`.
+      if (method === "start" && answer === undefined) break;
       return answer;
     } catch (error) {
       const isRefusal = isPulsingError(error) && isRefusalKind(error.kind);

@@ -1,7 +1,9 @@
 /**
  * Describes the reasons for which a workflow run pauses, and builds their messages. Each reason is
  * a way in which the workflow's code does not fit the run's journal (the stored record of its
- * steps), usually after a deploy.
+ * steps), usually after a deploy. `execution/replay_gate.ts` finds them during a replay, which
+ * calls the workflow again and hands it the stored results. A paused run is tried again from time
+ * to time, until the code fits.
  *
  * A parameter `label` names a run, as in `run "7" of workflow "refund"`.
  *
@@ -80,7 +82,10 @@ export function otherKind(label: string, { step, kind }: Entry, now: Entry["kind
   return { kind: "changed-kind", cause: nameOf(step), message };
 }
 
-/** The code cannot use the stored result of a step; see `RunControl.refuseResult`. */
+/**
+ * The code cannot use the stored result of a step, as `lib/ai` may find for the answer of a model;
+ * see `RunControl.refuseResult`.
+ */
 export function refusedResult(
   label: string,
   { step }: Entry,

@@ -26,15 +26,20 @@ export interface ExecutionEnvironment extends Omit<RunEnvironment, "services" | 
 export interface ReplayableRun {
   readonly env: ExecutionEnvironment;
   readonly journal: Journal;
+  /** The running attempts. An attempt is one call of a step's function. */
   readonly attempts: Pick<OpenAttempts, "has" | "begin" | "abort">;
   /**
-   * Whether steps may begin: the replay is over, the run lacks no slot under `concurrency`, it is
-   * neither under an operator's hold nor moving to another node, and its node is not shutting down.
+   * Whether steps may begin. The replay must be over, and the run must have its slot if the option
+   * `concurrency` requires one. No step begins while an operator has suspended the workflow
+   * (`pulsing hold`), the run moves to another node, or its node shuts down.
    */
   readonly mayBegin: boolean;
   /** Whether the run's steps have to wait for a slot. */
   readonly lacksSlot: boolean;
-  /** Whether the run is paused, and `retry({ force: true })` wants it to continue. */
+  /**
+   * Whether the run is paused because its code does not fit its journal, and `retry({ force: true
+   * })` wants it to continue all the same.
+   */
   readonly isForced: boolean;
   /** Completes the stored arguments, as a chat does with its files. Absent for other workflows. */
   readonly readArgs?: ((stored: unknown[], signal: AbortSignal) => Promise<unknown[]>) | undefined;
@@ -49,13 +54,16 @@ export interface ReplayableRun {
   readOutput(from: number): Promise<StoredOutput[]>;
   /** Lets a waiting step try again, because its rate limit has answered it or has room for it. */
   wakeStep(step: string): void;
-  /** Tells the run that its replay is over, and that the process has survived it. */
+  /**
+   * Tells the run that its replay is over, and that the process has survived it. A replay is
+   * counted as a crash until then, so that code which kills its process is not replayed forever.
+   */
   onReplayed(): void;
   /** Tells the run that its code fits its journal. */
   onMatch(): void;
   /**
-   * Stops the run's code until the next try, and stores the reason. The run's attempts and children
-   * go on.
+   * Pauses the run because its code does not fit its journal: stops the code until the replay is
+   * tried again, and stores the reason. The run's attempts and children go on.
    */
   pause(mismatch: Mismatch): void;
   /** Records the end of the run, stops its code, aborts its attempts, and writes it. */

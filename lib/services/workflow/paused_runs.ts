@@ -1,6 +1,7 @@
 /**
  * Counts and logs the workflow runs that pause on one node, for the operator. A run pauses when its
  * code does not fit its stored journal, and its replay is then tried again from time to time.
+ * `run/pause.ts` reports each try here, and `TroubledRuns` keeps the counts.
  *
  * A run is counted in the memory of the node that has tried it last, even while the run is unloaded
  * or after it has moved to another node. A node is not notified of tries elsewhere, so it stops

@@ -45,9 +45,9 @@ export interface RateLimitOptions extends
   /** The most attempts that start in any `perMs`. */
   readonly count: number;
   /**
-   * No attempt starts while the steps in which `durable` calls a model have reported more tokens
-   * than this in the last `perMs`, input plus output. A step reports its tokens when it ends, so
-   * the steps that are running can exceed this number.
+   * No attempt starts while the steps in which `durable` (the wrapper for the AI SDK) calls a model
+   * have reported more tokens than this in the last `perMs`, input plus output. A step reports its
+   * tokens when it ends, so the steps that are running can exceed this number.
    *
    * @default Infinity
    */

@@ -1,6 +1,7 @@
 /**
- * Builds the entity class in which a workflow stores its runs, with one entity for each run. Two
- * reserved keys of the same class hold the workflow's concurrency limiter and its scheduler.
+ * Builds the entity class in which a workflow stores its runs, with one entity (an actor with
+ * stored state) for each run. `workflow()` calls it once for each declaration. Two reserved keys of
+ * the same class hold the workflow's concurrency limiter and its scheduler.
  *
  * The methods only forward their calls: to a `RunController` for a run, and to the
  * `ConcurrencyLimiter` or the `Scheduler` for a reserved key. Those classes are loaded when the
@@ -126,6 +127,7 @@ export function runClass(
     changeIf(change: ConditionalChange) {
       return this.#controller.changeIf(change);
     }
+    // A step's attempt calls these two if the run has moved since it began; see `attempt/`.
     report(report: Report) {
       return this.#controller.report(report);
     }
@@ -133,6 +135,7 @@ export function runClass(
     async *watchAttempt(id: AttemptId) {
       await this.#controller.watchAttempt(id);
     }
+    // Between a parent and its child run; see `children/child_commands.ts`.
     obey(command: ChildCommand) {
       return this.#controller.obey(command);
     }
@@ -142,12 +145,15 @@ export function runClass(
     takeChildEnds(ends: ChildEnd[]) {
       return this.#controller.takeChildEnds(ends);
     }
+    // The concurrency limiter gives the run its slot.
     grant(ticket: RunTicket) {
       return this.#controller.grant(ticket);
     }
+    // A rate limiter has room for steps that have waited for it.
     callSteps(calls: StepCall[]) {
       return this.#controller.callSteps(calls);
     }
+    // The concurrency limiter's own methods: for the requests of runs, and for its timer.
     changeTickets(changes: RunTicketChange[]) {
       return this.#limiter.change(changes);
     }
@@ -157,7 +163,8 @@ export function runClass(
     wake() {
       return this.#controller.wake();
     }
-    // A node reports that a replay of this run has not killed it; see `run/interrupted_replay.ts`.
+    // A replay counts as a crash until its end is stored. With this call, a node that could not
+    // store that end reports that it has survived; see `run/interrupted_replay.ts`.
     clearReplays(nodeId: string) {
       this.#controller.clearReplays(nodeId);
     }

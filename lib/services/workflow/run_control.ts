@@ -22,8 +22,10 @@ import type { StepOptions, WorkflowContext } from "./workflow_types.ts";
 export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
 
 /**
- * The key of a step option that marks a step as only saving a draft or a result. Such a step undoes
- * nothing, so it prevents no retry.
+ * The key of a step option that marks a step as only saving a draft or a result. `retry` normally
+ * refuses a failed run in which a step began after the failure, since that step may have undone
+ * earlier work, as a refund does. A step that only saves cannot have, so it does not prevent the
+ * retry. See `journal/retry_rules.ts`.
  */
 export const SAVES: unique symbol = Symbol.for("pulsing.saves");
 
@@ -41,8 +43,9 @@ export interface StepWatcher {
   /** Is called with the step's id, such as `"model#1"`, when the workflow asks for the step. */
   onAsked(step: string): void;
   /**
-   * Is called if a cancel ends the step after it has emitted output. The call comes one iteration
-   * of the execution's loop before `run.signal` aborts.
+   * Is called if a cancel ends the step after it has emitted output. The call comes before the
+   * step's promise rejects and before `run.signal` aborts, so the watcher can still read the
+   * partial output with `takeOutput`. See `execution/cancellation.ts`.
    */
   beforeCancel(): void;
 }
@@ -54,8 +57,9 @@ export interface EmittedItem {
 }
 
 /**
- * The key of a step option that makes the run keep its `concurrency` slot during a short backoff,
- * as `retryForMs` does.
+ * The key of a step option that makes the run keep its `concurrency` slot while the step waits up
+ * to a minute for its next attempt. Otherwise a queued run would get the slot, and fail in the same
+ * outage. The public option `retryForMs` implies this.
  */
 export const KEEPS_SLOT: unique symbol = Symbol.for("pulsing.keepsSlot");
 
@@ -92,9 +96,11 @@ export const ARGUMENT_RULES: unique symbol = Symbol.for("pulsing.argumentRules")
  */
 export interface ArgumentRules<Args extends unknown[] = unknown[]> {
   /**
-   * Adds the parts that are stored elsewhere, before each call of the workflow's function except in
-   * `checkReplay`. During an outage it has to keep trying, until the signal aborts or the node
-   * shuts down.
+   * Adds the parts that are stored elsewhere, before each call of the workflow's function. During
+   * an outage it has to keep trying, until the signal aborts or the node shuts down. `checkReplay`,
+   * which replays exported runs without a node, does not call it.
+   *
+   * @returns The arguments, and the size of what was added, which counts toward the run's memory.
    */
   complete(
     stored: Args,
@@ -106,7 +112,7 @@ export interface ArgumentRules<Args extends unknown[] = unknown[]> {
   readonly packsOutput?: boolean;
 }
 
-/** A timeout that has fired in an earlier execution. */
+/** A timeout that has fired in an earlier execution (call of the workflow's function). */
 export interface RecordedTimeout {
   readonly reason: unknown;
   /** Rejects when the replay reaches the place of the timeout. */
@@ -133,12 +139,14 @@ export interface RunControl {
    * Pauses the run, because the code does not fit the result of the step that has just settled.
    *
    * @param why Completes `step "model#1" …`.
-   * @returns Never resolves, unless a forced retry has overridden the refusal for that step.
+   * @returns Never resolves, unless `retry({ force: true })` has told the run to go on despite that
+   * result.
    */
   refuseResult(why: string, advice: string): Promise<void>;
   /**
    * Lets a retry repeat the step that has just settled, if the workflow later throws because of
-   * that step's result.
+   * that step's result. For example, a model's answer may fail its schema, and replaying the stored
+   * answer would fail in the same way.
    *
    * @param fitOf Says how well an error or one of its causes fits that result; 0 if not at all. The
    * step with the best fit is blamed, or the last of those.
@@ -147,8 +155,9 @@ export interface RunControl {
   /** Ends the run with an error. Never resolves. */
   fail(error: Error): Promise<never>;
   /**
-   * Returns the steps whose ends the workflow has reached, and whose output `takeOutput` has not
-   * returned yet.
+   * Returns the ended steps whose output `takeOutput` has not returned yet. In a replay, a step
+   * counts only once this execution has come to its end, although the journal has that end from the
+   * start.
    */
   stepsWithOutput(): string[];
   /**

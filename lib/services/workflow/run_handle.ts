@@ -49,7 +49,8 @@ const START_NEW: unique symbol = Symbol.for("pulsing.startNew");
  * the same write as the start.
  *
  * If the run exists after all, the answer is still `false`. But the workflow may then have run up
- * to its first step with these arguments, as it does when two replicas start one run at once.
+ * to its first step with these arguments, as it does when two processes that share a storage, but
+ * no cluster, start one run at once.
  */
 export function startNew(run: WorkflowRun, ...args: unknown[]): Promise<boolean> {
   return Reflect.get(run, START_NEW)(args);
@@ -78,7 +79,8 @@ export function followRun(
 /** Makes the handle of a run. It calls nothing until one of its methods is used. */
 export function handleOf(access: RunAccess): Handle {
   const { proxy } = access;
-  // The simulator must see this as one wait, including the pauses between two tries.
+  // In a simulated test, virtual time passes only while the test awaits something that the
+  // simulator knows. So a method is announced as one wait, including the pauses between its tries.
   const perform = async <R>(
     method: string,
     begin: () => Promise<R>,

@@ -1,6 +1,7 @@
 /**
  * Implements `list`, `counts` and `keys` of a workflow on the caller's node. They find runs through
- * an index or the stored records, and wake none of them.
+ * an index or the stored records, and load none of them into memory. The `RunSearch` that they use
+ * asks the nodes that host the workflow.
  *
  * @module
  */
@@ -60,8 +61,9 @@ export async function* listRuns(
  * Yields the runs that match, the newest first.
  *
  * A paused run (one whose code does not fit its journal) has the state `"waiting"`. No index knows
- * of pauses, so `paused` reads the records of waiting runs. A paused run has a timer for its next
- * try, which lets an index pass over the runs that wait for longer.
+ * of pauses, so `paused` reads the records of waiting runs. To read fewer of them, the query asks
+ * only for runs whose timer is due soon. A paused run always has such a timer, for the next try of
+ * its replay.
  */
 export async function* findRuns(
   search: RunSearch,

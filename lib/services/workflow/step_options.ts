@@ -1,6 +1,7 @@
 /**
  * Checks the options that a workflow passes to its steps, sleeps, waits and child runs, and decides
- * whether and when a failed step is tried again.
+ * whether and when a failed step is tried again. `execution/run_context.ts` calls the checks, and
+ * each failed `Attempt` calls `delayAfter`.
  *
  * @module
  */
@@ -257,6 +258,7 @@ export function delayAfter(
   onMistake: (error: unknown) => void,
 ): number | "never" {
   const { attempts, retryAfter, retryForMs } = options;
+  // `finalErrors` has the errors of other runs that have ended, which no attempt can change.
   const isFinal = isPulsingError(error, "business") || (isObject(error) && finalErrors.has(error));
   const leftMs = (retryForMs ?? Infinity) - failingForMs;
   const isLast = retryForMs === undefined ? step.attempt >= attempts : leftMs <= 0;

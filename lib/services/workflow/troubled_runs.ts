@@ -1,6 +1,7 @@
 /**
  * Counts the workflow runs that have paused or failed on one node, so that the node's status report
- * can include them without reading the storage.
+ * can include them without reading the storage. A run pauses when its code does not fit its stored
+ * steps, usually after a deploy. Each run adds itself here when it pauses or fails.
  *
  * The node is not notified when a run changes on another node, so it counts each run only for a
  * limited time.
@@ -46,6 +47,7 @@ export class TroubledRuns {
   add(trouble: Trouble, { workflow, entity }: RunEnvironment, run: CountedRun): void {
     const runs = this.#counted[trouble].get(workflow) ?? new Map<string, CountedRun>();
     this.#counted[trouble].set(workflow, runs);
+    // Stop counting a run when this node deletes it, or replaces it by an import.
     entity.onRecordGone((gone) => this.#forget(workflow, gone));
     const key = JSON.stringify(entity.key);
     this.#forget(workflow, key);

@@ -220,8 +220,10 @@ export function definitionOf(declared: object): WorkflowDefinition {
 }
 
 /**
- * Lets each node log an error if `afterTicks` cannot work here. A workflow would then get its next
- * result before its code has come to rest, and two branches could swap their results in a replay.
+ * Lets each node log an error if `afterTicks` cannot work in this runtime. The engine uses it to
+ * wait until the workflow's microtasks and `process.nextTick` callbacks have run, before it hands
+ * over the next result. Without that, two concurrent branches could ask for their steps in another
+ * order in a replay, and get each other's results.
  */
 function checkTicksOnce(): void {
   if (hasCheckedTicks) return;

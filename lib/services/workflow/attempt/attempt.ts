@@ -1,6 +1,7 @@
 /**
  * Runs one _attempt_ of a workflow step, which is one call of the step's function, with its
- * timeout, its emitted items and its outcome.
+ * timeout, its emitted items and its outcome. `run/open_attempts.ts` begins it and records what it
+ * produces.
  *
  * An attempt belongs to its node, and not to its run. So it goes on when the run moves to another
  * node, and outlives the instance of the run's entity that began it.
@@ -140,8 +141,8 @@ export class Attempt {
   }
 
   /**
-   * Aborts the step's function. The attempt does not count toward the option `attempts`, unless the
-   * run has recorded another end for it.
+   * Aborts the step's function. The attempt then does not count toward the option `attempts`. If
+   * the run has already recorded another end for it, such as a cancel, that record decides.
    */
   interrupt(reason: unknown): void {
     if (this.#outcome !== undefined) return;
@@ -150,7 +151,8 @@ export class Attempt {
   }
 
   /**
-   * Fails the step for good, because of a mistake in its code that no further attempt would fix.
+   * Fails the step for good, because of a mistake in its code that no further attempt would fix,
+   * such as a result that cannot be stored.
    */
   refuse(error: unknown): void {
     if (this.#outcome !== undefined) return;
@@ -201,7 +203,8 @@ export class Attempt {
     } catch (error) {
       return this.#fail(error);
     } finally {
-      // For the node's watch of its event loop: this step may be what has just blocked the loop.
+      // The node watches for code that blocks its event loop. Tell it that this step has just run,
+      // so that it can name the step as a possible cause.
       if (!loop.isResting) loop.resumed(envelope);
     }
     const tokens = this.#countTokens(result);

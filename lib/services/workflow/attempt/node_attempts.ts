@@ -1,6 +1,7 @@
 /**
  * Tracks the attempts (calls of the functions of workflow steps) that run on one node, so that the
- * node's shutdown can wait for them.
+ * node's shutdown can wait for them. An attempt goes on when its run moves to another node, so only
+ * the node can know all of its attempts.
  *
  * @module
  */
@@ -24,8 +25,10 @@ export class NodeAttempts {
     const { ended, random } = services;
     this.#services = services;
     this.#lastToken = random.next();
-    // After an operator's `pulsing hold`, these attempts count as work that is still running.
+    // An operator's `pulsing hold` keeps new steps from beginning, and shows how much work is still
+    // running. These attempts count as such work.
     services.service(NodeHolds).addRunning(() => this.size, ended);
+    // When the node has ended, no run can store anything for these attempts, so close them.
     ended.addEventListener("abort", () => {
       for (const attempt of this.#all) attempt.onReceipt({ kind: "over", reason: ended.reason });
     });

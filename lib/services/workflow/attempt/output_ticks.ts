@@ -1,9 +1,10 @@
 /**
  * A shared timer at whose ticks the workflow steps of a node emit the output that they have
- * buffered, such as the chunks of a model's answer.
+ * buffered, such as the chunks of a model's answer. `lib/ai` reaches it through
+ * `RunControl.onNextTick`.
  *
- * All steps share one timer. So they emit in the same turn of the event loop, and their runs share
- * a commit.
+ * All steps share one timer. So they emit in the same turn of the event loop, and the storage
+ * writes the output of all their runs in one transaction.
  *
  * @module
  */

@@ -1,7 +1,8 @@
 /**
  * Delivers the emitted items and the outcome of a workflow step's running attempt to its run, after
  * the instance of the run's entity that began the attempt has ended, as when the run has moved to
- * another node.
+ * another node. An attempt is one call of the step's function, and stays on the node where it
+ * began. `run/open_attempts.ts` starts its reporter.
  *
  * A reporter calls the run like any other caller, so it finds the run after a move or an outage.
  * Between two reports, it holds a stream open (`watchAttempt`), which proves to the run that the

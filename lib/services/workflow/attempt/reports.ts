@@ -1,8 +1,8 @@
 /**
- * The messages between a running attempt of a workflow step and its run. The attempt sends a
- * `Report` with its output and outcome, and the run answers with a `Receipt` for what it has
- * stored. Reports are needed once the attempt has outlived the entity instance that began it, as
- * when the run has moved to another node.
+ * The messages between a running attempt of a workflow step (one call of the step's function) and
+ * its run. The attempt sends a `Report` with its output and outcome, and the run answers with a
+ * `Receipt` for what it has stored. Reports are needed once the attempt has outlived the entity
+ * instance that began it, as when the run has moved to another node.
  *
  * These shapes travel between nodes, so their fields are fixed. A report may arrive twice or late.
  *

@@ -1,6 +1,7 @@
 /**
  * The messages between a workflow run and a child run that it has started, and the rule for how the
- * child handles a command of its parent.
+ * child handles a command of its parent. `child_runs.ts` sends the commands, and
+ * `run/parent_commands.ts` carries them out.
  *
  * A command says what state the parent wants the child in, not what has changed, so it may be
  * repeated. Before a command starts or restarts a run, that run asks the parent whether the command
@@ -21,13 +22,13 @@ import type { RunAddress, RunState } from "../workflow_types.ts";
 
 /**
  * How long a parent waits for its child's id to become free, while a cancelled child of an earlier
- * parent with the same id is still cleaning up.
+ * parent with the same id is still cleaning up, that is, running its `catch` and `finally` blocks.
  */
 const CLEAN_UP_MS = 10_000;
 
 /**
- * Identifies one request of a parent for one child. A retry of the parent asks for the child again,
- * in a new `round`. The names of the fields are fixed.
+ * Identifies one request of a parent for one child. A retry, which continues a failed parent, asks
+ * for the same child again in a new `round`. The names of the fields are fixed.
  */
 export interface ChildId {
   /** The random id of the parent's start. A later run with the parent's run id has another one. */
@@ -43,7 +44,7 @@ export interface ChildId {
 /** A parent's command to a child, which is the argument of the remote method `obey`. */
 export interface ChildCommand extends ChildId {
   readonly parent: RunAddress;
-  /** The state that the parent desires. The name is fixed by the wire. */
+  /** Whether the child should run or be cancelled, and whether by force. */
   readonly wish: DesiredState;
   /**
    * Whether the parent had cancelled the child before this round. Version 0.3.0 does not send it.
@@ -110,7 +111,8 @@ export interface ExistingRun {
  * - `"adopt"`: the run is that child, and goes on or reports its end again.
  * - `"retry"`: the run is that child, and has failed or continues after the cancel of its parent.
  * - `"replace"`: the run is deleted, and the next copy of the command starts the child.
- * - `"evict"`: the run is a child that the parent has forgotten, and is cancelled first.
+ * - `"evict"`: the run is a child of this parent that has to make way, as when a retry has dropped
+ *   its `run.child` call so that it starts anew. It is cancelled first.
  * - `"wait"`: the run still cleans up or has messages, and the parent asks again.
  * - `"refuse"`: the run belongs to somebody else, and the child fails.
  */
@@ -135,11 +137,12 @@ export function decideCommand(
  * Whether a command would start a deleted child anew, and so repeat its finished steps, although
  * the parent's retry was not forced.
  *
- * A failed parent accepts no reports, so it may not know that its child has ended and expired. That
- * is assumed once `keepMs` has passed since the parent first asked for the child.
+ * A failed parent accepts no reports, so it may not know that its child has ended and expired. A
+ * child expires `keepMs` after its end, so that is assumed once `keepMs` has passed since the
+ * parent first asked for the child.
  *
- * A command to cancel counts too. It would store a blank child, which the next retry would start
- * anew.
+ * A command to cancel counts too. It would store a cancelled child without steps under the free id.
+ * The next retry would take that for the real child, and run all its steps again.
  */
 export function repeatsDeletedChild(
   { wish, earlier }: Pick<ChildCommand, "wish" | "earlier">,

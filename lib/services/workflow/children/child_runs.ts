@@ -8,9 +8,9 @@
  * while it has not confirmed its start, or is to be cancelled and has not ended. So a parent that
  * is loaded again after a crash sends exactly the commands that may still be missing.
  *
- * A retry of the parent asks for a child again, in a new `round`, and messages of an earlier round
- * are ignored. `journal/child_table.ts` explains these fields of a `Child`, and `child_commands.ts`
- * the commands and their answers.
+ * A retry, which continues a failed parent, asks for a child again in a new `round`, and messages
+ * of an earlier round are ignored. `journal/child_table.ts` explains these fields of a `Child`, and
+ * `child_commands.ts` the commands and their answers.
  *
  * @module
  */
@@ -60,8 +60,9 @@ export class ChildRuns {
   /**
    * How many times `idleMs` the run should stay in memory for the next report.
    *
-   * A report to a sleeping parent makes the parent replay its whole journal. A time that grows with
-   * the journal keeps a large parent from spending more of its time on replays than a small one.
+   * `idleMs` is the time after which an idle run leaves memory. A report to a parent that has left
+   * makes the parent replay its whole journal. A time that grows with the journal keeps a large
+   * parent from spending more of its time on replays than a small one.
    */
   get idleFactor(): number {
     const { entries, children } = this.#run.journal.history;
@@ -70,8 +71,9 @@ export class ChildRuns {
   }
 
   /**
-   * Whether a command that continues a cancelled child may still be undelivered. The child will ask
-   * for a confirmation, which the parent can give only after a replay.
+   * Whether a command that continues a cancelled child may still be undelivered. That happens when
+   * a retry asks again for a child that the failure had cancelled. The child will ask whether the
+   * command is still valid, which the parent can answer only after a replay; see `confirms`.
    */
   get isReviving(): boolean {
     return this.#hasRevived && !this.#outbox.isEmpty;
@@ -99,7 +101,8 @@ export class ChildRuns {
     const child = this.#openChild(command);
     if (child?.wish !== command.wish) return false;
     // A retry undoes the abort of a child. Only a replay reveals whether the workflow aborts it
-    // again, so a cancelled child may continue only after the replay.
+    // again, so a cancelled child may continue only once the replay has found that the code fits
+    // the journal (`hasMatched`).
     return isCancel(child.wish) || !child.wasCancelled || this.#run.hasMatched;
   }
 
@@ -145,6 +148,8 @@ export class ChildRuns {
     try {
       return await runInEnvelope(entity.envelope(command.user), call);
     } catch (error) {
+      // Without `args`, the child has already started, and the command is repeated whatever the
+      // error.
       if (command.args === undefined) throw error;
       if (isPulsingError(error, "method-not-found")) {
         return { refusal: values.encodeError(childNeedsUpgrade(workflow)) };

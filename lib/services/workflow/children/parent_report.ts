@@ -1,6 +1,7 @@
 /**
  * Reports the outcome of a child workflow run to the parent run that has started it. The report
- * goes through the child's outbox, which repeats it until it is delivered.
+ * goes through the child's outbox, which repeats it until it is delivered. `ChildRuns` receives it
+ * in the parent.
  *
  * The child stores a `ParentLink`, which identifies the parent's request and says whether the
  * parent has received the outcome. So a child that is loaded again after a crash knows whether it
@@ -38,7 +39,10 @@ export class ParentReport {
     this.link = stored.link;
   }
 
-  /** Replaces the link to the parent, as after a retry. The run's end is then reported anew. */
+  /**
+   * Replaces the link to the parent, as when a retry of the failed parent asks for this child
+   * again. The run's end is then reported anew.
+   */
   follow(link: ParentLink): void {
     this.link = link;
     this.#outbox.drop(TOPIC);
@@ -50,6 +54,7 @@ export class ParentReport {
     const { end, entries, earlierTokens } = this.#run.journal.history;
     if (end === undefined || link.isReported || link === this.#sent) return;
     const { state, value, error } = end;
+    // The tokens of the run's model calls. `earlierTokens` are those from before a `continueWith`.
     const tokens = sumOfTokens([...entries.values(), { tokens: earlierTokens }]);
     const report = { ...childIdOf(link), state, value, error, tokens };
     this.#sent = link;

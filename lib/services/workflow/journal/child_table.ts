@@ -3,8 +3,9 @@
  * parent wants each child to have, and the state that the child has reported. `History` updates the
  * table, and `ChildRuns` sends the resulting commands to the children.
  *
- * A child stays in the table when a retry or `continueWith` drops it from the parent's steps, since
- * the child still has to be cancelled.
+ * A retry continues a parent that has ended, and `continueWith` restarts the parent with new
+ * arguments and an empty journal. A child stays in the table when either drops it from the parent's
+ * steps, since the child still has to be cancelled.
  *
  * @module
  */
@@ -18,9 +19,11 @@ import type { ChildState } from "../workflow_types.ts";
 export type DesiredState = "run" | "forceRun" | "cancel" | "forceCancel";
 
 /**
- * One child, as its parent sees it. The record `leftChild` stores these fields, so they are fixed.
+ * One child, as its parent sees it. The journal record `leftChild`, which carries an open child
+ * over a `continueWith`, stores these fields, so they are fixed.
  */
 export interface Child {
+  /** The id of the `run.child` call in the parent, such as `"ship#1"`. */
   readonly step: string;
   readonly workflow: string;
   /**
@@ -36,14 +39,18 @@ export interface Child {
   round: number;
   /** The state that the parent desires. The name is sent in `ChildCommand`, and so is fixed. */
   wish: DesiredState;
-  /** Whether the parent had cancelled the child before this round. */
+  /**
+   * Whether the parent had cancelled the child before this round. A retry of the parent may then
+   * let the cancelled child go on.
+   */
   wasCancelled: boolean;
   /** The state that the child has reported in this round. */
   phase: "unconfirmed" | "started" | "ended";
   /**
    * What the parent knows of the child's work: `"real"` if the child has run until it was done or
    * failed, and `"void"` if it was refused at its start or has ended as cancelled. After a retry of
-   * the parent, the value stays until the child reports that it has started again.
+   * the parent, the value stays until the child reports that it has started again. It tells whether
+   * starting a deleted child anew would repeat finished steps.
    */
   work?: "real" | "void" | undefined;
   /** The child's encoded arguments, until it is done. */

@@ -1,7 +1,8 @@
 /**
  * Summarizes the journal of a workflow run in a few fields, such as the number of steps and the
  * awaited events. This summary is the _digest_. It lets `status({ lastSteps: 0 })` answer without
- * reading the whole journal.
+ * reading the whole journal. `LoadedRun` stores it in the run's state, and `RunReader` answers from
+ * it.
  *
  * The error of a failed run is not in the digest, since the journal's last record has it.
  *
@@ -21,10 +22,11 @@ const MAX_CHARACTERS = 2_048;
 export interface Digest {
   /**
    * The length of the journal for which the digest holds. A stored digest with another length is
-   * outdated: a run that is working, or is on a host of version 0.4.0, adds records without
-   * renewing it.
+   * outdated: a run does not store a new one while it is busy with steps, since that would slow
+   * each write, and a host of version 0.4.0 never does.
    */
   readonly length: number;
+  /** The number of steps, sleeps, waits and child runs. */
   readonly steps: number;
   readonly waitingFor?: readonly string[];
   /** The names of the events that have arrived, and that no wait has consumed. */

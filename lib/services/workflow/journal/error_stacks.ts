@@ -1,6 +1,7 @@
 /**
  * Preserves the stack traces of an error and its causes, which the codec drops when a workflow run
- * stores the error in its journal.
+ * stores the error in its journal. `values.ts` stores them beside the encoded error, so that an
+ * operator can later see where a step has failed.
  *
  * @module
  */
@@ -17,8 +18,9 @@ const MAX_HEADING = 200;
 export type ErrorStacks = readonly string[];
 
 /**
- * Returns the stacks to store for an error; `undefined` if they have no useful frames, unless the
- * reason is that the runtime has lost the frames. Never throws.
+ * Returns the stacks to store for an error; `undefined` if they have no useful frames. If the
+ * runtime has lost the frames, the bare headings are returned all the same; see
+ * {@link hasLostFrames}. Never throws.
  */
 export function stacksOf(error: Error): ErrorStacks | undefined {
   try {

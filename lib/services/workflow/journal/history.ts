@@ -7,7 +7,8 @@
  * `backoff`, `attempt` and `done` make a step that has succeeded in its second attempt.
  *
  * A retry of a failed run removes no record. It appends a `retry` record, and applying that record
- * reopens the failed entries. `retry_rules.ts` explains which retries are safe.
+ * reopens the failed entries: it clears their end and their count of attempts, so that the next
+ * replay runs them again. `retry_rules.ts` explains which retries are safe.
  *
  * @module
  */
@@ -37,7 +38,7 @@ export interface Entry {
   begunIndex: number;
   /** How many attempts count toward the step's option `attempts`. */
   attempts: number;
-  /** How many of the counted attempts have thrown and were followed by a pause. */
+  /** How many of the counted attempts have thrown and were followed by a backoff. */
   failures: number;
   /** When the first of the `failures` was recorded. */
   firstFailedAt: number | undefined;
@@ -46,8 +47,9 @@ export interface Entry {
   /** The number that identifies the step's last attempt on its node. */
   token: number | undefined;
   /**
-   * Set if the step has died with its process before: the most steps under suspicion of such a
-   * crash that ran together in its last attempt, if known. See `execution/crash_isolation.ts`.
+   * Steps that have died with their process run again in ever smaller groups, to find the one that
+   * kills it (`execution/crash_isolation.ts`). This is the size of the group in the step's last
+   * attempt, if it ran in one and the size is known.
    */
   group: number | undefined;
   /**
@@ -71,6 +73,7 @@ export interface Entry {
   names: readonly string[] | undefined;
   /** The name of the event that a `waitFor` with a list has consumed. */
   taken: string | undefined;
+  /** Whether the step's last attempt has emitted output that is still valid. */
   hasOutput: boolean;
   /** Whether a replay has gone on without the entry, since the code has changed. */
   isSkipped: boolean;
@@ -99,6 +102,9 @@ export interface Entry {
   inputIndex: number | undefined;
   model: string | undefined;
   tokens: Tokens | undefined;
+  /**
+   * How the entry has ended, and the time and index of that record; `undefined` while it is open.
+   */
   end: { readonly kind: EndKind; readonly at: number; readonly index: number } | undefined;
 }
 
@@ -108,11 +114,16 @@ interface LimitedWait {
   /** The step's place in the queue. */
   readonly place: number;
   readonly since: number;
+  /** Whether the run keeps its slot under the option `concurrency` during the wait. */
   readonly keepsSlot: boolean;
   /** Whether the limit has notified the step that it has room for it. */
   readonly isCalled: boolean;
 }
 
+/**
+ * How an entry has ended. It is `"cancelled"` by a cancel of the run, and `"aborted"` from within
+ * the run, as by its own `signal`.
+ */
 type EndKind = "done" | "failed" | "aborted" | "cancelled";
 
 /** An event that no wait has consumed yet. */
@@ -120,7 +131,10 @@ export type PendingEvent = RecordOf<"event"> & { readonly index: number };
 
 /** The state of a run that results from the records that have been applied so far. */
 export class History {
-  /** The index of the first record. It is above 0 once `continueWith` has deleted earlier ones. */
+  /**
+   * The index of the first record. It is above 0 after a `continueWith`, which restarts the
+   * workflow with new arguments and deletes the earlier records; see `rounds.ts`.
+   */
   readonly firstIndex: number;
   /** The index that the next record gets. */
   length: number;
@@ -135,6 +149,7 @@ export class History {
   readonly inbox: Map<string, PendingEvent[]> = new Map();
   inboxSize = 0;
   inboxBytes = 0;
+  /** The ids of the events that have arrived, by which a repeated `send` is ignored. */
   readonly eventIds: Set<string> = new Set();
   /** The progress of a cancel: `"asked"` when recorded, `"thrown"` once it has ended an entry. */
   cancel: "asked" | "thrown" | undefined = undefined;
@@ -188,8 +203,9 @@ export class History {
    */
   get lastDrafts(): string[] {
     const entries = [...this.entries.values()];
-    // If the workflow's own code has thrown, it did so after it began its last step that does not
-    // save a draft.
+    // Find where the run went wrong: at the cancel, or at the end of the entry whose failure has
+    // ended it (the `culprit`). If neither exists, the workflow's own code has thrown, and it did
+    // so after it began its last step that does not save a draft.
     const index = this.cancelled?.index ?? this.entries.get(this.end?.culprit ?? "")?.end?.index ??
       entries.findLast((one) => one.saves !== "draft" && hasBegun(one))?.begunIndex ?? 0;
     const drafts = entries.filter((one) => one.saves === "draft" && one.begunIndex > index);
@@ -198,7 +214,8 @@ export class History {
 
   /**
    * Whether a retry may continue this cancelled run: the cancel was not forced, the run has entries
-   * or events worth preserving, and no clean-up may have undone its work.
+   * or events worth preserving, and no step or child has begun since the cancel that may have
+   * undone its work, as a refund in a `finally` would.
    */
   get canTakeCancelBack(): boolean {
     const { cancelled, end, entries, inboxSize } = this;
@@ -293,7 +310,9 @@ export class History {
 
   #applyToEntry(entry: Entry, record: StepRecord & { at: number }): void {
     const { at } = record;
-    // A child ends whether the workflow has asked for it or not.
+    // Any other record means that the workflow has asked for the entry again, so it is no longer
+    // skipped. That does not hold for a child, which reports its end even if the workflow has left
+    // it out.
     entry.isSkipped = record.kind === "skipped" || (entry.isSkipped && entry.kind === "child");
     entry.isHeldBack = record.kind === "held";
     const { limited } = entry;
@@ -380,7 +399,8 @@ export class History {
           ? this.inbox.get(takenBy(entry))?.[0]?.index
           : this.length;
         entry.value = entry.kind === "wait" ? this.#take(takenBy(entry)) : record.value;
-        // A step is done twice if the workflow has rejected its result.
+        // The tokens add up, since a step can be done twice: a retry repeats it if the workflow has
+        // thrown because of its result, as when a model's answer fails its schema.
         if (record.tokens !== undefined) entry.tokens = sumOfTokens([entry, record]);
         entry.error = undefined;
         this.children?.update(entry.step, { args: undefined });
@@ -395,7 +415,8 @@ export class History {
         entry.error = record.error;
         entry.end = { kind: record.kind, at, index: this.length };
         this.openWaits.delete(entry);
-        // A child that fails before it has ended has timed out.
+        // If the entry is a child that the workflow no longer waits for, cancel it. That includes a
+        // `failed` record for a child that has not reported its end, which means a timeout.
         if (record.kind !== "failed" || this.children?.get(entry.step)?.phase !== "ended") {
           this.children?.update(entry.step, { wish: "cancel" });
         }
@@ -422,6 +443,8 @@ export class History {
     if (entry !== undefined) entry.isGone = isGone === true;
     if (entry !== undefined && tokens !== undefined) entry.tokens = tokens;
     const { birth, round } = this.children?.get(step) ?? {};
+    // `birth` is the index of the record that has asked for the child, and `round` that of the last
+    // retry that has asked again. A child from before a `continueWith` has no entry for its tokens.
     if (birth !== undefined && birth < this.firstIndex) {
       this.earlierTokens = sumOfTokens([{ tokens }, { tokens: this.earlierTokens }]);
     } else if (birth === round) this.retry = undefined; // new work has begun, as with an attempt
@@ -478,10 +501,12 @@ export class History {
     const failedIndex = this.entries.get(culprit ?? "")?.end?.index;
     const steps = [...this.entries.values()].filter(hasEffects);
     const lastBegunIndex = steps.at(-1)?.begunIndex ?? -1;
-    // A step that began after an abort may have compensated for it.
+    // Aborted entries are reopened only from the index `firstAbort` on. An earlier abort stays,
+    // since the workflow has gone on after it, and a later step may have compensated for it.
     const firstAbort = rewound
       ? Math.min(abortIndex, failedIndex ?? Infinity)
       : failedIndex ?? Math.max(abortIndex, steps.findLast(hasBegun)?.begunIndex ?? 0);
+    // The failed steps and children with a `key` that get fresh attempts too.
     const items = new Set(rewound ? [] : failedItems(steps));
     const firstItem = items.values().reduce((first, { end }) => {
       return Math.min(first, end?.index ?? first);
@@ -498,6 +523,7 @@ export class History {
         entry.error = undefined;
       }
       if (entry.begunIndex > firstItem) entry.isAhead = true;
+      // A step has failed concurrently with the culprit if no step or child has begun since.
       const isBeside = culprit !== undefined && end?.kind === "failed" &&
         end.index >= lastBegunIndex;
       const isRenewed = hasEffects(entry) &&

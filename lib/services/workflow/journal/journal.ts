@@ -35,12 +35,14 @@ export class Journal {
   outputLength: number;
   /**
    * The index of the first record that is new to the workflow's code. The records from there on
-   * were added since the run was loaded, and no execution has received their results.
+   * were added since the run was loaded, and no execution (call of the workflow's function) has
+   * received their results.
    */
   firstUnseen: number = Infinity;
   /**
-   * Whether the run has used a feature of journal format 3 since it was loaded. The next write then
-   * raises its entity version; see `journal_format.ts`.
+   * Whether the run has used a feature of release 0.5.0 (journal format 3) since it was loaded. The
+   * next write then raises its entity version, so that older releases refuse to load it; see
+   * `journal_format.ts`.
    */
   hasNewFormat = false;
   readonly #clock: Clock;
@@ -68,8 +70,9 @@ export class Journal {
   }
 
   /**
-   * Begins a new history for `continueWith`, with the records that `rounds.ts` carries over. The
-   * write that stores its first records has to delete the earlier ones.
+   * Begins a new history for `continueWith`, which restarts the workflow with new arguments. It has
+   * the records that `rounds.ts` carries over. The write that stores its first records has to
+   * delete the earlier ones.
    */
   beginRound(args: Uint8Array, version: number | undefined): void {
     const start = { args, version, outputLength: this.outputLength, now: this.#clock.wallTime() };
@@ -88,8 +91,8 @@ export class Journal {
   }
 
   /**
-   * Restores the results of steps, which an execution drops from the history once it has decoded
-   * them. Another replay needs them again.
+   * Restores the results of steps for another replay. To save memory, each result is dropped from
+   * the history once it has been decoded for the workflow's code.
    *
    * @param stored A history to which all written records have been applied.
    */

@@ -4,8 +4,9 @@
  * fields is fixed. `history.ts` gives the journal's records their meaning.
  *
  * Both lists only grow, and every prefix of them is a valid run. There are two exceptions. A chat's
- * run shrinks its arguments and compresses its output when it ends. And `continueWith` begins a new
- * _round_ of the run, which deletes the journal records of the round before.
+ * run shrinks its arguments and compresses its output when it ends. And `continueWith` restarts the
+ * workflow with new arguments. That begins a new _round_ of the run, and deletes the journal
+ * records of the round before.
  *
  * "In format 3" marks what release 0.5.0 has introduced. Format 2 came with 0.4.0, and format 4
  * with 0.6.0. A run that an older release would misread is stored with a higher entity version,
@@ -81,12 +82,13 @@ export type RunRecord =
     readonly error?: StoredError;
     /**
      * The step or child that has failed the run, and at which `retry` goes on. It may also be a
-     * finished step whose result the workflow has rejected.
+     * finished step whose result has made the workflow throw, such as a model's answer that fails
+     * its schema.
      */
     readonly culprit?: string | undefined;
     /**
      * The journal index of the first entry that the workflow has aborted while it threw, as in a
-     * `finally`. A retry reopens such entries.
+     * `finally`. A retry reopens such entries: it clears their end, so that they run again.
      */
     readonly abortIndex?: number;
     /** Whether a forced cancel has ended the run. The children are then cancelled by force too. */
@@ -126,8 +128,8 @@ export interface StoredRound {
 }
 
 /**
- * A record of a state that a child has reported to its parent. Only a run of entity version 2 has
- * children.
+ * A record of a state that a child has reported to its parent. Only a run of entity version 2 or
+ * higher has children.
  */
 export interface ChildRecord {
   readonly kind: "childState";
@@ -156,8 +158,9 @@ export type StepRecord =
     /** The attempt's number, which is unique on its node. Version 0.2.0 has not stored it. */
     readonly token?: number;
     /**
-     * Set if the step has died with its process before: how many steps under suspicion of such a
-     * crash run together at most. See `execution/crash_isolation.ts`.
+     * Steps that have died with their process run again in ever smaller groups, to find the one
+     * that kills it (`execution/crash_isolation.ts`). For such a step, this is the most steps that
+     * run together with this attempt, itself included.
      */
     readonly group?: number;
     /**
@@ -198,18 +201,21 @@ export type StepRecord =
    * The running attempt has emitted output. A later attempt has to mark that output as obsolete.
    */
   | { readonly kind: "emitted" }
+  /** The attempt has thrown, and the next one may begin at `dueAt`. */
   | { readonly kind: "backoff"; readonly error: StoredError; readonly dueAt: number }
   /**
    * The attempt has died with its process. With `isShared` it ran beside other steps under
    * suspicion of the crash, and does not count toward `attempts`.
    */
   | { readonly kind: "lost"; readonly isShared?: true }
+  /** The attempt was stopped from outside, as by a shutdown, and does not count. */
   | { readonly kind: "interrupted" }
   /** A replay has gone on without the entry, since the code has changed. */
   | { readonly kind: "skipped" }
   /**
    * A retry has dropped the entry, so that it runs anew. Only a run of entity version 2 or higher
-   * has this record. In format 3, a wait with `returnsEvent` puts its event back into the inbox.
+   * has this record. In format 3, a wait with `returnsEvent` puts its event back among the events
+   * that no wait has consumed.
    */
   | { readonly kind: "forgotten"; readonly returnsEvent?: true }
   /** The entry has succeeded. A wait has no `value`: it consumes the oldest event of its name. */
@@ -224,6 +230,7 @@ export type StepRecord =
    * The entry has failed. With `isVoided`, the output has an event that voids the entry's items.
    */
   | { readonly kind: "failed"; readonly error: StoredError; readonly isVoided?: true }
+  /** The entry was aborted from within the run, as by its `signal`, or the run was cancelled. */
   | {
     readonly kind: "aborted" | "cancelled";
     readonly error: StoredError;

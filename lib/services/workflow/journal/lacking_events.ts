@@ -1,7 +1,8 @@
 /**
  * Finds the names of the events that a workflow run still waits for, which `status` shows as
- * `waitingFor`. A wait does not count if its event has already arrived in the run's inbox, and only
- * has yet to be consumed.
+ * `waitingFor`. A wait does not count if its event has already arrived in the run's inbox (the
+ * stored events that no wait has consumed yet), as happens while a run is paused. `History` calls
+ * this.
  *
  * @module
  */

@@ -128,8 +128,9 @@ export function isGoneItem(entry: Entry): boolean {
  * - The item itself has finished work since the failure, which may be its clean-up.
  *
  * If `from` is a child whose error the workflow has caught, later steps without a key count as the
- * work of other items too. An ordinary retry would need `force` to drop them, and `force` would
- * also repeat the child's finished steps.
+ * work of other items too. Otherwise the user could not continue such a child: dropping those later
+ * steps needs `force`, and a forced retry also starts the child anew, which repeats its finished
+ * steps.
  */
 export function forgottenByRepair(from: Entry, history: History): Entry[] | undefined {
   const key = keyOf(from.step);
@@ -150,7 +151,8 @@ export function repeatedAfter(from: Entry, history: History): string[] {
 
 /**
  * Returns the steps and children with a `key` that have ended after the journal index `first`, each
- * with the index of its end. The one that ended last comes first.
+ * with the index of its end. The one that ended last comes first. `History` computes
+ * `Entry.follows` from them.
  */
 export function itemEndsAfter(
   first: number,
@@ -177,8 +179,9 @@ export function itemLeftByIdleRetry({ entries, retryIndex }: History): Entry | u
 }
 
 /**
- * If the entry waits for the approval of a tool call, returns the step that has asked for it.
- * `durable` of `lib/ai` puts that step's id into the name of the event.
+ * If the entry waits for the approval of a tool call, returns the step that has asked for it. Such
+ * waits come from `durable` in `lib/ai`, which runs an agent's model and tool calls as steps. It
+ * puts the id of the asking step into the name of the event.
  */
 export function askerOf({ kind, step }: Entry, { start, entries }: History): Entry | undefined {
   if (kind !== "wait" || !step.startsWith(`approval:${start?.uid}`)) return undefined;

@@ -2,7 +2,7 @@
  * Builds the journal records with which `continueWith` begins a new _round_ of a workflow run: the
  * workflow starts again with new arguments and a new journal. That journal takes over the events
  * that no wait has consumed, the ids of recent events, and the open children, which are cancelled.
- * All functions here are pure.
+ * `Journal.beginRound` adds the records, and all functions here are pure.
  *
  * One write appends these records and deletes all earlier ones, so a crash leaves either round
  * whole. The indexes of the journal and of the output go on counting.
@@ -22,10 +22,10 @@ const KEPT_EVENT_IDS = 1_024;
 /** With this many ids of the greatest length, a record still fits into every storage. */
 const IDS_PER_RECORD = 128;
 
-/** What a new round does not inherit from the round before. */
+/** The values with which a new round starts. The rest is copied from the round before. */
 export interface RoundStart {
   readonly args: Uint8Array;
-  /** The option `version` of the host, if it has one. */
+  /** The workflow's option `version` as this node has declared it, if any. The run adopts it. */
   readonly version: number | undefined;
   readonly outputLength: number;
   readonly now: number;
@@ -35,6 +35,7 @@ export interface RoundStart {
 export function firstRecordsOfRound(history: History, next: RoundStart): JournalRecord[] {
   const { args, version, outputLength, now: at } = next;
   const start = history.start as NonNullable<History["start"]>; // the run has begun
+  // Carry over how many tokens the run's model calls have used, since their steps are deleted.
   const tokens = sumOfTokens([...history.entries.values(), { tokens: history.earlierTokens }]);
   const round = { number: history.round + 1, outputLength, ...(tokens && { tokens }) };
   const events = [...history.inbox.values()].flat().sort((one, other) => one.index - other.index);
@@ -45,6 +46,7 @@ export function firstRecordsOfRound(history: History, next: RoundStart): Journal
   }
   for (const { index: _, ...event } of events) records.push(event);
   for (const child of history.children?.open() ?? []) {
+    // `wish` is the state that the parent wants the child in; see `child_table.ts`.
     records.push({ kind: "leftChild", child: { ...child, wish: "cancel" }, at });
   }
   return records;

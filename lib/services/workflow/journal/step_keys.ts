@@ -1,6 +1,8 @@
 /**
  * Builds and parses the ids under which a workflow's journal records the steps and children that
- * have the option `key`, such as `"charge#=ann"`. Other ids have a count, as in `"charge#3"`.
+ * have the option `key`, such as `"charge#=ann"`. Other ids have a count, as in `"charge#3"`. A key
+ * names the item that a step works on, so a replay finds its result even if the order of the items
+ * has changed.
  *
  * An id is stored, so its form is fixed. Its last `#` ends the name, as in the ids with a count.
  *

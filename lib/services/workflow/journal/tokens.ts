@@ -1,6 +1,7 @@
 /**
- * Counts the tokens that the model calls of a workflow run have used. The counts are stored in the
- * run's journal and travel between nodes, so their fields are fixed.
+ * Counts the tokens that the model calls of a workflow run have used, for metrics, rate limits and
+ * the run's reports. The counts are stored in the run's journal and travel between nodes, so their
+ * fields are fixed.
  *
  * @module
  */

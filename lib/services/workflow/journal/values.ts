@@ -2,8 +2,9 @@
  * Encodes and decodes the values that a workflow run stores: its arguments, results, events,
  * emitted items and errors.
  *
- * Each value is encoded by itself. So a value that cannot be stored fails where it arises, and a
- * replay gets the same decoded copy as the workflow got the first time.
+ * Each value is encoded by itself. So a value that cannot be stored fails the step that has
+ * produced it, and not a later write of the whole run. The workflow gets a decoded copy even the
+ * first time, so a replay gives it exactly the same value.
  *
  * @module
  */

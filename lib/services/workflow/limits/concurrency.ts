@@ -1,6 +1,8 @@
 /**
  * Calls the user's functions `key` and `perKey` in a workflow's option `concurrency`, and checks
- * what they return.
+ * what they return. That option limits how many runs work at once. `key` sorts the runs into
+ * groups, such as tenants, and is called when a run starts. `perKey` gives each group's limit, and
+ * is called by the concurrency limiter, which hands out the slots.
  *
  * @module
  */

@@ -36,7 +36,8 @@ import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts
 const TIMER = "checkTickets";
 /**
  * The period of the stored timer. A simulated test skips time only while no stored timer is due
- * within about 4 s, the length of a working run's lease. A shorter period would prevent that.
+ * within about 4 s, since a working run always has a timer that near (`run/lease.ts`). With a
+ * shorter period, the limiter would look like such a run, and time could not be skipped.
  */
 const CHECK_MS = RESEND_MS + 1_000;
 /** The time between audits, which repeat all grants. An audit frees the slots of vanished runs. */
@@ -47,6 +48,7 @@ export class ConcurrencyLimiter implements BackgroundWork {
   readonly #entity: EntityInstance;
   readonly #definition: WorkflowDefinition;
   readonly #store: TicketStore;
+  /** Sends each grant after its write, and repeats it until it is delivered. */
   readonly #outbox: Outbox;
   /** Removes the queue's numbers from the node's metrics and status when it is disposed of. */
   readonly #figures: Disposable;
@@ -127,6 +129,7 @@ export class ConcurrencyLimiter implements BackgroundWork {
       const granted = await table.grant(this.#definition.concurrency?.total ?? Infinity);
       const call = currentEnvelope();
       if (call?.isAbandoned) throw call.reason; // the entity would undo the call's changes
+      // Keeps releases before 0.3.0, which have no limiter, from loading this entity as a run.
       entity.raiseVersion(RUN_VERSION_SINCE_0_3);
       if (table.shares.queued === 0) this.#oldestSince = undefined;
       if (!this.#hasTimer && table.shares.held + table.shares.queued > 0) {

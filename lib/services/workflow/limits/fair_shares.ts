@@ -4,7 +4,8 @@
  * that hold equally many are served round-robin.
  *
  * So a tenant that holds no slot gets the next one before a tenant that holds five, however many
- * runs the latter has queued.
+ * runs the latter has queued. The concurrency limiter's `SlotTable` asks this class for the next
+ * key, and then picks a run of that key.
  *
  * @module
  */

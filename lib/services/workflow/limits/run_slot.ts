@@ -1,7 +1,7 @@
 /**
  * A run's side of the workflow option `concurrency`. The run may begin steps only while it has a
  * slot. It asks the workflow's concurrency limiter for one when it has work, and gives the slot
- * back when it has none, as during a sleep.
+ * back when it has none, as during a sleep. The run calls `sendChanges` when it writes its state.
  *
  * Each request is a numbered _ticket_. The run stores the phase of its latest ticket (queued, held
  * or free), and in `isTold` whether the limiter knows that phase. Until it does, the run repeats
@@ -24,8 +24,9 @@ const LONG_QUEUE = 100;
 /**
  * The activity of a run, which decides whether the run needs a slot.
  *
- * - `"working"`: the run works, pauses in an outage or has not been replayed yet, and keeps its
- *   slot or its place in the queue.
+ * - `"working"`: the run keeps its slot or its place in the queue. It works, or has not been
+ *   replayed yet, so that its needs are unknown. Or a step is in a short backoff, as with
+ *   `retryForMs`, and a queued run would only meet the same outage.
  * - `"blocked"`: the run has steps that are ready to begin, and needs a slot.
  * - `"idle"`: the run only waits or has ended, and gives its slot back.
  */
@@ -59,7 +60,10 @@ export class RunSlot {
     return this.stored.phase === "held"; // the word is stored, and so is fixed
   }
 
-  /** Whether steps may begin. The clean-up after a cancel needs no slot. */
+  /**
+   * Whether steps may begin. A cancelled run needs no slot, so that the steps in its `catch` and
+   * `finally` blocks do not queue behind other runs.
+   */
   get mayWork(): boolean {
     return this.isGranted || this.#run.journal.history.cancel !== undefined;
   }
@@ -115,6 +119,10 @@ export class RunSlot {
     return isNeedless ? { ...stored, phase: "free", isTold: false } : stored;
   }
 
+  /**
+   * Builds the latest ticket. `key` is the run's concurrency key, `since` the time of the request,
+   * and `uid` tells this run from a deleted one with the same id; see `tickets.ts`.
+   */
   #ticket(): RunTicket {
     const { key, number, since } = this.stored;
     const { uid = "", at: startedAt = 0 } = this.#run.journal.history.start ?? {};

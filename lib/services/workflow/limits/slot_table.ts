@@ -1,8 +1,8 @@
 /**
  * The bookkeeping of the concurrency limiter, the entity that enforces a workflow's `concurrency`.
  * It tracks which runs hold a slot, and picks the queued requests for a slot (the _tickets_) that
- * are granted next. `FairShares` chooses the concurrency key, and the first queued ticket of that
- * key gets the slot.
+ * are granted next. Each run has a concurrency key, such as its tenant. `FairShares` chooses the
+ * next key, and the first queued ticket of that key gets the slot.
  *
  * The queue is stored, and is never loaded as a whole. While it is short, the table also keeps the
  * tickets that it has queued in memory. It reads no storage for a concurrency key whose tickets are
@@ -52,7 +52,8 @@ export class SlotTable {
     for (const { kind, ticket } of changes) {
       const name = nameOfTicket(ticket);
       const place = places.get(name);
-      // Each change also returns the run's previous ticket, whose own return may never be sent.
+      // Each change also returns the run's previous ticket. A run sends only its latest message, so
+      // a new request may have replaced that return before it was delivered.
       this.#release(nameOfTicket({ ...ticket, number: ticket.number - 1 }));
       if (kind === "return") this.#release(name);
       if (kind === "request" && place === undefined && !this.held.has(name)) {

@@ -12,10 +12,12 @@
  * ```
  *
  * So within a concurrency key, runs that have already begun come before new ones, and then older
- * runs before younger ones.
+ * runs before younger ones. A run that has begun queues again because it gives its slot back while
+ * it sleeps or waits.
  *
- * `uid` is the random id of a run's start, and `number` counts that run's tickets from 1. `since`
- * is when the ticket was requested. `tickets.ts` has all fields.
+ * `key` is a run's concurrency key, such as its tenant. `uid` is the random id of a run's start,
+ * and `number` counts that run's tickets from 1. `since` is when the ticket was requested.
+ * `tickets.ts` has all fields.
  *
  * @module
  */

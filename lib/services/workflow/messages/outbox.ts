@@ -63,8 +63,8 @@ export class Outbox {
   }
 
   /**
-   * Whether a message is on its way or waits for its write. The entity may sleep while all messages
-   * wait to be sent again.
+   * Whether a message is on its way or waits for its write. If all messages only wait to be sent
+   * again, the entity may leave memory, since its stored timer brings it back.
    */
   get isBusy(): boolean {
     return !this.#isStopped && this.#inFlight > 0;
@@ -102,6 +102,7 @@ export class Outbox {
       this.#sendAll(messages);
     };
     outsideCalls(() =>
+      // An empty transaction resolves when all earlier changes are stored.
       this.#entity.transact(undefined, () => {}).then(onStored, () => this.stop())
     );
   }

@@ -1,7 +1,8 @@
 /**
  * A node's side of a rate limit for workflow steps. It sends the node's requests for permits, and
  * its reports of what was used, to the rate limiter (the entity in `rate_limiter.ts`), one batch at
- * a time.
+ * a time. A permit lets one attempt of a step start. Each step asks through its `StepThrottle`, and
+ * `rate_messages.ts` shows the whole exchange.
  *
  * Each batch carries all reports that the node has not sent yet. So if an attempt has used tokens,
  * or its provider has answered with status 429, the limiter knows that before it answers the node's
@@ -32,7 +33,10 @@ const MAX_BATCH_ASKS = 256;
 const MAX_PAUSE_MS = 60_000;
 const FIRST_RETRY_MS = 10;
 const LAST_RETRY_MS = 2_000;
-/** After this many failed calls in a row, reports wait for the next request. */
+/**
+ * After this many failed calls in a row, the client stops sending batches that have only reports.
+ * Those reports then go with the next request for a permit.
+ */
 const MAX_REPORT_FAILURES = 16;
 
 /**
@@ -167,8 +171,9 @@ export class RateClient {
 
   /**
    * Sends one batch. If that fails, its tokens and its pause are sent again, since counting them
-   * twice is safe. Its reports of permits are not sent again, since a repeat would free the room of
-   * another permit. Those permits stay counted at their latest possible time.
+   * twice is safe. Its reports of permits are not sent again. A report names only a `countedAt`,
+   * which many permits share, so a repeat would free the room of another permit. A lost report is
+   * safe: the limiter then counts that permit for longer than it needs to.
    */
   async #sendBatch(): Promise<void> {
     const { clock } = this.#services;

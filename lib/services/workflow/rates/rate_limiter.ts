@@ -2,7 +2,8 @@
  * The entity that enforces one rate limit for workflow steps. It grants permits to start an attempt
  * while its sliding window has room, and puts the other steps into a queue, the stored `line`. When
  * there is room again, it reserves that room for the first steps in the line and _calls_ them: it
- * notifies their runs, so that the steps ask again.
+ * notifies their runs, so that the steps ask again. Nodes reach it through their `RateClient`, and
+ * `rate_messages.ts` shows the whole exchange.
  *
  * The window and the line are stored, and each method works on the stored state. A step that is
  * cancelled is not removed from the line. When it reaches the front, its run declines the call, and
@@ -39,8 +40,8 @@ const CHECK_MS = 60_000;
 /** The most steps that have been called, and have not asked yet. */
 const MAX_RESERVATIONS = 256;
 /**
- * A reservation lasts one window, within these bounds. Its run may first have to wait for a slot of
- * `concurrency`.
+ * A reservation lasts as long as the limit's window (`perMs`), within these bounds. The step needs
+ * that time if its run first has to wait for a slot under the option `concurrency`.
  */
 const RESERVED_MS = { least: 2_000, most: 60_000 };
 
@@ -74,6 +75,7 @@ export class RateLimiter implements BackgroundWork {
   readonly #entity: EntityInstance;
   readonly #fields: RateFields;
   readonly #rule: RateRule;
+  /** Sends each call of a step after its write, and repeats it until it is delivered. */
   readonly #outbox: Outbox;
   readonly #reporting: Disposable;
   /** The metrics as of the last update. The list is empty while no step waits. */
@@ -92,6 +94,7 @@ export class RateLimiter implements BackgroundWork {
     this.#outbox = new Outbox(this.#entity, () => {});
     const { services } = this.#entity;
     const client = services.service(RateClients).of(rule.name);
+    // In a shutdown, keep serving until this node's running attempts have reported their usage.
     this.#entity.beforeHostEnds(client.untilReported);
     this.#reporting = services.addFigures(() => ({ rateLimits: this.#figures }));
   }
@@ -121,6 +124,7 @@ export class RateLimiter implements BackgroundWork {
     return this.#update(() => {});
   }
 
+  /** Is called when the entity moves to another node, or its node shuts down. */
   finish(): undefined {
     this.stop();
   }

@@ -1,5 +1,6 @@
 /**
- * The permission for one attempt of a workflow step to start under a rate limit.
+ * The permission for one attempt of a workflow step to start under a rate limit. `RateClient` makes
+ * it from the rate limiter's answer, and the `Attempt` uses and ends it.
  *
  * The permit reports back to the rate limiter whether it was used. Until then, the limiter has to
  * assume that the attempt starts at the last possible moment, so the report frees room in its

@@ -1,6 +1,7 @@
 /**
  * The sliding window of a rate limit for workflow steps. It decides how many attempts may start
- * against the limited provider, such as a model's API. All times are wall times.
+ * against the limited provider, such as a model's API. `RateLimiter` builds one from its stored
+ * state for each call. All times are wall times.
  *
  * A provider counts a request when it arrives, and the rate limiter cannot see that moment. So the
  * window counts each start at the latest time at which its request may arrive. For a new permit,
@@ -34,7 +35,7 @@ interface Usage {
   tokens: number;
 }
 
-/** The stored form of a window. The names of its fields are fixed. */
+/** The stored form of a window. Other releases read it, so the names of its fields are fixed. */
 export interface StoredWindow {
   usage: Usage[];
   /** The end of the pause that a provider has asked for. */
@@ -82,7 +83,11 @@ export class RateWindow {
     return { kind: "permit", countedAt, travelMs };
   }
 
-  /** Applies the reports of a node. */
+  /**
+   * Applies the reports of a node. `used` and `unused` list permits by the time at which each is
+   * counted: a used one moves to now, and an unused one is removed. `holdMs` is a pause that the
+   * provider has asked for.
+   */
   apply({ used, unused, tokens, holdMs }: Omit<RateBatch, "asks">): void {
     const at = this.#rounded(this.now);
     for (const countedAt of unused) this.#removeStart(countedAt);

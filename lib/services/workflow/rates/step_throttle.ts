@@ -4,6 +4,9 @@
  * journal, so that the run can leave memory. When there is room, the limiter notifies the run (it
  * _calls_ the step) and reserves that room for a short time. The step then asks again.
  *
+ * `execution/step.ts` makes a throttle for each step with the option `rateLimit`, and
+ * `RunController` passes the limiter's notices to `takeCall`.
+ *
  * @module
  */
 
@@ -69,9 +72,9 @@ export class StepThrottle {
    * call the step, so the record also has a time at which the step asks again. These pauses double,
    * so a long wait adds few records.
    *
-   * If the step was called but came too late for its reservation, the run keeps its slot under
-   * `concurrency` for the shortest such pause. If the run had to queue for a slot again, the step
-   * could miss every reservation.
+   * A run normally gives up its slot under `concurrency` while its step waits here, and has to
+   * queue for a slot when the step is called. That can take longer than the reservation lasts, each
+   * time. So once a step has come too late (`isLate`), its run keeps the slot, for up to `CALL_MS`.
    */
   #recordPlace({ place, isLate }: RatePlace): void {
     const { journal, env } = this.#run;
@@ -98,8 +101,9 @@ export class StepThrottle {
  * Handles the limiter's notice that it has room for a step of an open run. If the step still waits
  * at that place, it is woken, so that it asks again.
  *
- * @param isElsewhere Whether a replica (a process outside of this cluster, on the same storage)
- * works on the run. This node does not know the requests that the replica has sent.
+ * @param isElsewhere Whether a replica works on the run: a process that shares the storage without
+ * being in this cluster (`run/lease.ts`). The step may then have got its place there, without this
+ * node knowing it yet.
  * @returns `"coming"` if the step will ask again, `"gone"` if it no longer waits at that place, and
  * `"later"` if the limiter has to repeat the notice, since the place may not be recorded yet.
  */
@@ -112,7 +116,8 @@ export function takeCall(run: ReplayableRun, call: StepCall, isElsewhere: boolea
   const hasPlace = limited?.rateLimit === rateLimit && limited.place === place;
   if (!hasPlace) return isElsewhere ? "later" : "gone";
   if (limited.isCalled) return "coming";
-  // The step is woken first: `OpenWaits` finds its wait by `dueAt`, which the record clears.
+  // Wake the step before adding the record. The record clears the step's `dueAt`, by which
+  // `execution/open_waits.ts` finds the wait that it has to end.
   run.wakeStep(step);
   journal.add({ kind: "called", step });
   return "coming";

@@ -3,8 +3,8 @@
  * planned time, so a start that is repeated after a crash makes no second run.
  *
  * The scheduler is an entity of the runs' class under a reserved key, with one stored timer. That
- * timer and the workflow's hosts call the same method, `follow`. It applies the `schedule` as it is
- * declared on the node that owns the scheduler's key.
+ * timer and the workflow's hosts (the nodes that have declared it) call the same method, `follow`.
+ * It applies the `schedule` as it is declared on the node that owns the scheduler's key.
  *
  * A host whose workflow has no schedule never calls `follow`. If a timer is left over from an
  * earlier declaration, the entity deletes itself when that timer fires.
@@ -94,7 +94,9 @@ export class Scheduler implements BackgroundWork {
     const { state } = this.#fields;
     const { schedule: stored, lastRunAt } = state;
     if (stored === undefined) return;
-    if (lastRunAt === undefined) state.lastRunAt = previousTime(stored); // before "cron" may change
+    // Without `lastRunAt`, assume the stored schedule's previous time. Note it now, since a deploy
+    // may replace that schedule with another "cron".
+    if (lastRunAt === undefined) state.lastRunAt = previousTime(stored);
     else if (lastRunAt >= stored.nextAt) await this.#start(lastRunAt);
     if (plannedAt === undefined || plannedAt === lastRunAt) return;
     // The previous time may have a run that `lastRunAt` does not name, since a host of 0.5.0 or a
