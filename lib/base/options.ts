@@ -80,7 +80,10 @@ export function readOptions<Given extends object, Table extends Readonly<Record<
   return read as ReadOptions<Given, Table>; // each value has passed its check
 }
 
-/** Like {@link readOptions}, where callers may pass a bare value, as in `waitFor("a", 100)`. */
+/**
+ * Like {@link readOptions}, but also throws a `TypeError` if `given` is a bare value instead of an
+ * object. Use it where callers easily make that mistake, as in `waitFor("a", 100)`.
+ */
 export function readOptionBag<Given extends object, Table extends Readonly<Record<string, Check>>>(
   what: string,
   given: Given | undefined,

@@ -1,6 +1,10 @@
 /**
- * Detects from the first bytes of a connection to the port of a node which protocol it uses: that
- * between nodes, TLS or HTTP.
+ * Detects from the first bytes of a connection which protocol it uses: that between nodes, TLS or
+ * HTTP. This lets a node serve all three on one port.
+ *
+ * `incoming_sockets.ts` inspects each new socket in this way. `websocket_server.ts` also inspects
+ * the first bytes inside each WebSocket, which may carry the protocol between nodes or TLS, and
+ * closes the WebSocket if it carries anything else.
  *
  * @module
  */

@@ -77,7 +77,8 @@ const MAX_DIMENSIONS = 64;
  * Checks whether a layout fits a number of bytes.
  *
  * Without strides, the elements must fill the bytes exactly. With strides, each element must be
- * within the bytes.
+ * within the bytes. The first element is at byte 0, so a negative stride fits only a dimension of
+ * length 1, or a tensor without elements.
  *
  * @throws {TypeError} The layout is malformed.
  * @throws {RangeError} It does not fit; the message has both numbers of bytes.

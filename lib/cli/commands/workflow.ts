@@ -50,12 +50,14 @@ const DEFAULT_ROWS = 100;
 
 /** A workflow that some node hosts, and the command that has found it. */
 interface Found extends Invocation {
+  /** The command's connection to the cluster, or with `--storage` to the stored data alone. */
   readonly visitor: CommandVisitor;
   readonly name: string;
   readonly id: string;
   readonly system: ActorSystem;
 }
 
+/** What the command can do. `words` counts its arguments: 1 for a name, 2 with a run id. */
 const ACTIONS = {
   send: { run: send, words: 2, flags: ["send", "value", "event-id"] },
   cancel: { run: cancel, words: 2, flags: ["cancel", "force", "yes"] },
@@ -154,6 +156,7 @@ export const workflow: Command = {
         visitor.stored
           ? (await tallyRuns(system, name, signal)).paused
           : await countPaused(system, name, signal);
+      // With `--storage`, `withoutHosts` keeps the command's own process from counting as a host.
       const rows = await Promise.all(
         withPausedCounts(withoutHosts(workflows, visitor), snapshot).map(async (row) => (
           { ...row, paused: await pausedOf(row.name) ?? row.paused ?? 0 }
@@ -244,7 +247,10 @@ async function show(found: Found): Promise<void> {
   if (output.isJson) output.note(held);
 }
 
-/** The hold that keeps the running ones among some runs from their next step. */
+/**
+ * Returns a note if one of the runs is `"running"`, but an operator has suspended its workflow, as
+ * with `pulsing hold`. Such a run begins no step, and would otherwise seem to hang.
+ */
 async function holdOf(found: Found, runs: readonly Stateful[]): Promise<string | undefined> {
   const { system, visitor, name, timeoutMs, terminal: { signal } } = found;
   if (!runs.some(({ state }) => state === "running")) return undefined;
@@ -262,6 +268,7 @@ async function send(found: Found): Promise<void> {
   const event = args.text("send") ?? "";
   const eventId = args.text("event-id");
   const [value] = await wholeValuesOf(args.all("value"), terminal);
+  // An agent that waits for the approval of a tool call would take a malformed value as a denial.
   const problem = problemOfDecision(event, value);
   if (problem !== undefined) throw new CommandError("usage", problem);
   const { waitingFor } = await statusOf(found);

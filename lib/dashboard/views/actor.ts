@@ -27,9 +27,9 @@ export const actor: View = {
       match: name,
       sort: "name",
       follow: name,
-      runtime: true,
+      runtime: true, // the actor may be one of the runtime's own, such as a queue's bucket
       running: 50,
-      folded: true,
+      folded: true, // of the running calls of one method, only the oldest is listed
     },
   }),
   render(scene) {
@@ -141,6 +141,7 @@ function step(call: TreeCall, endMs: number): Html {
     depth > 0 && toned("dim", `${"    ".repeat(depth - 1)}↳ `),
     link(
       { view: "actor", name: actor },
+      // An actor without a name is shown by its class. `call.method` is `Class/method`.
       formOf(actor) === "id" ? call.method.split("/")[0] : actorName(actor),
     ),
     `.${methodOf(call)}`,

@@ -1,6 +1,8 @@
 /**
  * The internal API of entities on which workflows are built. Each workflow run is an entity, but
- * needs more than the public API offers.
+ * needs more than the public API offers. An entity is an actor with stored state, which is
+ * addressed by a key. Each node that serves its class has a host for that class, which starts and
+ * stops the instances of the keys that the node owns.
  *
  * An ordinary entity works only during its calls. A run also works in the background between them,
  * and changes its stored state in transactions of its own. It streams a stored list until the run
@@ -63,7 +65,8 @@ export interface EntityInstance {
   /** Whether this node shuts down, or has disposed of the class. */
   readonly isHostLeaving: boolean;
   /**
-   * Whether an operator's hold applies to the class. Its timers are then stored, but do not fire.
+   * Whether an operator has suspended the class's background work, as with `pulsing hold`. Its
+   * timers are then stored, but do not fire.
    */
   readonly isHeld: boolean;
   /** Whether this node is leaving, and no other one can take the key. */
@@ -72,7 +75,11 @@ export interface EntityInstance {
   readonly hosts: WorkflowHosts;
   /** Whether its record has a later version than its class, as after {@link raiseVersion}. */
   readonly hasRaisedVersion: boolean;
-  /** Makes the context for code of this instance. Its messages wait for earlier writes. */
+  /**
+   * Makes the context for code of this instance. A message that is sent in this context leaves only
+   * after the instance's earlier changes are stored, so that no receiver sees a state that a crash
+   * could undo.
+   */
   envelope(user: string | undefined): Envelope;
   /** Makes the context for work that may outlive this instance. Its messages wait for nothing. */
   backgroundEnvelope(
@@ -118,11 +125,14 @@ export interface EntityInstance {
    * waiting for.
    */
   breakCycles(streams: ReadonlySet<Envelope>, work: Iterable<BackgroundEnvelope>): void;
-  /** Sets what the host of the class waits for when it leaves. It serves its keys until then. */
+  /**
+   * Sets the work that this node's host of the class waits for before it ends, as in a shutdown.
+   * The host serves its keys until then.
+   */
   beforeHostEnds(finish: () => Promise<void>): void;
   /**
-   * Sets the listener that gets each key, as JSON, that the host deletes or imports. Both can
-   * happen while the key has no instance.
+   * Sets the listener that gets a key, as JSON, when this node deletes the key's stored record or
+   * replaces it by an import. Both can happen while the key has no instance.
    */
   onRecordGone(listener: (key: string) => void): void;
   /** Lets the entity sleep now, unless it has something to do. */
@@ -209,6 +219,7 @@ class CellInstance implements EntityInstance {
 
   get isLastHost(): boolean {
     const { host, key } = this.#cell;
+    // A leaving node owns keys only while no other node can; see `ownership/known_hosts.ts`.
     return host.isLeaving && host.owners.isOwn(key);
   }
 
@@ -264,6 +275,7 @@ class CellInstance implements EntityInstance {
   }
 
   postponeCall(): Promise<never> {
+    // No instance was replaced. The error is borrowed because it makes the caller try again.
     return Promise.reject(replaced(this.#cell.label));
   }
 

@@ -2,7 +2,8 @@
  * `FrameFaults`: loses or duplicates the control frames on a connection in the simulated network of
  * a `TestCluster`.
  *
- * Control frames carry the messages of the cluster protocol, such as gossip and probes.
+ * Control frames carry the messages of the cluster protocol, such as gossip and probes. Other
+ * frames, such as calls, always arrive once, as they do over TCP.
  *
  * @module
  */
@@ -17,7 +18,10 @@ export type DrawCopies = () => number;
 export interface ArrivingBytes {
   /** The parts, in order. */
   readonly pieces: readonly Uint8Array[];
-  /** Whether they contain anything but control frames. */
+  /**
+   * Whether they contain anything but control frames. Such bytes cannot be lost, so on a lossy
+   * route `pipe.ts` may delay them instead, as a retransmission would.
+   */
   readonly hasOthers: boolean;
 }
 

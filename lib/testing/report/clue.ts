@@ -15,11 +15,14 @@ export interface Clue {
   readonly text: string;
   /** The actors, topics and queues that it has affected. */
   readonly names: readonly string[];
-  /** The events that show it. */
+  /** The events that show it. An item is `undefined` for a stage that a call has never reached. */
   readonly events: readonly (TraceEvent | undefined)[];
 }
 
-/** Lists the effects of a call. Those of the calls that it has made come with these calls. */
+/**
+ * Lists the first effects of the call `of`, such as changed fields. If a nested call has caused an
+ * effect, the text names that call before the effect.
+ */
 export function effectsText(of: TracedCall, effects: readonly Effect[]): string {
   const texts = effects.slice(0, MAX_EFFECTS)
     .map(({ call, text }) => call === of ? text : `${textOf(call)}: ${text}`);

@@ -141,7 +141,9 @@ export class ActorLifecycle {
    *
    * If the start fails and the actor has a restart policy, it restarts in the background.
    *
-   * @param signal Can cancel the start, which then never ends synchronously.
+   * @param signal The spawner's signal. It is not listened to here: the spawner calls
+   * `abandonStart` when it aborts. With a signal, the actor never begins to run synchronously, so
+   * that the spawner can still do that.
    * @throws The error of the constructor or of `onStart`, as an actor error, without a restart
    * policy.
    */
@@ -334,7 +336,8 @@ export class ActorLifecycle {
     }
     const mustWait = failure === undefined || this.#hasChildren ||
       this.#hasStarted && typeof cell.hooks?.onStop === "function";
-    if (mustWait) return cell.enter("stopping"); // `#restart` then stops the actor
+    // The callback `onOver` in `#beginRestart` then finds `#ending`, and stops the actor.
+    if (mustWait) return cell.enter("stopping");
     cell.runner.interruptCalls("failed in another call", failure);
     this.#stopped ??= Promise.resolve();
     this.#end("failed", failure);
@@ -415,7 +418,9 @@ export class ActorLifecycle {
     this.#cell.enter("stopping");
     this.#restarts?.endBackoff();
     const ready = this.#start?.finish().then(() => this.restarted) ?? this.restarted;
-    const isPaced = reason === "shutdown" && this.#parent === undefined; // by the node
+    // `ends.step()` spreads many stops over several turns of the event loop. In a shutdown, the
+    // node already does that for the actors without a parent.
+    const isPaced = reason === "shutdown" && this.#parent === undefined;
     const delay = ready ?? (isPaced ? undefined : this.#cell.node.dispatcher.ends.step());
     return (delay ?? SETTLED).then(this.#finishStop.bind(this, reason, failure));
   }

@@ -9,8 +9,9 @@
  *
  * A batched method takes an array of items as its first argument. Calls whose other arguments are
  * equal are joined by concatenating their items, and each caller gets its slice of the result. For
- * example, `embed(["a"], "en")` and `embed(["b", "c"], "en")` run as
- * `embed(["a", "b", "c"], "en")`.
+ * example, `embed(["a"], "en")` and `embed(["b", "c"], "en")` run as `embed(["a", "b", "c"],
+ * "en")`. If the joined call throws, each call is repeated alone, so that one bad input fails only
+ * its own caller.
  *
  * @module
  */
@@ -75,10 +76,12 @@ export class BatchBody implements ActorBody {
     this.#options = new Map(Object.entries(options));
   }
 
+  /** False while a batch is open, so that the runner passes on the calls that are to join it. */
   get isSequential(): boolean {
     return this.#open === undefined && this.#body.isSequential;
   }
 
+  /** Keeps the messages in the mailbox while a batch runs, or the next one cannot join. */
   get isBusy(): boolean {
     if (this.#closed.length > 0 || this.#body.isBusy === true) return true;
     return this.#open !== undefined && !canNextJoin(this.#open);
@@ -148,7 +151,8 @@ export class BatchBody implements ActorBody {
       // A failure may restart the actor, which interrupts all calls that have no answer yet.
       if (failures.size > 0) await nextTurn(cell);
       for (const [part, error] of failures) part.answer.reject(error);
-      // Callers in this thread send their next calls now. Else the first would run alone.
+      // Give the callers in this thread time to send their next calls. Otherwise the first of those
+      // calls would find the mailbox empty, and run as a batch of one.
       await nextTurn(cell);
       this.#closed.shift();
     }
@@ -164,7 +168,9 @@ export class BatchBody implements ActorBody {
       const gone = group.filter(({ envelope }) => envelope.isCancelled);
       for (const part of gone) failures.set(part, part.envelope.reason);
       if (parts.length === 0) continue;
-      // When calls are repeated one by one, let the previous answer be copied before the next runs.
+      // When calls are repeated one by one, wait until the previous answer has been copied for its
+      // caller. Until then the answer shares its objects with the method, whose next call could
+      // change them.
       if (group !== batch.parts) await nextTurn(batch.cell);
       try {
         const error = share(batch.method, parts, await this.#call(batch, parts));

@@ -1,7 +1,7 @@
 /**
- * The address that a node publishes in the store of Ray or torchrun, so that other nodes can dial
- * it. This file validates such addresses, and completes that of a node which listens on all
- * interfaces.
+ * The address that a starting node publishes so that other nodes can dial it. The nodes of a job
+ * that Ray or torchrun has launched find each other through a key-value store of that launcher.
+ * This file validates such addresses, and completes that of a node which listens on all interfaces.
  *
  * @module
  */
@@ -37,6 +37,7 @@ export function readNodeAddress(value: unknown): NodeAddress | undefined {
  * Such a node does not know which of its addresses that is.
  *
  * @param host Leads to the machine of the node, from all machines of the cluster.
+ * @param newcomer The starting node, with its id, its address and the members that it knows.
  */
 export function reachableAt(host: string, newcomer: Newcomer): Newcomer {
   const { nodeId, addr: listens } = newcomer;

@@ -33,8 +33,9 @@ export interface PassphraseProofs {
   /**
    * Makes the proof of this node, which is on the given side, for one handshake.
    *
-   * @param isForFormer Whether the other node is an older one that derives its key with line
-   *   breaks.
+   * @param isForFormer Whether the other node is of an older release, which counts the line breaks
+   * at the end of a passphrase as part of it. Its TLS certificate shows that, since an authority of
+   * {@link Secret.formerSeeds} has signed it.
    */
   prove(side: Side, opening: Opening, isForFormer?: boolean): Uint8Array;
   /**
@@ -64,7 +65,8 @@ export interface Passphrases {
 export interface Secret {
   readonly proofs: PassphraseProofs;
   /**
-   * Seeds of the certificate authorities, 32 bytes each.
+   * Seeds of the certificate authorities, 32 bytes each. For TLS between nodes, each node derives
+   * the same authority from the passphrase, and trusts the certificates that it has signed.
    *
    * The first one signs this node's certificates. The others belong to accepted passphrases.
    */

@@ -1,6 +1,9 @@
 /**
  * Keeps a node's monitoring report within its size limit: chooses the queues, topics and entity
- * classes that are listed, and counts the rest.
+ * classes that are listed, and counts the rest. `node_monitor.ts` calls it for each report.
+ *
+ * The optional lists, such as those of models and paused runs, are cut to fit too, but what they
+ * leave out is not counted.
  *
  * @module
  */
@@ -18,6 +21,7 @@ const DEFAULT_NAMES = 200;
 /** An upper bound for the bytes that the figures of one name take in a message. */
 const FIGURE_BYTES = 96;
 
+/** The lists that a report has only if they are not empty. `NodeReport` explains each. */
 type OptionalFigures = Pick<
   NodeReport,
   "models" | "downServers" | "pausedRuns" | "failedRuns" | "rateLimits" | "storageTroubles"
@@ -43,7 +47,7 @@ export function listServices(
       .sort((one, other) => Number(other.name === service) - Number(one.name === service));
   const first = <T extends Named>(items: readonly T[], room = { bytes: maxBytes }) =>
     items.slice(0, names).filter(({ name }) => {
-      room.bytes -= FIGURE_BYTES + 3 * name.length;
+      room.bytes -= FIGURE_BYTES + 3 * name.length; // up to 3 bytes of UTF-8 per code unit
       return room.bytes >= 0;
     });
   const queues = matching(failingFirst(all.queues, ({ groups }) => groups));
@@ -88,7 +92,7 @@ function busiestFirst(models: readonly ModelFigures[]): ModelFigures[] {
   return models.toSorted((one, other) => load(other) - load(one));
 }
 
-/** The first items, as far as they fit into a number of bytes. */
+/** The first items, as far as they fit into a number of bytes at 3 bytes per character. */
 function fitting<T>(items: readonly T[], maxBytes: number): T[] {
   let bytes = 0;
   return items.filter((item) => {

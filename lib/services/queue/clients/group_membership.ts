@@ -86,6 +86,7 @@ export class GroupMembership {
     const { handle, group, reader, host: { clock } } = this.#reader;
     this.#follow(0, this.#resigned.signal, async ({ actor, hasJobs }, signal) => {
       const had = this.#isPlanned ? [...this.#share] : [];
+      // Shares came in the same version as jobs, so `hasJobs` announces both.
       this.#isPlanned = hasJobs === true;
       if (this.#isPlanned) {
         const shares = actor.$with({ signal }).shares({ group, reader, numBuckets, had });
@@ -94,7 +95,7 @@ export class GroupMembership {
       }
       this.#setShare(Array(numBuckets).keys());
       await sleep(clock, REJOIN_MS, signal);
-      handle.bucket(0).forget();
+      handle.bucket(0).forget(); // look the bucket up again: a newer node may own it by now
     });
     return this.#joined.promise;
   }
@@ -104,6 +105,7 @@ export class GroupMembership {
    */
   async resign(): Promise<void> {
     this.#resigned.abort();
+    // With many buckets, calls and cancellations are spread over turns of the event loop.
     const turn = this.#reader.handle.bucket(0).turn();
     if (turn !== undefined) await turn;
     this.#setShare([]);
@@ -113,7 +115,8 @@ export class GroupMembership {
   leave(bucketId: number): void {
     this.#assignments.get(bucketId)?.left.abort();
     this.#assignments.delete(bucketId);
-    if (this.#share.has(bucketId)) this.#attend(bucketId); // on other terms than before
+    // The bucket may still be in the share, as when only `#isPlanned` has changed. Then ask anew.
+    if (this.#share.has(bucketId)) this.#attend(bucketId);
     else this.#answered(bucketId);
   }
 

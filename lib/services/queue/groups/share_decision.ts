@@ -2,6 +2,9 @@
  * Divides the buckets (partitions) of a queue among the readers of a consumer group. When readers
  * come and go, it moves as few buckets as it can.
  *
+ * The node that owns bucket 0 coordinates the group, and calls these functions from
+ * `group_shares.ts`. When bucket 0 moves to another node, the readers join the group again there.
+ *
  * @module
  */
 
@@ -11,8 +14,9 @@ export type Shares = ReadonlyMap<string, readonly number[]>;
 /**
  * Adds a reader.
  *
- * @param had The share that it had before it lost the connection, or before bucket 0 moved. It gets
- * these buckets back. So when all readers have joined a new owner, each has its old share.
+ * @param had The share that the reader had before it lost the connection, or before bucket 0 moved.
+ * It gets these buckets back. So when all readers have joined at the new owner of bucket 0, each
+ * has its old share.
  */
 export function withReader(
   shares: Shares,

@@ -22,14 +22,18 @@ interface AwaitedMessage {
   /** The number of the message among those that this session has published. */
   readonly seq: number;
   readonly mode: PublishMode;
-  /** The id of the writer, if a reader may have the same one. */
+  /**
+   * The id of the writer, if a reader may have the same one. A reader with that id does not get the
+   * writer's messages, so it is not waited for.
+   */
   readonly writerId: string | undefined;
   /** The readers that have neither handled the message nor failed. */
   readonly waiting: Set<Subscriber>;
   delivered: number;
   readonly failed: string[];
   /**
-   * Whether the publisher has its answer. The results of further readers count for their eviction.
+   * Whether the publisher has its answer. The results of the remaining readers are still collected,
+   * since a reader that fails several times in a row is removed from the topic.
    */
   isAnswered: boolean;
 }
@@ -37,7 +41,10 @@ interface AwaitedMessage {
 /** A message that has just been published. */
 export interface NewAwaited extends Pick<AwaitedMessage, "state" | "seq" | "mode" | "writerId"> {
   readonly readers: readonly Subscriber[];
-  /** The ids of the readers that miss the message, because too many others wait for them. */
+  /**
+   * The ids of the readers that miss the message, because they already have as many unhandled
+   * messages as their capacity allows.
+   */
   readonly full: readonly string[];
 }
 
@@ -48,7 +55,8 @@ export class AwaitedMessages {
   #isGathering = false;
 
   /**
-   * Whether more readers are expected. Until they are here, only a success can decide a message.
+   * Whether this broker has taken the topic over, and still expects the readers of the former
+   * broker. Until they are here, only a success in the mode `"wait-any"` can decide a message.
    */
   set isGathering(isGathering: boolean) {
     this.#isGathering = isGathering;
