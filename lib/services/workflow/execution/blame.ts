@@ -1,7 +1,8 @@
 /**
  * Finds the step, sleep, wait or child run (the "entry") that has made a workflow throw, so that a
  * retry of the failed run knows where to continue. The run's last record stores it as the
- * `culprit`.
+ * `culprit`. A retry undoes the recorded end of that entry, so the entry runs again. `Execution`
+ * asks for the culprit when the workflow's function throws.
  *
  * The first of these that exists is blamed:
  *
@@ -39,20 +40,23 @@ export class Blame {
   #lastFailure: string | undefined = undefined;
   /**
    * The journal index at which a signal first aborted an entry since the workflow's last result.
-   * The workflow may have aborted such entries only because it is failing, as in a `finally`, so a
-   * retry can reopen them.
+   * The workflow may have aborted such entries only because it is failing, as in a `finally`. So a
+   * retry can undo these aborts, and the entries then go on; see `#retry` in `journal/history.ts`.
    */
   #abortIndex: number | undefined = undefined;
 
+  /** Notes that the workflow asks for an entry. It has thus gone on after the last failure. */
   onAsked(planned: Plan): void {
     const savesDraft = planned instanceof Step && planned.code.options.saves === "draft";
     if (!savesDraft) this.#lastFailure = undefined;
   }
 
+  /** Notes that a signal has aborted an entry. `index` is that of the journal's record for it. */
   onAborted(index: number): void {
     this.#abortIndex ??= index;
   }
 
+  /** Notes that the workflow gets the result or the error of an entry. */
   onSettled({ end, saves }: Entry): void {
     if (end?.kind !== "aborted" && saves !== "draft") this.#abortIndex = undefined;
   }
@@ -69,7 +73,8 @@ export class Blame {
   /** Notes an error that the workflow gets from the journal. */
   onStoredError(entry: Entry, error: unknown): void {
     if (entry.end?.kind === "aborted") this.addAbortReason(error);
-    // An abort that is only known from the journal counts as a failure, which a retry can undo.
+    // An aborted entry gets here if its signal has aborted in an earlier call of the function, but
+    // not in this one. If its error fails the run, it is blamed like a failed entry.
     if (entry.end?.kind !== "cancelled" && hasIdentity(error)) this.#origins.set(error, entry.step);
     if (entry.end?.kind === "failed" && hasEffects(entry)) this.#lastFailure = entry.step;
   }

@@ -33,7 +33,9 @@ export interface CancelTarget {
 }
 
 /**
- * Applies the journal's cancel to one execution. It does nothing in a run that is not cancelled.
+ * Applies the journal's cancel to one execution, which is one call of the workflow's function. It
+ * does nothing in a run that is not cancelled. `ExecutionLoop` calls it while it settles the
+ * promises of the entries, at most one in each iteration of that loop.
  */
 export class Cancellation {
   readonly #run: ReplayableRun;
@@ -52,7 +54,10 @@ export class Cancellation {
     return this.#controller.signal;
   }
 
-  /** Whether the workflow's function has ended, and the run waits for the clean-up. */
+  /**
+   * Whether the workflow's function has ended, and the run waits for the clean-up: its cancelled
+   * children and its steps with `cancellable: false`.
+   */
   get isHoldingEnd(): boolean {
     return this.#heldEnding !== undefined;
   }
@@ -78,7 +83,7 @@ export class Cancellation {
    *
    * @param next The entry that would be settled now.
    * @returns Whether the cancel was announced just now. The execution's loop must then settle no
-   * entry in this iteration.
+   * entry in this iteration, so that the code which the watchers have started runs first.
    */
   announce(next: PendingEntry | undefined): boolean {
     const { cancel, entries } = this.#run.journal.history;
@@ -127,7 +132,9 @@ export class Cancellation {
 
 /**
  * Whether `run.signal` aborts when an entry with this end is settled: the cancel has ended the
- * entry, or the entry has ended after the cancel and no other entry is pending.
+ * entry, or the entry has ended after the cancel and no other entry is pending. The second case is
+ * for a cancel that has found nothing to reject, such as one during a step with
+ * `cancellable: false`.
  */
 export function abortsSignal(
   end: NonNullable<Entry["end"]>,

@@ -40,7 +40,8 @@ export class Continuation {
   readonly continueWith = (...args: unknown[]): never => {
     const { readArgs, env: { values, label, entity } } = this.#run;
     refuseInsideStep();
-    // Only a chat's run has `readArgs`, which adds the chat's files to the stored arguments.
+    // A chat of `lib/ai` answers each question in a run. Only such a run has `readArgs`, which adds
+    // the chat's files to the stored arguments.
     if (readArgs !== undefined) {
       throw new TypeError(`Cannot call continueWith in ${label}: a chat's run gives one answer`);
     }
@@ -55,8 +56,8 @@ export class Continuation {
   };
 
   /**
-   * Is called when the workflow returns. Throws if the workflow has called `continueWith`, and has
-   * neither returned nor awaited the result.
+   * `Execution` calls this when the workflow returns. Throws if the workflow has called
+   * `continueWith`, and has neither returned nor awaited the result.
    */
   checkReturn(): void {
     if (!this.#isIgnored) return;
@@ -68,6 +69,7 @@ export class Continuation {
 }
 
 function refuseInsideStep(): void {
+  // While a step's function runs, the payload of the current call is that step's `Attempt`.
   const outer = currentEnvelope()?.payload;
   if (!(outer instanceof Attempt)) return;
   const error = new TypeError(

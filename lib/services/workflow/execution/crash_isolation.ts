@@ -1,6 +1,8 @@
 /**
  * Finds the workflow step or replay that kills its process, without failing the other steps of the
- * node or running them one by one.
+ * node or running them one by one. `Step` and `ReplayCrashGuard` queue here before they repeat work
+ * that has died. (A replay calls a workflow's function again, with the recorded results of its
+ * steps.)
  *
  * Each step or replay that was running when its process died is a _suspect_. After one death, steps
  * run again together and at once, since a crash is rarely their fault. After another death, the
@@ -22,7 +24,8 @@ import { inMicrotask } from "../../../base/platform/microtask.ts";
 const WATCH_MS = 30_000;
 /**
  * Rounds are planned when no new suspect has arrived for this long. Suspects arrive at different
- * times, because each run wakes when its lease ends.
+ * times, because a run of a dead process wakes only when the lease expires with which that process
+ * had claimed it; see `run/lease.ts`.
  */
 const GATHER_MS = 2_000;
 

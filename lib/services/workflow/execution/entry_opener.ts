@@ -42,16 +42,26 @@ export interface OpenerTarget {
   /** Tracks which entry has made the workflow throw. */
   readonly blame: Blame;
   readonly warnings: UsageWarnings;
-  /** Whether no iteration of the execution's loop is running or scheduled. */
+  /**
+   * Whether no iteration of the execution's loop is running or scheduled. An iteration settles at
+   * most one entry, and the workflow's code then runs until it waits again; see
+   * `execution_loop.ts`.
+   */
   isIdle(): boolean;
   isStopped(): boolean;
   /** Reports that the workflow has asked for an entry after the execution has stopped. */
   onLateCode(): void;
-  /** Stops the execution, and pauses the run. */
+  /**
+   * Stops the execution, and pauses the run. A paused run is replayed again later, when a deploy
+   * may have mended the code; see `run/pause.ts`.
+   */
   pause(mismatch: Mismatch): void;
   /** Ends the run with an error that the workflow cannot catch. */
   fail(error: unknown): void;
-  /** Like `fail`, but pauses the run instead if the code has not asked for a recorded entry. */
+  /**
+   * Like `fail`, but pauses the run instead if the code does not fit the journal, because it has
+   * left out a recorded entry.
+   */
   failUnlessMissed(error: unknown): void;
 }
 
@@ -115,8 +125,8 @@ export class EntryOpener {
    * Returns whether all nodes that host the workflow are new enough for a feature. If not, the run
    * fails, and can be retried after the upgrade.
    *
-   * If the code also does not fit its journal, the run pauses instead, since the retry would repeat
-   * a step that the code has renamed.
+   * If the code also does not fit its journal, the run pauses instead. Say that the same deploy has
+   * renamed a finished step: a retry of the failed run would run it again under its new name.
    */
   admits(feature: string): boolean {
     try {
@@ -131,14 +141,17 @@ export class EntryOpener {
   /**
    * Makes an entry pending, and queues its recorded end or whatever will end it.
    *
-   * A wait or a child is recorded only in the next iteration of the loop, as a step is. So if an
-   * open run has such a record, the workflow has not thrown right after asking for that entry.
+   * A wait or a child is recorded only in the next iteration of the loop, as a step is. So if a run
+   * has such a record and has not ended, the workflow has not thrown right after asking for that
+   * entry. `ReplayGate` relies on that to detect new code which throws there.
    */
   #open(kind: Entry["kind"], pending: PendingEntry, planned: Plan): void {
     const { entries, replay, gate } = this.#target;
     const mismatch = gate.checkAsk(pending.id, kind);
     if (mismatch !== undefined) return this.#target.pause(mismatch);
     const entry = this.#entry(pending.id);
+    // `Replay` needs to know where the workflow stands, to tell whether it asks for the entry too
+    // early.
     const point = { lastSettled: gate.lastSettled, pending: entries.byId };
     const refusal = entry ? replay.checkRecorded(entry, kind, point) : this.#checkNewEntry(kind);
     if (refusal !== undefined) return this.#target.fail(refusal);
@@ -177,7 +190,10 @@ export class EntryOpener {
     return undefined;
   }
 
-  /** Records a child if it is new, and watches its timeout. The timeout restarts after a retry. */
+  /**
+   * Records a child if it is new, and watches its timeout. A retry of the failed run clears the
+   * child's `dueAt`, so the timeout is then recorded anew.
+   */
   #openChild(step: string, { workflow, args, timeoutMs }: ChildPlan): void {
     const { journal } = this.#run;
     const recorded = this.#entry(step);

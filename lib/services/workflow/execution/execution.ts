@@ -1,8 +1,8 @@
 /**
- * Calls a workflow's function once, from the top, on behalf of one run. Such a call is an
- * _execution_. It first replays the results that the run's journal has recorded, and then goes on
- * with new steps. A run gets another execution whenever its code has to start again, as after a
- * crash or after the run has left memory.
+ * Calls a workflow's function once, from the top, on behalf of one run (`run/loaded_run.ts`). Such
+ * a call is an _execution_. It first replays the results that the run's journal has recorded, and
+ * then goes on with new steps. A run gets another execution whenever its code has to start again,
+ * as after a crash or after the run has left memory.
  *
  * Each step, sleep, wait or child run that the workflow asks for (an "entry") takes this path:
  *
@@ -89,13 +89,20 @@ export class Execution {
     outsideCalls(() => inMicrotask(() => this.#callWorkflow()));
   }
 
-  /** Whether the execution is working, as opposed to waiting for a time, an event or a slot. */
+  /**
+   * Whether the execution is working, as opposed to waiting for a time, an event or a slot. The
+   * option `concurrency` limits how many runs work at once, and a run needs one of its slots to
+   * begin steps.
+   */
   get isActive(): boolean {
     return !this.#loop.isIdle || this.awaitsOutside || this.#entries.steps.isWorking ||
       (this.isBlocked && !this.#run.lacksSlot);
   }
 
-  /** Whether steps are ready to begin, but the run does not allow that yet. */
+  /**
+   * Whether steps are ready to begin, but the run does not allow that yet, as during a replay or
+   * without a slot; see `ReplayableRun.mayBegin`.
+   */
   get isBlocked(): boolean {
     return this.#entries.steps.hasPostponed;
   }
@@ -126,19 +133,28 @@ export class Execution {
     return this.#entries.waits.dueAt;
   }
 
-  /** Schedules an iteration of the execution's loop, unless one is scheduled already. */
+  /**
+   * Schedules an iteration of the execution's loop, unless one is scheduled already. An iteration
+   * begins the work that is due, and settles at most one entry.
+   */
   wake(): void {
     this.#loop.wake();
   }
 
-  /** Abandons the workflow's function where it is. Running attempts go on. */
+  /**
+   * Abandons the workflow's function where it is. Running attempts (calls of a step's function) go
+   * on.
+   */
   stop(): void {
     this.#isStopped = true;
     this.#control.onStopped();
     this.#entries.release();
   }
 
-  /** Calls back once if the workflow asks for something, returns or throws after `stop`. */
+  /**
+   * Calls back once if the workflow asks for something, returns or throws after `stop`. That shows
+   * that a run which was unloaded as idle still had work; see `recall` in `run/idle_runs.ts`.
+   */
   watchLateCode(callback: () => void): void {
     this.#onLateCode = () => {
       this.#onLateCode = undefined;
@@ -314,15 +330,22 @@ export class Execution {
     });
   }
 
-  /** Pauses the run. The workflow is stopped, since a throw would run its `catch` and `finally`. */
+  /**
+   * Pauses the run until a later replay fits the journal; see `run/pause.ts`. The workflow is
+   * stopped where it is, since a throw would run its `catch` and `finally`.
+   */
   #pause(mismatch: Mismatch): void {
     this.stop();
-    // The pause waits until the process has survived the replay. Otherwise code that does not fit
-    // and also kills its process would be tried for ever.
+    // The pause waits until the process has survived the replay. Pausing resets the count of
+    // crashed replays, so code that does not fit and also kills its process would otherwise be
+    // tried for ever.
     this.#loop.afterSurvival(() => this.#run.pause(mismatch));
   }
 
-  /** Ends the run when its function has returned or thrown, unless a cancel has to clean up. */
+  /**
+   * Ends the run when its function has returned or thrown, unless the run is cancelled and still
+   * has to wait for its children, or for steps with `cancellable: false`.
+   */
   #onReturn(ending: Ending): void {
     this.#cancellation.onReturn(ending);
     if (this.#cancellation.isHoldingEnd) this.wake();

@@ -1,7 +1,8 @@
 /**
  * Implements `RunControl`, the internal operations on a workflow run that only `lib/ai` uses, such
  * as pausing the run or reading its output. Each execution (one call of the workflow's function)
- * has its own control. The members are documented in `run_control.ts`.
+ * has its own control. `lib/ai` runs the AI SDK's model and tool calls as steps of the workflow.
+ * The members are documented in `run_control.ts`.
  *
  * Most members pass the call on to another part of the execution. The exception is the AI SDK's
  * option `timeout`, which ends the SDK's loop of model and tool calls. The SDK's timer does not
@@ -36,6 +37,7 @@ export interface ControlTarget extends Pick<RunControl, "refuseResult" | "fail" 
   readonly replay: Replay;
   /** Asks for a step, sleep, wait or child run, as the workflow's own calls do. */
   readonly ask: Ask;
+  /** Schedules the execution's loop, which adds the new records and settles the promises. */
   wake(): void;
 }
 
@@ -59,8 +61,9 @@ export class ExecutionControl implements RunControl {
   readonly #run: ReplayableRun;
   readonly #target: ControlTarget;
   /**
-   * The value of `Journal.firstUnseen` when this execution began. Earlier records count as
-   * replayed.
+   * The value of `Journal.firstUnseen` when this execution began. Records with a lower index count
+   * as replayed: they were stored before the run was loaded, or an earlier execution has received
+   * their results.
    */
   readonly #firstUnseen: number;
   readonly #onStop: (() => void)[] = [];
@@ -100,6 +103,7 @@ export class ExecutionControl implements RunControl {
 
   isReplaying(): boolean {
     const end = this.#target.gate.lastSettled?.end;
+    // Before its first result, the workflow is replaying if the journal has any step or wait.
     return end ? end.index < this.#firstUnseen : this.#run.journal.history.entries.size > 0;
   }
 
@@ -110,10 +114,12 @@ export class ExecutionControl implements RunControl {
 
   /**
    * Lets the caller record or replay a timeout that follows the step that has just settled. The
-   * journal has such a timeout as a sleep that was aborted at once.
+   * journal has such a timeout as a sleep that was aborted at once. `ai/telemetry/timeouts.ts`
+   * calls this after each model step.
    */
   timeoutAfterResult(): TimeoutPlace {
     const { ask, blame, gate, replay, wake } = this.#target;
+    // The timeout after the step `"model#2"` is the sleep with the name `"model:2:timeout"`.
     const name = `${gate.lastSettled?.step.replace("#", ":")}:timeout`;
     const step = replay.nextId(name);
     const fire = (reason: unknown) => {
@@ -131,6 +137,8 @@ export class ExecutionControl implements RunControl {
       if (fired !== undefined) fired.lastOfLoop ??= gate.lastSettled;
     };
     const entry = this.#run.journal.history.entries.get(step);
+    // There is no timeout to replay if none has fired here, or a retry has undone it. Nor is there
+    // one if an earlier replay has gone on without it, because the code had changed (`isSkipped`).
     if (entry?.error === undefined || entry.isSkipped) return { record, onLoopEnd };
     const reason = this.#run.env.values.decodeError(entry.error);
     blame.onStoredError(entry, reason);
@@ -147,9 +155,15 @@ export class ExecutionControl implements RunControl {
    * Drops the timeouts that have failed the run from the journal, so that a retry continues the
    * SDK's loops that they have ended.
    *
-   * As with a step, a timeout has failed the run if its reason is among the error's causes, or if
-   * its loop was the workflow's last work. A retry alone would leave such a timeout in place if a
-   * tool has run steps since, because the retry would treat the timeout as handled.
+   * A timeout has failed the run if its reason is the workflow's error or one of its causes. The
+   * same holds if the workflow has received no other result between the end of the SDK's loop and
+   * the throw.
+   *
+   * A retry replays the workflow from its journal, after undoing the failure of the `culprit` and
+   * the latest aborts (`#retry` in `journal/history.ts`). It keeps an abort after which a step
+   * began, assuming that the workflow has dealt with it. But a tool that was still running may have
+   * begun a step after the timeout. The timeout would then stay recorded, and fail each retry at
+   * the same place. A `forgotten` record prevents that, by removing the timeout's sleep.
    *
    * @param culprit The id of the entry that is blamed for the error, if any.
    */

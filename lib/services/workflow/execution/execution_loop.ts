@@ -1,11 +1,13 @@
 /**
  * The loop that drives one call of a workflow's function (an execution). It settles the promises of
  * the workflow's steps, sleeps, waits and child runs (its "entries"), and begins new work.
+ * `Execution` creates it.
  *
- * Each iteration settles at most one promise, and the workflow's microtasks run out before the next
- * iteration. Of the pending entries whose end is in the journal, the loop picks the one whose end
- * was recorded first. Only if there is none does it begin anything new. So promises settle in the
- * same order in the first execution and in each replay. For example, if `b` has won
+ * The run's journal records how each entry has ended, and a replay calls the function again with
+ * those results. Each iteration settles at most one promise, and the workflow's microtasks run out
+ * before the next iteration. Of the pending entries whose end is in the journal, the loop picks the
+ * one whose end was recorded first. Only if there is none does it begin anything new. So promises
+ * settle in the same order in the first execution and in each replay. For example, if `b` has won
  * `Promise.race([a, b])`, it wins in a replay too, although the journal has both results by then.
  *
  * Before a replay begins anything new, `ReplayGate` checks that the code fits the journal, and
@@ -132,6 +134,8 @@ export class ExecutionLoop {
       void this.#run.write().then(this.#queueIteration);
       return;
     }
+    // Before the first cancelled entry is settled, `lib/ai` gets an iteration to save a partial
+    // answer.
     if (cancellation.announce(entries.firstReady)) return inMicrotask(this.#queueIteration);
     const next = entries.removeFirstReady();
     if (next === undefined) return this.#onIdle();
@@ -139,7 +143,11 @@ export class ExecutionLoop {
     this.#continueOrYield();
   };
 
-  /** Ends a cancelled run after its clean-up, delivers a cancel, begins steps or ends a wait. */
+  /**
+   * Does what is due when no entry is ready: delivers a cancel, begins steps or ends a wait. It
+   * also ends a cancelled run whose function has returned or thrown, once its children and its
+   * steps with `cancellable: false` have ended; see `cancellation.ts`.
+   */
   #doNewWork(): void {
     const { entries, replay, cancellation } = this.#parts;
     const { dueEnding } = cancellation;
@@ -162,6 +170,7 @@ export class ExecutionLoop {
     const { blame, gate, warnings, output, cancellation } = this.#parts;
     const entry = journal.history.entries.get(pending.id) as Entry; // its end has made it ready
     blame.onSettled(entry);
+    // A later execution counts this result as replayed; see `ExecutionControl.isReplaying`.
     journal.firstUnseen = Math.max(journal.firstUnseen, (entry.end?.index ?? 0) + 1);
     gate.onSettled(entry);
     warnings.onSettled(pending, entry);
@@ -185,6 +194,7 @@ export class ExecutionLoop {
     if (entry.error === undefined) {
       this.#bytesInARow += entry.value?.length ?? 0;
       const value = values.decode(entry.value);
+      // A `waitFor` with a list of names also tells the workflow which of those events has come.
       resolve(hasList ? { name: takenBy(entry), value } : value);
       entry.value = undefined; // the next execution reads the journal again
       return;
@@ -235,8 +245,8 @@ export class ExecutionLoop {
  * any timer or I/O. A new run can delay its first write until then, so that its start and its first
  * attempts share that write.
  *
- * This function does not wait for the execution itself, which may first await its arguments from
- * the very entity that is starting the run.
+ * This function does not wait for the execution itself, since that could deadlock: a chat's run
+ * first fetches its files from the chat, which may still be waiting for the start of that run.
  */
 export function afterFirstIteration(): Promise<void> {
   return new Promise((resolve) => afterTicks(() => afterTicks(resolve)));

@@ -18,8 +18,8 @@ import { isBinding } from "./replay_rules.ts";
 /** Compares the new steps of one execution with the recorded ones that it has left out. */
 export class KeyChanges {
   /**
-   * The recorded ids that the workflow had not asked for when it had received all recorded results,
-   * grouped by {@link formOf}.
+   * The recorded ids that the workflow had left out when this object was made, which is when the
+   * replay had no recorded result left to give. They are grouped by {@link formOf}.
    */
   readonly #leftOut: Map<string, string[]>;
   readonly #replay: Replay;
@@ -45,12 +45,17 @@ export class KeyChanges {
 
 /**
  * Picks the recorded steps and children that the workflow would ask for, had its code not changed.
- * That is certain for those that pass `isBinding` of `replay_rules.ts`.
+ * That is certain for those that pass `isBinding` of `replay_rules.ts`: they began after the run's
+ * last retry and before any cancel, and no replay has left them out.
  *
- * A skipped entry (one that an earlier replay has gone on without) counts until the run has gone on
- * with the other form of its id, as it does after a retry with `force`. An entry with `isAhead`,
- * which began after the failure of a keyed step that is being retried, counts unless the run uses
- * the name both with and without a key.
+ * The others are picked too, except after a cancel or right after a retry with `force`. If the
+ * journal has their name both with and without a key, there are two more exceptions.
+ *
+ * One is a step that an earlier replay has gone on without (`isSkipped`), if the other form began
+ * later. The run has then accepted the change already, as it does after a retry with `force`.
+ *
+ * The other is a step with `isAhead`. It began after the failure of a keyed step that is being
+ * retried, so the workflow may reach it once that step has run again.
  */
 function expectedOf(unasked: readonly Entry[], history: History): Entry[] {
   if (unasked.length === 0) return [];

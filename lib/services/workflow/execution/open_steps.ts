@@ -2,9 +2,10 @@
  * Moves the steps of a running workflow from attempt to attempt, until the run's journal has their
  * ends. Each execution (one call of the workflow's function) has its own set of open steps.
  *
- * A new step waits in `fresh` until the execution's loop advances it. `Step.advance` then decides
- * whether an attempt begins. If the run lets no step begin yet, as during a replay or without a
- * slot under `concurrency`, the step is postponed.
+ * An attempt is one call of a step's function. A new step waits in `fresh` until the execution's
+ * loop (`execution_loop.ts`) advances it. `Step.advance` then decides whether an attempt begins. If
+ * the run lets no step begin yet, as during a replay or without a slot under `concurrency`, the
+ * step is postponed.
  *
  * After an attempt, the step has ended, waits for its backoff in `OpenWaits`, or is fresh again. A
  * step that is queued at a rate limit waits in `OpenWaits` too.
@@ -30,7 +31,8 @@ export class OpenSteps {
   #postponed: Step[] = [];
   /**
    * The steps that have a running attempt, wait for the answer of a rate limit, or wait in
-   * `CrashIsolation` because their process has died before.
+   * `CrashIsolation` because their process has died before. (`crash_isolation.ts` runs such steps
+   * in ever smaller groups, to find the one that kills its process.)
    */
   readonly #active = new Set<Step>();
   /** The steps that pause because they are queued at a rate limit. */
@@ -48,7 +50,10 @@ export class OpenSteps {
     this.#onEnd = onEnd;
   }
 
-  /** The steps that the loop advances in its next iteration that has no promise to settle. */
+  /**
+   * The steps that are due to be advanced. The loop does that as soon as it has no recorded result
+   * left to give to the workflow.
+   */
   get fresh(): readonly Step[] {
     return this.#fresh;
   }
@@ -114,7 +119,11 @@ export class OpenSteps {
     this.#run.attempts.abort(step.id, reason);
   }
 
-  /** Returns whether a step that once died with its process has ended since the last call. */
+  /**
+   * Returns whether a step that once died with its process has ended since the last call. The loop
+   * then stores that end before the workflow goes on, so that a crash in the code after the step is
+   * not blamed on the step.
+   */
   pollEndedSuspect(): boolean {
     const hasEnded = this.#hasEndedSuspect;
     this.#hasEndedSuspect = false;
@@ -144,6 +153,7 @@ export class OpenSteps {
     } else this.#fresh.push(step);
   }
 
+  /** What the journal has recorded of a step, such as its `end`, or the `dueAt` of its pause. */
   #entry(id: string): Entry | undefined {
     return this.#run.journal.history.entries.get(id);
   }

@@ -1,7 +1,8 @@
 /**
  * Tracks what a running workflow waits for: sleeps, waits for events, timeouts, and pauses between
- * the attempts of a step. It decides which of these ends next. Each of them is known by its
- * `Entry`, the state that the run's journal has for that sleep, wait, child run or step.
+ * the attempts of a step. It decides which of these ends next, and `PendingEntries` records that
+ * end. Each of them is known by its `Entry`, the state that the run's journal has for that sleep,
+ * wait, child run or step.
  *
  * Times and events count in the order in which they occurred, however late the run looks at them.
  * If an event arrived at 10:00 and its wait would time out at 10:05, a run that wakes at 10:10 gets
@@ -27,7 +28,11 @@ export class OpenWaits {
   readonly #timed = new PriorityQueue<Entry>();
   /** The waits for each name of an event, the oldest first. No set is empty. */
   readonly #byName = new Map<string, Set<Entry>>();
-  /** The pauses of steps during which the run keeps its slot under the option `concurrency`. */
+  /**
+   * The pauses of steps during which the run keeps its slot under the option `concurrency`. That
+   * option limits how many runs work at once, and a run that only waits usually gives its slot
+   * back; see `Step.keepsSlot`.
+   */
   readonly #withSlot = new Set<Entry>();
 
   get keepsSlot(): boolean {
@@ -70,6 +75,8 @@ export class OpenWaits {
    * An event that arrived before its wait's timeout wins over that timeout.
    */
   take({ inbox }: History, now: number): DueEntry | undefined {
+    // The `inbox` has the events that were sent to the run and that no wait has consumed, by name.
+    // Find the oldest of them that has a wait.
     let event: PendingEvent | undefined;
     for (const name of (inbox.size < this.#byName.size ? inbox : this.#byName).keys()) {
       const oldest = this.#byName.has(name) ? inbox.get(name)?.[0] : undefined;

@@ -16,12 +16,15 @@ import type { ReplayableRun } from "../owning_run.ts";
 
 /** Reads a run's output for one call of the workflow's function, and each event at most once. */
 export class OwnOutput {
-  /** The steps whose ends the workflow has reached, and whose items `take` has not returned yet. */
+  /**
+   * The steps with output whose results or errors the workflow has received, and whose items `take`
+   * has not returned yet. A cancelled step is added just before the workflow gets its error.
+   */
   readonly steps: Set<string> = new Set();
   readonly #run: ReplayableRun;
   /**
-   * The items that were read from the output, except those that `take` has returned, and those that
-   * a later `"retry"` event of their step has made void.
+   * The items that were read from the output, except those that `take` has returned, and those of a
+   * failed attempt. The output has a `"retry"` event where a step's earlier items become void.
    */
   #items: (StoredOutput & { readonly kind: "item" })[] = [];
   /** The index in the run's output at which the next read begins. */
@@ -29,7 +32,8 @@ export class OwnOutput {
 
   constructor(run: ReplayableRun) {
     this.#run = run;
-    // After a `continueWith`, skip the output from before it.
+    // `continueWith` restarts the workflow's function (a new `round`), but keeps the run's output.
+    // Skip the output from before that restart.
     this.#length = run.journal.history.start?.round?.outputLength ?? 0;
   }
 

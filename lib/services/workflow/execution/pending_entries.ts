@@ -31,9 +31,9 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
   readonly id: string;
   readonly promise: StepPromise;
   /**
-   * The iteration of the execution's loop in which the workflow asked for the entry. Only
-   * iterations that have settled a promise are counted, so the entries of one `Promise.race` have
-   * the same number.
+   * How many entries had been settled when the workflow asked for this one. (The execution's loop
+   * settles at most one in each iteration.) So the entries of one `Promise.race` have the same
+   * number, by which `UsageWarnings` recognizes them.
    */
   readonly iteration: number;
   step?: Step;
@@ -48,6 +48,7 @@ export class PendingEntries {
   readonly waits: OpenWaits = new OpenWaits();
   readonly steps: OpenSteps;
   readonly #run: ReplayableRun;
+  /** Learns of each abort, so that a retry can undo those that the run's failure has caused. */
   readonly #blame: Blame;
   readonly #wake: () => void;
   readonly #byId = new Map<string, PendingEntry>();
@@ -109,8 +110,9 @@ export class PendingEntries {
   }
 
   /**
-   * Ends an open entry with an error, and aborts its attempt. A later iteration of the loop rejects
-   * the promise.
+   * Ends an open entry with an error, and aborts the step's function if that is running. A later
+   * iteration of the loop rejects the promise. `kind` is `"aborted"` for the entry's own `signal`
+   * or the end of the workflow, and `"cancelled"` for a cancel of the run.
    */
   reject(pending: PendingEntry, kind: "failed" | "aborted" | "cancelled", error: unknown): void {
     const { journal, env: { values } } = this.#run;
@@ -158,8 +160,9 @@ export class PendingEntries {
   }
 
   /**
-   * Stops listening to the entries' signals, and withdraws the steps that wait in `CrashIsolation`
-   * or for the answer of a rate limiter.
+   * Stops listening to the entries' signals, and withdraws the steps that wait for the answer of a
+   * rate limiter or in `CrashIsolation`, which delays steps that have died with their process. It
+   * is called when the execution stops.
    */
   release(): void {
     this.steps.release();

@@ -1,6 +1,8 @@
 /**
  * Matches the steps, sleeps, waits and child runs that a workflow's code asks for (its "entries")
- * with those in the run's journal.
+ * with those in the run's journal. A replay calls the workflow's function again from the top, and
+ * each matched entry gets its recorded result instead of running again. Each `Execution` has one
+ * `Replay`.
  *
  * Entries are matched by id, and not by position. The third call of `run.step("add", …)` gets the
  * id `"add#3"`, whatever else the workflow has asked for in between. An entry with the option `key`
@@ -55,7 +57,8 @@ export class Replay {
    * @throws {TypeError} The workflow has used the key under this name before.
    */
   nextId(name: string, key?: string): string {
-    // After a `continueWith`, ids include the number of the round, so that none occurs twice.
+    // Each `continueWith` restarts the function in a new round. From the second round on, ids
+    // include its number, so that none occurs twice.
     const { round } = this.#run.journal.history;
     if (key === undefined) return idInRound(`${name}#${this.#countOf(name) + 1}`, round);
     const id = idInRound(keyedId(name, key), round);
@@ -86,13 +89,13 @@ export class Replay {
    * a step, or asks for it too early after a repair.
    *
    * A repair is a retry of one failed item of a batch (a step or child with a `key`) that keeps the
-   * results of the later items. A kept entry without a key `follows` one of those items. If the
-   * workflow asks for the entry before that item, it means another call of the same name, and must
-   * not get the recorded result.
+   * results of the later items. Say that a loop charges each customer and then sends a mail without
+   * a key. `"charge#=ann"` has failed, so `"mail#1"` is Bob's, and `follows` `"charge#=bob"`. After
+   * the repair the workflow asks for Ann's mail first, which must not get Bob's result.
    *
-   * While the repaired item is pending, only other branches of the workflow go on. Their own steps
-   * may overtake the later items, so those branches are checked only right after they have finished
-   * an item.
+   * While the repaired item is pending, its own branch waits, so a request comes from a concurrent
+   * branch of the workflow. Such a branch may rightly ask for its steps before the later items. It
+   * is refused only if it has just received the result of an item.
    */
   checkRecorded(entry: Entry, kind: Entry["kind"], point: AskingPoint): Error | undefined {
     const { env: { label }, journal: { history } } = this.#run;
@@ -126,14 +129,19 @@ export class Replay {
     return this.#isOver ? undefined : this.#handleUnasked("return");
   }
 
-  /** Skips the finished steps that new code has dropped, so that the failed run can be retried. */
+  /**
+   * When the run fails, marks the finished steps that new code has dropped as skipped. A retry
+   * would otherwise take such a step for one that only the failure has reached, like a refund in a
+   * `catch`, and refuse to go on.
+   */
   onFailure(): void {
     this.#handleUnasked("failure");
   }
 
   /**
    * Records the decision about each entry that the workflow has not asked for. If any decision is
-   * `"refuse"`, it records nothing, and returns the error for the run.
+   * `"refuse"`, it records nothing, and returns the error for the run. A `skipped` entry keeps its
+   * result but is no longer expected, and a `forgotten` one runs anew if it is asked for.
    */
   #handleUnasked(moment: ReplayMoment): Error | undefined {
     const { journal, attempts, env } = this.#run;

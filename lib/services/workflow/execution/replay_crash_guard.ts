@@ -1,8 +1,10 @@
 /**
- * Finds out whether replaying the code of a workflow run kills its process.
+ * Finds out whether replaying the code of a workflow run kills its process. A replay calls the
+ * workflow's function again, with the recorded results of its steps. `LoadedRun` makes a guard for
+ * each replay.
  *
- * Code that kills its process cannot record the crash. So each replay is counted as a death in
- * advance, and no step begins until the process has outlived the replay by some timers.
+ * Code that kills its process cannot record the crash. So `LoadedRun` stores each replay as a death
+ * in advance, and no step begins until the process has outlived the replay by some timers.
  *
  * A replay that has died before runs apart from the other steps and replays that have died (see
  * `crash_isolation.ts`), so that another crash is not blamed on them.

@@ -1,16 +1,17 @@
 /**
  * Decides whether the replayed code of a workflow fits the run's journal, and prevents the replay
- * from changing the run until that is decided. If the code does not fit, the run pauses. For
- * example, a deploy has renamed a step of a workflow with a `version`, so the code no longer asks
- * for one of the recorded steps, sleeps, waits and child runs (the "entries").
+ * from changing the run until that is decided. If the code does not fit, the run pauses: it does
+ * nothing until a later replay fits (`run/pause.ts`). For example, a deploy has renamed a step of a
+ * workflow with a `version`, so the code no longer asks for one of the recorded steps, sleeps,
+ * waits and child runs (the "entries").
  *
  * The gate decides once: when the workflow throws, returns, or first needs something that is not
  * recorded. A later pause would not be safe. New code might refund an order in a `catch` before it
  * pauses, and after a rollback the old code would ship that order.
  *
- * Only two things pause the run after the gate has opened. One is a result that `durable` (in
- * `lib/ai`) refuses, since a model step may end on a node with other code. The other is a step that
- * has gained or lost its `key`, since its finished calls would be repeated.
+ * Only two things pause the run after the gate has opened. One is a model's answer that does not
+ * fit the code, since a model step may end on a node with other code; see `refuseResult`. The other
+ * is a step that has gained or lost its `key`, since its finished calls would be repeated.
  *
  * @module
  */
@@ -39,8 +40,9 @@ export class ReplayGate {
   readonly #run: ReplayableRun;
   readonly #replay: Replay;
   /**
-   * Whether the run is paused, and a forced retry lets this replay skip the recorded entries that
-   * do not fit the code.
+   * Whether the run is paused, and a forced retry (a user's `retry({ force: true })`) lets this
+   * replay skip the recorded entries that do not fit the code. A skipped entry stays in the
+   * journal, but no replay expects the workflow to ask for it.
    */
   readonly #isForced: boolean;
   /** Whether the run has failed, and this execution continues it after a forced retry. */
@@ -90,7 +92,10 @@ export class ReplayGate {
     this.#justAsked.length = 0;
   }
 
-  /** Returns a mismatch if the run was started under a higher version than this host has. */
+  /**
+   * Returns a mismatch if the run was started under a higher `version` of the workflow than this
+   * node has.
+   */
   checkVersion(): Mismatch | undefined {
     const { env: { definition, label }, journal } = this.#run;
     const versions = { run: journal.history.version, host: definition.version ?? 1 };
@@ -107,8 +112,11 @@ export class ReplayGate {
   }
 
   /**
-   * Returns a mismatch for the result that was settled last. After a forced retry, it marks that
-   * entry as skipped instead. The result of a skipped entry is never refused.
+   * Returns a mismatch for the result that was settled last. `lib/ai`, which runs a model's calls
+   * as steps, asks for this if it cannot follow a recorded answer with the present code.
+   *
+   * After a forced retry, it marks that entry as skipped instead. The result of a skipped entry is
+   * never refused.
    */
   refuseResult(reason: { why: string; advice: string }): Mismatch | undefined {
     const entry = this.#lastSettled;
@@ -140,6 +148,7 @@ export class ReplayGate {
 
   #onNew(id: string, kind: Entry["kind"]): Mismatch | undefined {
     this.#firstNew ??= id;
+    // Only steps and children do work that could be repeated. Sleeps and waits have no effects.
     if (!hasEffects({ kind })) return undefined;
     if (this.#isOpen) return this.#checkKey(id);
     this.#newSteps.push(id);
@@ -159,8 +168,9 @@ export class ReplayGate {
 
   /**
    * Handles an entry that the workflow asks for as another kind than was recorded. A forced retry
-   * forgets the entry, and otherwise a closed gate returns a mismatch. If neither happens,
-   * `Replay.checkRecorded` fails the run.
+   * forgets the entry, so that it begins anew as the new kind. Otherwise a closed gate returns a
+   * mismatch. If neither happens, as in a workflow without a `version`, `Replay.checkRecorded`
+   * fails the run.
    */
   #onOtherKind(entry: Entry, kind: Entry["kind"]): Mismatch | undefined {
     const { env: { definition, label }, journal, attempts } = this.#run;

@@ -1,6 +1,7 @@
 /**
  * The pure rules for replaying a workflow whose code does not ask for all the steps, sleeps, waits
- * and child runs (the "entries") that the run's journal has recorded.
+ * and child runs (the "entries") that the run's journal has recorded. `ReplayGate` and `Replay` act
+ * on them.
  *
  * {@link firstMissed} says whether that pauses the run. If not, {@link decideUnasked} says what
  * becomes of each such entry. Usually a change of the code has dropped the entry, and it is
@@ -28,7 +29,11 @@ export interface ReplayProgress {
  */
 export type ReplayMoment = "past-records" | "return" | "failure";
 
-/** The circumstances in which a recorded entry was not asked for. */
+/**
+ * The circumstances in which a recorded entry was not asked for. `retry` is set from a retry of the
+ * failed run until new work begins, and is `"forced"` after `retry({ force: true })`. `cancel` is
+ * set if the run is cancelled.
+ */
 export interface UnaskedFacts extends Pick<History, "retry" | "cancel"> {
   readonly moment: ReplayMoment;
   /** Whether the entry has a running attempt. */
@@ -57,7 +62,9 @@ export interface ReplayStop<Recorded> {
  *
  * That is not so for an entry from before the last retry: a retry undoes a failure, and the
  * workflow may then go another way. Nor is it so for an entry from after a cancel, when branches
- * can begin entries although the workflow's function has ended.
+ * can begin entries although the workflow's function has ended. Nor for one that an earlier replay
+ * has left out (`isSkipped`). The indexes are positions in the journal, and `begunIndex` is where
+ * the entry began.
  */
 export function isBinding(
   { isSkipped, begunIndex }: Pick<Entry, "isSkipped" | "begunIndex">,
@@ -71,7 +78,8 @@ export function isBinding(
  *
  * A workflow with a `version` pauses for any entry that it has left out. Any workflow pauses if it
  * throws at a place where the journal shows that it once went on, except that a workflow without a
- * `version` may fail there with a business error.
+ * `version` may fail there with an error of the kind `"business"`, which user code throws on
+ * purpose.
  */
 export function firstMissed<Recorded extends Pick<Entry, "begunIndex">>(
   { hasVersion, failure, unasked, justAsked, settledIndex }: ReplayStop<Recorded>,
@@ -83,7 +91,11 @@ export function firstMissed<Recorded extends Pick<Entry, "begunIndex">>(
   return [...unasked, ...justAsked].find(({ begunIndex }) => begunIndex > settledIndex);
 }
 
-/** Whether a replay is over. After a retry, recorded steps may still follow a sleep or a wait. */
+/**
+ * Whether a replay is over. Usually it is as soon as the workflow waits for something that has no
+ * recorded result. But a retry may have reopened a sleep or a wait that recorded steps follow. So
+ * after a retry, only a new step or child ends the replay.
+ */
 export function isPastRecords(
   { retry }: Pick<History, "retry">,
   progress: ReplayProgress,
@@ -95,7 +107,8 @@ export function isPastRecords(
  * Decides about a recorded entry that the replay has not asked for.
  *
  * - `"keep"`: the entry stays as it is.
- * - `"skip"`: the entry no longer counts as open, and prevents no retry.
+ * - `"skip"`: the entry stays in the journal, but later replays do not expect it. It no longer
+ *   counts as open, and is never refused.
  * - `"forget"`: the entry is dropped, so its step runs anew if the workflow asks for it later.
  * - `"refuse"`: the run fails, since the step may have undone earlier ones.
  */
@@ -109,6 +122,8 @@ export function decideUnasked(
   // A running attempt is left to finish, since the workflow may still come to its step.
   if (entry.end === undefined) return moment === "past-records" && !hasAttempt ? "skip" : "keep";
   if (!hasEffects(entry)) return "keep";
+  // From here on, the entry is a step or child that has ended. Without a retry, it is taken for one
+  // that new code has dropped. Skipping it at a failure keeps the next retry from refusing it.
   if (moment === "failure") return retry === undefined ? "skip" : "keep";
   if (retry === undefined || cancel !== undefined) return "keep";
   if (retry !== "forced") return "refuse";

@@ -1,7 +1,8 @@
 /**
  * Builds `run`, the first argument of a workflow's function, through which the workflow asks for
- * steps, sleeps, events and child runs. Each method checks its options and passes the request to
- * `EntryOpener`.
+ * steps, sleeps, events and child runs. `Execution` builds one for each call of the function. Each
+ * method checks its options and passes the request to `EntryOpener`, which looks it up in the run's
+ * journal.
  *
  * Within this file, the parameter `run` is the internal run that owns the workflow's code, and not
  * that argument.
@@ -63,6 +64,7 @@ export function runContext(
   const { user, plannedAt } = run.journal.history.start ?? {};
   const now = () => run.env.services.clock.wallTime();
   return {
+    // The internal operations that only `lib/ai` uses; see `run_control.ts`.
     [CONTROL]: control,
     id: run.env.entity.key,
     version: run.journal.history.version,
@@ -74,6 +76,7 @@ export function runContext(
       ask("step", name, (id) => {
         const options = checkStepOptions(name, body, given);
         options.watcher?.onAsked(id);
+        // `inScopes` lets the step's function see the async-local values of this call.
         return new Step(run, id, { body, options, inScopes: captureScopes() });
       }, given?.key),
     sleep: (name, options) => ask("sleep", name, () => checkSleepOptions(name, options, now())),
@@ -107,6 +110,7 @@ function planChild(
   step: string,
   options: CheckedChildOptions,
 ): ChildPlan {
+  // `keyText` is called only because it throws for an invalid id.
   keyText(childKey(entity.key, step));
   return { ...options, args: values.encode(options.args, `the arguments of child "${step}"`) };
 }

@@ -1,6 +1,7 @@
 /**
  * Records the end of a workflow run in its journal: its result, its error, or that it was
  * cancelled. It also logs a failure, and counts the run for the metrics and for `pulsing status`.
+ * `LoadedRun.end` calls it.
  *
  * A run that was cancelled ends as cancelled, whatever its workflow has returned or thrown since.
  *
@@ -36,11 +37,14 @@ export type Outcome =
 /** Why a run ends. */
 export interface Ending {
   readonly outcome: Outcome;
-  /** The step whose failure `retry` would undo. */
+  /**
+   * The id of the step, sleep, wait or child that has made the workflow throw; see `blame.ts`.
+   * `retry` undoes its recorded end, so that it runs again.
+   */
   readonly culprit?: string | undefined;
   /**
    * A workflow that is throwing may abort its open steps and waits, as in a `finally`. This is the
-   * journal index of the first such abort, from which `retry` reopens them.
+   * journal index of the first such abort, from which `retry` undoes the aborts.
    */
   readonly abortIndex?: number | undefined;
   /** Whether `cancel({ force: true })` ends the run. */
@@ -53,6 +57,7 @@ export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): v
   const { inbox, inboxSize, start } = journal.history;
   const record = lastRecord(env, journal, ending);
   journal.add(record);
+  // The `inbox` has the events that were sent to the run, and that no wait has consumed.
   if (inboxSize > 0) entity.warn(WARNINGS.untaken, { events: inboxSize, names: [...inbox.keys()] });
   const durationMs = services.clock.wallTime() - (start?.at ?? 0);
   services.observer()?.countRun({ kind: "run", workflow, state: record.state, durationMs });
@@ -88,7 +93,9 @@ function lastRecord(
  * shows. Both concern an item of a batch, that is, a step or child with the option `key`:
  *
  * - The item is a failed child that cannot go on, because its run was deleted.
- * - The last retry has run nothing, so the item is still failed. This is logged too.
+ * - The last retry has run nothing, so the item is still failed. That can happen if the workflow
+ *   has caught the item's error and begun steps that may have undone its work; see `failedItems` in
+ *   `journal/retry_rules.ts`. This is logged too.
  *
  * `result` still rejects with the workflow's own error.
  */
@@ -109,8 +116,8 @@ function countFailure(env: RunEnvironment, error: unknown): void {
 }
 
 /**
- * Whether an error is logged and counted. A business error or a cancelled child is left to the
- * caller of `result`, but a scheduled run has no such caller.
+ * Whether an error is logged and counted. A business error (one that user code throws on purpose)
+ * or a cancelled child is left to the caller of `result`, but a scheduled run has no such caller.
  */
 function needsAttention(error: unknown, { start, cancel }: History): boolean {
   // Only a run that the schedule has started has `plannedAt`.

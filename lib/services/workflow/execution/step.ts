@@ -3,7 +3,8 @@
  * the backoff after a failure, its rate limit (`StepThrottle`), and `CrashIsolation`, if the last
  * attempt died with its process.
  *
- * A `Step` lives for one call of the workflow's function. Each replay makes a new one.
+ * A `Step` lives for one call of the workflow's function. Each replay makes a new one. `OpenSteps`
+ * calls `advance` whenever the step may be able to go on.
  *
  * The step's `Entry` is what the journal has recorded of it, such as its attempts and its `deaths`
  * (the attempts that died with their process). `journal/history.ts` explains its fields.
@@ -67,6 +68,7 @@ export class Step {
     const entry = journal.history.entries.get(this.id);
     const lastState = entry?.history.at(-1)?.state;
     if (entry !== undefined && !this.#hasAttemptsLeft(entry)) {
+      // A `"lost"` attempt has died with its process, so it has left no error.
       const thrown = lastState === "lost" ? undefined : entry.error;
       const error = thrown ?? values.encodeError(died(this.id));
       journal.add({ kind: "failed", step: this.id, error });
@@ -91,7 +93,9 @@ export class Step {
 
   /**
    * Whether the run keeps its slot under the option `concurrency` during the pause that follows the
-   * step's last attempt.
+   * step's last attempt. That option limits how many runs work at once, and a run that only waits
+   * usually gives its slot back. After a failure, the slot is kept only for a short backoff, and
+   * only if the step's options say so, as `retryForMs` does.
    */
   keepsSlot({ dueAt = Infinity, history, limited }: Entry): boolean {
     // `limited` is set while the step is queued at its rate limit.
@@ -138,6 +142,7 @@ export class Step {
         attempt.whenClosed(() => leave());
       },
       onJoined: () => {
+        // Only the running attempt that began alone is of interest. Its `token` identifies it.
         if (entry.group !== 1 || entry.token !== attempt?.id.token || !attempts.has(step)) return;
         journal.add({ kind: "joined", step });
         this.#run.writeSoon();

@@ -17,20 +17,28 @@ import { WARNINGS } from "../warnings.ts";
 import type { PendingEntry } from "./pending_entries.ts";
 import type { Step } from "./step.ts";
 
-/** Watches one call of a workflow's function. It only logs, and changes nothing in the run. */
+/**
+ * Watches one call of a workflow's function. The `Execution` of that call tells it when the
+ * workflow asks for an entry, gets a result, or returns. It only logs, and changes nothing in the
+ * run.
+ */
 export class UsageWarnings {
   readonly #run: ReplayableRun;
   readonly #pending: ReadonlyMap<string, PendingEntry>;
   /**
-   * The likely winners of races, by the iteration of the execution's loop in which they were
-   * opened.
+   * The names of the likely winners of races, by `PendingEntry.iteration`.
    *
-   * Entries that were opened in the same iteration may be the rivals of a `Promise.race`. For each
-   * iteration, this has the name of the last of them to settle while another entry was still
+   * A `Promise.race` cannot be observed, so it is guessed. The workflow gets its results one at a
+   * time, each in an iteration of the loop in `execution_loop.ts`. The entries that it asks for
+   * between two results have the same `iteration`, and may be rivals, as `a` and `b` are in
+   * `Promise.race([a, b])`. The winner is the last of them to settle while another entry was still
    * pending.
    */
   readonly #winners = new Map<number, string>();
-  /** The names of the entries that the cancel has ended, until the workflow reuses such a name. */
+  /**
+   * The names of the entries that the run's cancel has ended. The first request for one of these
+   * names clears them all, so that a cancel causes at most one warning.
+   */
   readonly #cancelledNames = new Set<string>();
 
   /** @param pending The entries that the execution has not settled yet. */
@@ -61,9 +69,14 @@ export class UsageWarnings {
    * Warns of an earlier wait for the same event that seems to have lost a race: an entry of another
    * name was opened in the same iteration, and has settled. In other cases, waits of one name are
    * meant to share the events.
+   *
+   * For example, `Promise.race([run.waitFor("reply"), run.sleep("limit", …)])` times out, and the
+   * workflow calls `run.waitFor("reply")` again. The first wait would get the next reply.
    */
   checkWait(step: string, earlier: Entry | undefined): void {
     const rival = earlier && this.#pending.get(earlier.step);
+    // `isUsed` says that the workflow has awaited the promise, or has passed it to `Promise.race`
+    // or the like. An aborted wait takes no event.
     if (!rival?.promise.isUsed || rival.signal?.aborted) return;
     const name = nameOf(rival.id);
     if ((this.#winners.get(rival.iteration) ?? name) === name) return;

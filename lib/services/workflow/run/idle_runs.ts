@@ -1,7 +1,8 @@
 /**
  * Bounds the memory of the workflow runs that a node has loaded and that only wait: for a time, an
- * event, a child, a slot under `concurrency`, or a deploy of code that fits their journal. Such a
- * run is in memory only to avoid a replay, so it can be unloaded when the node's
+ * event, a child, a slot under `concurrency`, or a deploy of code that fits their journal.
+ * `LoadedRun` adds itself here when it has nothing to do. Such a run is in memory only to avoid a
+ * replay (calling its function again from the top), so it can be unloaded when the node's
  * `limits.idleRunBytes` is exceeded. Its stored timer or the next call loads it again.
  *
  * @module
@@ -36,6 +37,10 @@ const LONG_QUEUE_MS = 1_000;
 /** A loaded run that has nothing to do. */
 export interface IdleRun {
   readonly journal: { readonly history: Pick<History, "firstIndex" | "length" | "valueBytes"> };
+  /**
+   * Whether the run waits behind many others for a slot. The option `concurrency` limits how many
+   * runs work at once, and a run needs one of its slots to begin steps.
+   */
   readonly isInLongQueue: boolean;
   /** Unloads the run, unless it has got work by then. */
   evict(): void;
@@ -81,9 +86,10 @@ export class IdleRuns {
   }
 
   /**
-   * Wakes an evicted run whose workflow function has gone on by itself. That run only seemed idle:
-   * besides an open wait, it awaited a timer or I/O outside of any step, so nothing that is stored
-   * would bring it back.
+   * Wakes an evicted run whose workflow function has gone on by itself. That run only seemed idle.
+   * For example, it awaited `Promise.race([run.waitFor("reply"), fetch(url)])`, and the `fetch`,
+   * which is outside of any step, has ended. Nothing that is stored would bring the run back for
+   * that.
    *
    * The run then stays loaded as if there were no `idleRunBytes`.
    */

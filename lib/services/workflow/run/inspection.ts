@@ -4,7 +4,8 @@
  * want to show.
  *
  * Both requests are sent as arguments of the run's method `status`, so that a node with version
- * 0.3.0 still answers, with the fields that it supports.
+ * 0.3.0 still answers, with the fields that it supports. `RunReader` serves them with these
+ * functions.
  *
  * @module
  */
@@ -36,7 +37,10 @@ export type Sizes = Readonly<Record<"input" | "value", number>>;
 export interface Repetition {
   readonly count: number;
   readonly text: string;
-  /** Whether the retry is from a failed step with a `key`, and keeps the steps that followed it. */
+  /**
+   * Whether the retry is a repair: it runs one failed step or child with a `key` again, and keeps
+   * the work on the other keys. See `forgottenByRepair` in `journal/retry_rules.ts`.
+   */
   readonly isRepair?: true;
 }
 
@@ -54,11 +58,14 @@ export interface OutlinedStep extends StepStatus {
 /** A run with all of its steps, and without values. */
 export interface Outline extends RunStatus {
   readonly steps: readonly OutlinedStep[];
-  /** For a failed run: the finished steps that a forced retry would run again. */
+  /**
+   * For a failed run: the finished steps that `retry({ force: true })` would run again. They began
+   * after the failure, and so may be clean-ups, such as a refund in a `catch`.
+   */
   readonly forcedRetry?: Repetition | undefined;
   /**
-   * The model tokens that the run had used before its last `continueWith`. `steps` has only the
-   * steps since then.
+   * The model tokens that the run had used before its last `continueWith`, which restarts the
+   * workflow with a new journal. `steps` has only the steps since then.
    */
   readonly earlierTokens?: Tokens | undefined;
   readonly sizes?: Sizes | undefined;
@@ -112,6 +119,7 @@ export function outlineOf(status: RunStatus, history: History, sizes: readonly n
     const { model, tokens, inputIndex, valueIndex } = entry;
     return { ...step, model, tokens, sizes: sizesAt(inputIndex, valueIndex) };
   });
+  // The run's arguments are in the journal's first record, and its result is in the last one.
   const own = sizesAt(firstIndex, history.end && history.length - 1);
   const forcedRetry = status.state === "failed"
     ? repetitionOf(repeatedOf(cleanUpsOf(history)))
@@ -150,6 +158,7 @@ function repetitionFrom(entry: Entry, history: History): Repetition {
   // This is defined if the retry would run only this failed step with a `key` again (a repair).
   const ofItem = forgottenByRepair(entry, history);
   if (ofItem === undefined) return repetitionOf(repeatedAfter(entry, history));
+  // A repair repeats no finished work, unless it has to start a child anew that was deleted.
   return { ...repetitionOf(isGoneItem(entry) ? repeatedOf(ofItem) : []), isRepair: true };
 }
 

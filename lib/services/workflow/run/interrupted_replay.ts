@@ -1,15 +1,20 @@
 /**
- * Keeps a replay of a workflow run from counting as a crash if it was only interrupted.
+ * Keeps a replay of a workflow run from counting as a crash if it was only interrupted. A replay
+ * calls the workflow's function again, with the recorded results of its steps. `LoadedRun` calls
+ * this file when it stops during one.
  *
- * A replay that kills its process cannot record that. So each replay is counted as a crash in the
- * run's stored lease before it begins, and a later write clears the count. That write can fail,
- * most often because a replica has written the run first. If the lease then ran out, its next
- * holder would count a crash that never happened, and enough of those fail the run. So the
- * surviving node clears the count with a separate call, `clearReplays`.
+ * A replay that kills its process cannot record that. So before it begins, each replay is counted
+ * as a crash in the run's lease, the stored and expiring claim that a node works on the run
+ * (`lease.ts`). A later write clears the count.
  *
- * That call neither replays the run nor renews the lease, for two reasons. A replica whose events
- * interrupt every replay must be able to get the lease. And a run whose writes keep failing must
- * not be replayed in a loop.
+ * That write can fail, most often because a replica (a process outside of this cluster, on the same
+ * storage) has written the run first. If the lease then ran out, its next holder would count a
+ * crash that never happened, and enough of those fail the run. So the surviving node clears the
+ * count with a separate call, `clearReplays`.
+ *
+ * That call neither replays the run nor renews the lease, for two reasons. If a replica keeps
+ * adding events to the run, its writes interrupt every replay here, so it must be able to get the
+ * lease and go on itself. And a run whose writes keep failing must not be replayed in a loop.
  *
  * @module
  */
@@ -23,7 +28,8 @@ import type { RunEnvironment } from "../run_environment.ts";
 const PAUSE_MS = 250;
 
 /**
- * Tells a run whose instance has ended during a replay that this node has survived it.
+ * Tells a run that this node has survived its replay. The instance of the run's entity that was
+ * replaying has ended, so the call goes to the next instance.
  *
  * @param until The wall time at which the lease ends. The tries stop then.
  */

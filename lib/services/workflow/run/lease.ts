@@ -1,6 +1,7 @@
 /**
  * Takes and renews the lease of a workflow run: a heartbeat in the run's stored state, which says
- * that a node is working on the run.
+ * that a node is working on the run. `LoadedRun` holds it while it replays the workflow or runs
+ * steps, and drops it when the run only waits.
  *
  * A lease has two uses. The run's stored timer is due when the lease ends, so the run continues if
  * its node dies. And a replica (a process that uses the same storage, but is not in the holder's
@@ -35,8 +36,10 @@ export interface StoredLease {
   /** The wall time at which the lease ends. */
   readonly until: number;
   /**
-   * How many replays of the run have begun in a row without being recorded as over. If the lease
-   * expires, that many count as having killed their process.
+   * How many replays of the run have begun in a row without being recorded as over. A replay calls
+   * the workflow's function again, and cannot record that it has killed its process. So it is
+   * counted here in advance. If the lease expires, that many count as having killed their process;
+   * see `execution/replay_crash_guard.ts`.
    */
   readonly replays: number;
 }
@@ -90,7 +93,10 @@ export class Lease {
     if (this.#timer !== undefined && this.stored) this.stored = { ...this.stored, replays };
   }
 
-  /** Stops renewing. The lease stays stored, for attempts that go on without this instance. */
+  /**
+   * Stops renewing. The lease stays stored, since the functions of steps may still be running.
+   * Until it ends, the run's next instance does not count them as lost.
+   */
   abandon(): void {
     if (this.#timer === undefined) return;
     this.setReplays(0);
@@ -130,8 +136,9 @@ export class Lease {
 /**
  * Whether a process outside of this cluster holds a lease, and whether its renewal is late.
  *
- * Each write by this process makes the holder load the run again. A series of such writes could
- * keep a late holder from renewing, and the holder's running steps would count as lost.
+ * After each write by this process, the holder's copy of the run is outdated, so its next write
+ * fails and it has to load the run again. A series of such writes could keep a late holder from
+ * renewing, and the holder's running steps would count as lost.
  */
 export function replicaLease(
   services: ServiceHost,

@@ -1,15 +1,17 @@
 /**
  * Limits how many runs of a workflow a node loads and replays at once. It is a semaphore:
- * `RunLoader` waits for a permit before it loads a run, and returns it when the replay is over.
+ * `RunLoader` waits for a permit before it loads a run, and returns it when the replay is over. (A
+ * replay calls the workflow's function again, with the recorded results of its steps.)
  *
  * Limiting the calls would not be enough, because a call that resumes a run ends before the replay
  * does. Without permits, timers and callers would load runs faster than the storage and the
- * concurrency limiter can process them, and the loaded runs would pile up in memory.
+ * concurrency limiter (which grants the slots of the option `concurrency`) can process them, and
+ * the loaded runs would pile up in memory.
  *
  * Running work must not wait behind a backlog of loads, so not every load needs a permit. A run
- * with a stored lease needs none, since it was working. Neither does a load for the grant of a slot
- * or for the report of a running step (`RunLoader.changeNow`), nor one that only reads the run or
- * prepares a delete (`RunLoader.load`).
+ * with a stored lease needs none, since only a run that was working has one (`lease.ts`). Neither
+ * does a load for the grant of a slot or for the report of a running step (`RunLoader.changeNow`),
+ * nor one that only reads the run or prepares a delete (`RunLoader.load`).
  *
  * @module
  */
@@ -22,8 +24,8 @@ import type { Clock, Timer } from "../../../base/platform/clock.ts";
  * How many permits one workflow has for each reason. Further calls wait in their order. At most one
  * waits for each run, because a run's entity handles one such call at a time.
  *
- * A child stays in memory until its parent has received its report, so parents must load faster
- * than children.
+ * A child run that has ended stays in memory until its parent has received the report of that end.
+ * So parents must load faster than children, and `"child-end"` has more permits.
  */
 export const PERMITS = { "usual": 128, "child-end": 512 } as const;
 /**

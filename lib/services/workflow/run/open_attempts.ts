@@ -1,7 +1,8 @@
 /**
  * Tracks the running attempts (calls of a step's function) of one workflow run, on whichever node
  * they are. Only the attempts that are tracked here can add output and outcomes to the run's
- * journal, so an attempt that was given up cannot overwrite the result of a later one.
+ * journal, so an attempt that was given up cannot overwrite the result of a later one. Each
+ * `LoadedRun` has one such table.
  *
  * An attempt can outlive the instance of the run's entity that began it, as when the run moves to
  * another node. It then sends its output and outcome to the new instance in a `Report`. Every
@@ -9,8 +10,9 @@
  * over.
  *
  * An attempt counts as lost only after its node has been silent for some time. A member of the
- * cluster is expected to report, and gets at least 30 seconds for that. Any other process proves
- * that it is alive by renewing the run's lease, so its attempts are lost when that lease ends.
+ * cluster is expected to report, and gets at least 30 seconds for that. A process outside of the
+ * cluster that shares the storage proves that it is alive by renewing the run's lease, its stored
+ * claim on the run (`lease.ts`). So its attempts are lost when that lease ends.
  *
  * @module
  */
@@ -109,8 +111,9 @@ export class OpenAttempts {
   /**
    * Adds an attempt on this node. Its function is called once the attempt is stored.
    *
-   * @param group If the step runs under crash isolation: how many steps run together, if known.
-   * @param permit The permit of its rate limit, which the attempt ends.
+   * @param group If the step has died with its process before: how many such steps run together
+   * this time, if known; see `execution/crash_isolation.ts`.
+   * @param permit The rate limit's permission for this attempt, which the attempt ends.
    */
   begin(step: string, code: StepCode, group: number | undefined, permit?: RatePermit): Attempt {
     const { journal } = this.#run;
@@ -122,7 +125,9 @@ export class OpenAttempts {
     const marks = { ...(group !== undefined && { group }), ...(saves && { saves }) };
     journal.add({ kind: "attempt", ...id, ...marks, ...this.#calleeFields(step, callee) });
     const entry = entries.get(step) as Entry; // the record has made the entry
-    // A step that a retry has dropped gets a new `stepId`, so that it is not taken for a duplicate.
+    // Other services can use `stepId` to detect a repeated request. If a retry of the run has
+    // dropped the step's result, the step is meant to act again. So `generation`, which counts
+    // those drops, goes into the id.
     const generation = generations.get(step);
     const open = this.#add(id);
     const attempt = new Attempt(this.#run.env, {
@@ -148,7 +153,8 @@ export class OpenAttempts {
 
   /**
    * Adds the new parts of a report to the journal. The returned receipt is valid once the journal
-   * is written.
+   * is written. A report has the items that the attempt has emitted since its last receipt, whose
+   * counts are in `since`.
    */
   async take({ id, since, items, outcome }: Report): Promise<Receipt> {
     const open = this.#find(id);
@@ -164,7 +170,10 @@ export class OpenAttempts {
     return this.#receiptOf(open);
   }
 
-  /** Keeps an attempt alive until it is over, this instance ends, or the signal aborts. */
+  /**
+   * Keeps an attempt alive until it is over, this instance ends, or the signal aborts. The node of
+   * an attempt that has to send reports keeps this call open, as a sign of life.
+   */
   async watch(id: AttemptId, signal: AbortSignal): Promise<void> {
     const open = this.#find(id);
     if (open === undefined || this.#isDetached || signal.aborted) return;
@@ -196,7 +205,10 @@ export class OpenAttempts {
     for (const attempt of this.#locals) attempt.interrupt(reason);
   }
 
-  /** Records attempts as lost if their nodes have been silent too long. */
+  /**
+   * Records attempts as lost if their nodes have been silent too long. `LoadedRun` calls this
+   * before a replay, and at each renewal of the lease.
+   */
   expire(): void {
     const { journal } = this.#run;
     const { services } = this.#run.env;

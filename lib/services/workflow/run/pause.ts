@@ -1,7 +1,8 @@
 /**
  * Keeps track of a paused workflow run. A run pauses when its code does not fit its journal (the
- * stored record of its steps), usually after a deploy. The replay is then tried again at growing
- * intervals.
+ * stored record of its steps), usually after a deploy. `LoadedRun` then replays the workflow at
+ * growing intervals, to see whether another deploy or a rollback has mended the code.
+ * `execution/replay_gate.ts` decides what fits.
  *
  * A pause is stored in the entity's `state` (a `RunSummary`) and not in the journal, so it leaves
  * no trace in later replays. It lasts through all tries, until a replay fits the journal or the run
@@ -25,7 +26,10 @@ export class Pause {
   /** The pause that the next write stores; `undefined` if the run is not paused. */
   stored: StoredPause | undefined;
   readonly #env: RunEnvironment;
-  /** Whether the run has continued from a pause, and has not failed since. */
+  /**
+   * Whether the run has continued from a pause, and has not failed since. A user's `retry` then
+   * succeeds without effect, since the run's own try may have come just before it.
+   */
   #hasContinued: true | undefined;
 
   constructor(env: RunEnvironment, summary: RunSummary) {
@@ -39,8 +43,8 @@ export class Pause {
     const { services } = this.#env;
     const now = services.clock.wallTime();
     const at = this.stored?.at ?? now;
-    // A forced retry that has not ended the pause still applies to the next try. It is dropped if
-    // the run has paused because this host's `version` is too low.
+    // A forced retry (see `force`) that has not ended the pause still applies to the next try. It
+    // is dropped if the run has paused because the workflow's `version` on this node is too low.
     const isForced = this.stored?.isForced === true && mismatch.kind !== "version";
     this.stored = { at, error: mismatch.message, ...(isForced && { isForced }) };
     const nextTryAt = now + delayAfter(isForced ? 0 : now - at);
@@ -49,8 +53,8 @@ export class Pause {
   }
 
   /**
-   * Applies a forced retry: the next replay may skip the recorded steps and waits that do not fit
-   * the code.
+   * Applies a user's `retry({ force: true })`: the next replay may skip the recorded steps and
+   * waits that do not fit the code.
    */
   force(): void {
     this.stored &&= { ...this.stored, isForced: true };
@@ -72,6 +76,7 @@ export class Pause {
   }
 }
 
+/** Waits as long as the pause has lasted, so the intervals double, within their bounds. */
 function delayAfter(pausedMs: number): number {
   return Math.min(Math.max(pausedMs, MIN_DELAY_MS), MAX_DELAY_MS);
 }

@@ -1,6 +1,7 @@
 /**
  * Sends the messages of a loaded workflow run to the other entities that it deals with: its child
- * runs, its parent run, and the concurrency limiter, which grants it a slot to work.
+ * runs, its parent run, and the concurrency limiter, which grants it a slot to work under the
+ * option `concurrency`. `LoadedRun` calls `store` in each of its writes.
  *
  * All three share one outbox. It sends each message only after the write that has caused it, and
  * repeats the message until it is delivered. So no other entity acts on a change that a crash could
@@ -30,8 +31,9 @@ export class Relations {
   #resendAt = 0;
 
   /**
-   * `link` is a child's stored note of the parent's command that it follows, and of whether the
-   * parent has its outcome.
+   * Restores the relations from the run's stored summary. `parent` and `link` are set if the run is
+   * a child. `link` identifies the parent's request for this child, and says whether the parent has
+   * received the child's outcome; see `children/child_commands.ts`.
    */
   constructor(run: OwningRun, { parent, link, slot }: RunSummary) {
     const outbox = new Outbox(run.env.entity, () => run.writeSoon());
@@ -47,7 +49,7 @@ export class Relations {
 
   /**
    * Updates the run's stored `state` in the current transaction, and sends new messages once that
-   * transaction is written.
+   * transaction is written. `activity` says whether the run needs a slot.
    *
    * @returns When the stored timer has to wake the run, in case this instance dies before its
    * messages are delivered.

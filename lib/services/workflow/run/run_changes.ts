@@ -43,6 +43,7 @@ export const UNCHANGED: Change = { next: undefined, answer: undefined };
 
 /**
  * Adds an event to the inbox of a run, unless the run has already received an event with that id.
+ * The inbox has the events that no `waitFor` has consumed yet.
  */
 export function addEvent(
   run: LoadedRun,
@@ -68,12 +69,14 @@ export function addEvent(
     throw tooManyEvents(label, "1 GiB of");
   }
   run.journal.add({ kind: "event", name, value: bytes, id });
+  // Unlike `resume`, this also replays a run that has paused because its code did not fit its
+  // journal.
   return { next: "tryAgain", answer: undefined };
 }
 
 /**
- * Records a cancel. A forced cancel ends the run at once, and a usual cancel lets the workflow
- * clean up.
+ * Records a cancel. A forced cancel ends the run at once. A usual cancel rejects what the workflow
+ * waits for, so that a `catch` or `finally` can clean up; see `execution/cancellation.ts`.
  */
 export function cancelRun(run: LoadedRun, mode: ForceMode): Change {
   const { cancel, end } = run.journal.history;
@@ -86,8 +89,9 @@ export function cancelRun(run: LoadedRun, mode: ForceMode): Change {
 }
 
 /**
- * Replaces a child's link to its parent, so that the child reports its end under the parent's
- * latest command, as after a retry of the parent.
+ * Replaces a child's link to its parent, which says which of the parent's requests the child
+ * answers. A parent that is retried asks for its child anew, and the child has to report its end as
+ * the answer to that request; see `parent_commands.ts`.
  */
 export function followParent(run: LoadedRun, link: ParentLink): Change {
   run.relations?.parent?.follow(link);
@@ -95,8 +99,9 @@ export function followParent(run: LoadedRun, link: ParentLink): Change {
 }
 
 /**
- * Gives a run the slot that it waits for. With its first slot, the workflow runs for the first
- * time.
+ * Gives a run the slot that it waits for: a place among the runs that may work at once. The
+ * `ticket` identifies the run's request for it; see `limits/run_slot.ts`. With its first slot, the
+ * workflow runs for the first time.
  */
 export function acceptSlot(run: LoadedRun, ticket: RunTicket): Change<boolean> {
   const isFirst = run.awaitsFirstSlot && run.journal.history.end === undefined;

@@ -1,6 +1,7 @@
 /**
  * Guards bulk commands that retry, cancel or delete many workflow runs. Such a command lists the
  * runs first and changes them later, so each run checks that it still is as it was listed.
+ * `operations/queries/run_steering.ts` sends the condition, and `RunController.changeIf` checks it.
  *
  * @module
  */
@@ -22,7 +23,10 @@ export interface RunCondition {
   /** The listed end, if any. A run that was retried since has another end, or none. */
   readonly endedAt: number | undefined;
   readonly states: readonly RunState[];
-  /** Whether a waiting run has to be paused. */
+  /**
+   * Whether a run in the state `"waiting"` matches only if it is paused, because its code does not
+   * fit its journal; see `pause.ts`.
+   */
   readonly mustBePaused: boolean;
 }
 

@@ -58,15 +58,21 @@ export interface StartCall {
   readonly at: number;
 }
 
-/** Serves one run in one instance of its entity, from `onStart` until `onStop`. */
+/**
+ * Serves one run in one instance of its entity, from `onStart` until `onStop`. A run also works
+ * between calls, so the entity runtime asks it through `BackgroundWork` whether the entity may
+ * sleep or move.
+ */
 export class RunController implements BackgroundWork {
   readonly reader: RunReader;
   readonly env: RunEnvironment;
   readonly fields: RunFields;
   /**
-   * The stored lease at the time when the entity woke. The key's activator reads
-   * `isLeasedByReplica` while calls are running, and a read of the entity's state from there would
-   * count as a change outside of a transaction.
+   * The run's lease at the time when the entity woke. A lease is the stored, expiring claim of the
+   * process that is working on the run; see `lease.ts`.
+   *
+   * It is copied because the entity runtime reads `isLeasedByReplica` while calls are running. A
+   * read of the entity's state from there would count as a change outside of a transaction.
    */
   readonly #leaseAtWake: StoredLease | undefined;
   readonly #loader: RunLoader;
@@ -89,13 +95,19 @@ export class RunController implements BackgroundWork {
     return this.#loader.current?.relations?.children.idleFactor ?? 1;
   }
 
+  /**
+   * Whether a replica holds the lease, and so is working on the run. A replica is a process that
+   * shares the storage but is not in this cluster, so it can load the same run at the same time.
+   */
   get isLeasedByReplica(): boolean {
     return replicaLease(this.env.services, this.#leaseAtWake) !== "none";
   }
 
   /**
-   * Whether a replica (a process outside of this cluster, on the same storage) holds the run's
-   * lease, and has time to renew it even if a write of this node interrupts it; see `lease.ts`.
+   * Whether a replica holds the lease, and has time to renew it even if this node interrupts it. A
+   * write from here makes the replica's next write fail, so that it has to load the run again. The
+   * entity runtime does that on purpose (it fences the replica) for a call that has lost against
+   * the replica's writes.
    */
   get mayFence(): boolean {
     return this.#replicaLease === "fresh";
@@ -116,6 +128,7 @@ export class RunController implements BackgroundWork {
       ...origin,
     };
     const run = createRun(this.#loader, start, firstSlot(this.#loader, () => args));
+    // `beginWithAttempts` saves a write, by storing the start together with the first steps.
     if (mark === NEW_RUN) run.beginWithAttempts();
     else run.begin();
     return true;
@@ -156,7 +169,8 @@ export class RunController implements BackgroundWork {
   }
 
   /**
-   * Records the ends of children. A run that has ended ignores them, and asks again after a retry.
+   * Records the ends of children. A run that has ended ignores them. If it is retried, it asks
+   * those children again.
    */
   takeChildEnds(ends: readonly ChildEnd[]): Promise<void> {
     if (!isOpen(this.fields.state)) return Promise.resolve();
@@ -170,15 +184,17 @@ export class RunController implements BackgroundWork {
    * Accepts the concurrency limiter's grant of a slot. Returns whether the grant answers the run's
    * current request for a slot (its ticket). If it does not, the limiter frees the slot.
    *
-   * This call skips the entity's usual check that its state is current. Returning a refusal as a
-   * promise makes the entity check that afterwards.
+   * An entity usually checks before a call that no replica has changed its stored state. This call
+   * skips that check, so a refusal could rest on outdated state. Returning the refusal as a promise
+   * makes the entity check afterwards.
    */
   grant(ticket: RunTicket): boolean | Promise<boolean> {
     const { slot } = this.fields.state;
     if (slot?.number !== ticket.number || slot.phase === "free") return Promise.resolve(false);
-    // A repeated grant must not interrupt a replica that works on the run. The limiter repeats its
-    // grants from time to time, so a later one checks that the ticket is not that of an earlier run
-    // with this id, by its `uid`.
+    // The limiter repeats its grants from time to time. Such a grant must not interrupt a replica
+    // that works on the run, so it is accepted without loading the journal. That skips the check of
+    // `uid`, which tells this run from an earlier one with the same id. A later repeat makes up for
+    // it.
     if (slot.phase === "held" && this.#replicaLease !== "none") return true;
     return this.#loader.changeNow("continue", (run) => {
       const hasTicket = run.journal.history.start?.uid === ticket.uid;
@@ -187,15 +203,20 @@ export class RunController implements BackgroundWork {
     });
   }
 
-  /** Wakes the steps that are queued at a rate limit, because the limit has room for them. */
+  /**
+   * Wakes the steps that are queued at a rate limit, because the limit has room for them. The
+   * answer for a step is `"coming"` if it will ask the limit again, and `"gone"` if it no longer
+   * waits; see `CallAnswer`.
+   */
   callSteps(calls: readonly StepCall[]): Promise<CallAnswer[]> {
     if (!isOpen(this.fields.state)) return Promise.resolve(calls.map(() => "gone"));
     return this.#loader.change("continue", (run) => {
       const answer = calls.map((call) => takeCall(run, call, this.#replicaLease !== "none"));
       const next = answer.includes("coming") ? "resume" : undefined;
       if (!this.env.entity.isHeld) return { next, answer };
-      // During an operator's hold, a step gives up its room so that other workflows can use the
-      // rate limit. It asks again as soon as the hold is lifted.
+      // During an operator's `pulsing hold`, no step of the workflow begins. So a step gives up its
+      // room so that other workflows can use the rate limit. It asks again as soon as the hold is
+      // lifted.
       return { next, answer: answer.map((one) => one === "coming" ? "gone" : one) };
     });
   }
@@ -208,7 +229,10 @@ export class RunController implements BackgroundWork {
     return requestCancel(this.#loader, mode);
   }
 
-  /** Reopens a failed run, or tries a paused one again. */
+  /**
+   * Reopens a failed run, so that it goes on at the step that has failed (`run_retries.ts`). A run
+   * that has paused, because its code did not fit its journal, is replayed at once (`pause.ts`).
+   */
   retry(mode: ForceMode): Promise<void> {
     const { state, hasContinued } = this.fields.state;
     if (state === "failed") return reopen(this.#loader, mode, undefined);
@@ -259,7 +283,7 @@ export class RunController implements BackgroundWork {
 
   /**
    * Resets the count of crashed replays in a node's lease, because that node reports that it is
-   * alive; see `interrupted_replay.ts`.
+   * alive. Each replay is counted as a crash in advance; see `interrupted_replay.ts`.
    */
   clearReplays(nodeId: string): void {
     const { state } = this.fields;
@@ -268,8 +292,8 @@ export class RunController implements BackgroundWork {
   }
 
   /**
-   * Records the output and the outcome of a step's attempt that an earlier instance of the entity
-   * began, as before the run moved.
+   * Records the output and the outcome of an attempt (a call of a step's function) that an earlier
+   * instance of the entity began, as before the run moved.
    */
   report(report: Report): Promise<Receipt> {
     const { state } = this.fields;
@@ -303,6 +327,7 @@ export class RunController implements BackgroundWork {
    * messages to them are delivered.
    */
   beforeDelete(): Promise<void> | undefined {
+    // Any run with a parent, children or a slot has a raised entity version; see `relations.ts`.
     return this.env.entity.hasRaisedVersion ? endBeforeDelete(this.#loader) : undefined;
   }
 

@@ -31,11 +31,20 @@ export interface RunSummary {
   state: RunState;
   startedAt?: number;
   endedAt?: number | undefined;
-  /** The lease, while the run works. Version 0.2.0 neither reads nor renews it. */
+  /**
+   * The expiring claim of the node that is working on the run, while it works; see `lease.ts`.
+   * Version 0.2.0 neither reads nor renews it.
+   */
   lease?: StoredLease | undefined;
-  /** The pause of the run. Read it with {@link pauseOf}. */
+  /**
+   * Set while the run is paused, because its code does not fit its journal. Read it with
+   * {@link pauseOf}.
+   */
   paused?: StoredPause | undefined;
-  /** Whether the run has continued from a pause, and has not failed since. */
+  /**
+   * Whether the run has continued from a pause, and has not failed since. `retry` then succeeds
+   * without effect, since the run may have continued just before that call.
+   */
   hasContinued?: true | undefined;
   /**
    * A short summary of the journal for `status`, as of the last time that the run stopped working.
@@ -43,12 +52,16 @@ export interface RunSummary {
    */
   digest?: Digest | undefined;
   /**
-   * The run that has started this one as its child. The fields from here on need entity version 2.
+   * The run that has started this one as its child. The fields from here on need entity version 2,
+   * which keeps older releases from loading the run; see `journal/journal_format.ts`.
    */
   parent?: RunAddress;
   /** The parent's command that this child follows, and whether the parent has its outcome. */
   link?: ParentLink;
-  /** The run's latest request for a slot, if its workflow had `concurrency` when it started. */
+  /**
+   * The run's latest request for a slot, which is a place among the runs that may work at once. It
+   * is set if the workflow had the option `concurrency` when the run started.
+   */
   slot?: StoredRunSlot;
   /**
    * Whether the run has undelivered messages for its parent, its children or the concurrency
@@ -56,8 +69,9 @@ export interface RunSummary {
    */
   hasUnsent?: true | undefined;
   /**
-   * Set after a `continueWith`: the number of the current round, and the index of its first record
-   * in the journal. This needs entity version 3.
+   * Set after a `continueWith`, which restarts the workflow's function in a new round. It has the
+   * number of the current round, and the index of its first record in the journal. This needs
+   * entity version 3.
    */
   round?: { readonly number: number; readonly firstIndex: number };
 }
@@ -99,8 +113,10 @@ export function hasEnded({ state }: RunSummary): boolean {
 
 /**
  * Whether a run has ended, and a plain `retry` cannot reopen it. A cancelled child does not count,
- * since its parent may retry it. A done run counts although `retry({ from })` can reopen it; a
- * chat's run refuses that.
+ * since its parent may retry it.
+ *
+ * A chat's run drops most of its arguments at this point (`stored_arguments.ts`). A done run counts
+ * although `retry({ from })` can reopen it, since a chat's run refuses such a retry.
  */
 export function hasEndedForGood({ state, parent }: RunSummary): boolean {
   return state === "done" || (state === "cancelled" && parent === undefined);

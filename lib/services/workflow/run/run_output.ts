@@ -2,10 +2,11 @@
  * Appends to and reads the stored output of a loaded workflow run: the list of events that
  * `output()` streams, such as the items that its steps have emitted.
  *
- * A chat's streamed answer is stored as many small events, which take several times the size of its
- * text. So when a chat's run has ended and cannot be retried, its output is _packed_: one
- * compressed item at the index of the last event replaces all events. The list keeps its length,
- * and readers get the same events at the same indexes as before.
+ * A chat of `lib/ai` answers each question in a run. The streamed answer is stored as many small
+ * events, which take several times the size of its text. So when a chat's run has ended and cannot
+ * be retried, its output is _packed_: one compressed item at the index of the last event replaces
+ * all events. The list keeps its length, and readers get the same events at the same indexes as
+ * before.
  *
  * @module
  */
@@ -21,13 +22,16 @@ const MAX_PACKED_BYTES = 512 * 1_024;
 /** The approximate size of an event without its value. */
 const EVENT_BYTES = 64;
 
-/** Adds to the output of one run, reads it, and packs it. */
+/** Adds to the output of one `LoadedRun`, reads it, and packs it. */
 export class RunOutput {
   readonly #env: RunEnvironment;
   readonly #list: RunFields["emitted"];
   /**
    * The events by their index, so that packing costs no read; `undefined` if the output will not be
-   * packed. After a replay, the earlier events arrive here when the workflow reads its answer.
+   * packed.
+   *
+   * A run that was loaded midway lacks the earlier events at first. But a chat's workflow reads its
+   * own output to put the answer together, and `pages` then adds them here.
    */
   #known: Map<number, StoredOutput> | undefined;
   #knownBytes = 0;

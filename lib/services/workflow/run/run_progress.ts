@@ -1,8 +1,8 @@
 /**
- * Implements `follow`, the internal stream through which chats read a workflow run. It yields the
- * events of the run's output, and at the right places between them the run's _progress_, a short
- * form of its status. So a reader learns that the run waits, is paused or has ended without
- * polling.
+ * Implements `follow`, the internal stream through which the chats of `lib/ai` read the workflow
+ * run that answers a question. It yields the events of the run's output, and at the right places
+ * between them the run's _progress_, a short form of its status. So a reader learns that the run
+ * waits, is paused or has ended without polling.
  *
  * @module
  */
@@ -80,7 +80,7 @@ export async function* followRun(
 
 /**
  * Returns a fingerprint of the run's progress, by which `followRun` detects a change. It stays the
- * same while the run's state is `"running"`.
+ * same while the run's state is `"running"`, since the progress of such a run lists no steps.
  */
 function markOf({ state: summary, journal, emitted }: RunFields): string {
   const { state } = summary;
@@ -94,6 +94,8 @@ function markOf({ state: summary, journal, emitted }: RunFields): string {
  */
 async function progressOf(reader: RunReader, fields: RunFields): Promise<RunProgress> {
   const { state } = fields.state;
+  // `"queued"` means waiting for a slot under the option `concurrency`. A run that has not begun
+  // has only its start record.
   const isHeldUp = state === "waiting" || (state === "queued" && fields.journal.length > 1);
   // Without a query, `status` returns a `RunStatus`.
   if (isHeldUp) return await reader.status(NEWEST_STEPS) as RunStatus;

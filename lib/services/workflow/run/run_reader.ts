@@ -62,13 +62,18 @@ interface StoredFacts {
 /** Reads the stored fields of one run, and changes none. */
 export class RunReader {
   readonly env: RunEnvironment;
-  /** The calls of `output` and `result` that are open. */
+  /**
+   * The calls of `output` and `result` that are open. `LoadedRun` checks them for a deadlock: a
+   * step may be waiting for the very entity that awaits the run.
+   */
   readonly streams: Set<Envelope> = new Set();
   readonly #fields: RunFields;
   #stored: ReadRound | undefined = undefined;
   /**
-   * The digests (short summaries of the journal) that are kept in memory, because a working run
-   * does not store them. The first is for the stored journal, the others for writes in progress.
+   * The digests (short summaries of the journal) that are kept in memory. A run stores its digest
+   * only when it stops running steps, since doing so at each step would be costly; see
+   * `#storeDigest` in `loaded_run.ts`. The first digest is for the stored journal, the others for
+   * writes in progress.
    */
   readonly #digests: Digest[] = [];
 
@@ -77,6 +82,13 @@ export class RunReader {
     this.#fields = fields;
   }
 
+  /**
+   * Returns the run's status, with its `lastSteps` newest steps or with all of them.
+   *
+   * The other parameters are for the command line and the dashboard; see `inspection.ts`.
+   * `"values"` adds the arguments and the results, and `"outline"` adds only their sizes and the
+   * like. With a `query`, the answer has just the values that it chooses.
+   */
   async status(
     lastSteps: number | undefined,
     detail?: "values" | "outline",
@@ -137,8 +149,10 @@ export class RunReader {
     }
   }
 
+  /** Waits until the run has ended, and returns its result or its error. */
   async result(): Promise<Outcome> {
     for (;;) {
+      // From the index `Infinity` there is no output, so this only waits for the end of the run.
       await this.#follow("await", Infinity).next();
       const last = await this.#fields.journal.at(-1);
       if (last?.kind !== "end") continue; // a retry has reopened the run meanwhile

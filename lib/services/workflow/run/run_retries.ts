@@ -2,7 +2,9 @@
  * Implements `retry` of a workflow run that has ended, with or without the option `from`. It checks
  * that the retry is safe by the rules in `journal/retry_rules.ts`, and appends the records that
  * reopen the run: a `forgotten` record for each step that has to run anew, and then a `retry`
- * record.
+ * record. The workflow is then called again, and the steps that were kept return their recorded
+ * results. The `retry` record gives the failed step fresh attempts; see `#retry` in
+ * `journal/history.ts`.
  *
  * A retry needs `force` if it could do harm. For example, `ship` has failed and a `catch` has run
  * `refund`: going on at `ship` would send goods that are no longer paid for. A retry `from` an
@@ -45,7 +47,9 @@ export const RETRY_FROM = 'the option "from" of retry';
 /**
  * Reopens a failed run or a cancelled child. Unless the retry is forced, it throws if a step began
  * after the failure, and so may have undone earlier work. A step that only saves a result or a
- * draft (a partial result) undoes nothing.
+ * draft (a partial result) undoes nothing. Such steps come from `lib/ai`, and have the field
+ * `saves`. The `lastDrafts`, which were saved because of this failure, are dropped so that they can
+ * save the next draft.
  */
 export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const { label, entity } = run.env;
@@ -66,6 +70,8 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   // Version 0.2.0 would treat forgotten steps as done.
   if (mode === "forced" || forgotten.size > 0) entity.raiseVersion(RUN_VERSION_SINCE_0_3);
   for (const step of forgotten) journal.add({ kind: "forgotten", step });
+  // A failing workflow may abort its other steps and waits, as in a `finally`. The retry undoes the
+  // aborts from the journal index `abortIndex` on.
   const abortIndex = entity.hosts.allHave("0.4.0") ? end?.abortIndex : undefined;
   journal.add({
     kind: "retry",
@@ -83,9 +89,9 @@ export function obstacleToRetryFrom(
   { state, parent, link }: RunSummary,
 ): string | undefined {
   if (state !== "failed" && state !== "done") return `it is "${state}", not "failed" or "done"`;
-  // A child is always refused, since its parent may have its outcome even if the report was not
-  // confirmed. Only a parent that has ended ignores the report, and that parent's cancel may still
-  // be on its way to the child.
+  // A child is always refused, even if its parent has not confirmed the report of its end. The
+  // parent may have the outcome all the same, and have acted on it. Or the parent has ended and
+  // ignores the report, and then its cancel may still be on its way to the child.
   if (parent !== undefined) {
     return `it is a child whose parent has its outcome, retry the parent from "${link?.step}"`;
   }
@@ -115,6 +121,8 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
     : undefined;
   if (ofItem !== undefined) return repairItem(run, from, ofItem);
   const repeated = repeatedAfter(from, history);
+  // Without `force`, a failed child with a `key` is not started anew. It goes on at its own failed
+  // step.
   const childGoesOn = mode === "usual" && isFailedChildItem(from);
   if (mode === "usual" && repeated.length > 0) {
     const ofChild = childGoesOn ? ", which also runs the finished steps of that child again" : "";
@@ -155,7 +163,10 @@ function repairItem(run: LoadedRun, from: Entry, ofItem: readonly Entry[]): Chan
   return resumed(run);
 }
 
-/** Moves the run to journal format 4. Throws if a host of the workflow cannot read that. */
+/**
+ * Marks the run as having a repair, so that releases before 0.6.0 refuse to load it; see
+ * `journal/journal_format.ts`. Throws if a node that hosts the workflow is that old.
+ */
 function admitRepair({ env: { entity, label } }: LoadedRun, { step }: Entry): void {
   if (!entity.hosts.allHave("0.6.0")) {
     throw needsRelease("0.6.0", `retry only the item "${step}" of ${label}`);
@@ -174,8 +185,9 @@ function culpritBeside(from: Entry, { entries, end }: History): Entry | undefine
 }
 
 /**
- * Makes the record that drops an entry. A finished `waitFor` puts its event back into the inbox,
- * unless that is the approval of a tool call: the repeated approval gets a new id.
+ * Makes the record that drops an entry. A finished `waitFor` puts its event back, so that the
+ * repeated wait gets it again. The exception is a user's approval of a model's tool call
+ * (`lib/ai`). That is asked for again under a new id, so no wait would take the old event.
  */
 function forgetting(entry: Entry, history: History) {
   const hasEvent = entry.kind === "wait" && entry.end?.kind === "done";

@@ -32,7 +32,9 @@
  * Steps begin only while the code is `running` and the instance is `active`. No instance becomes
  * `active` again: the run continues in a new `LoadedRun`.
  *
- * "The key moves" means that another node takes the run's entity over.
+ * Each run is an entity, and "the key moves" means that another node takes that entity over. A
+ * replay calls the workflow's function again with the results that the run's journal has recorded.
+ * A run "is held" by an operator's `pulsing hold`, and "begins a new round" at `continueWith`.
  *
  * @module
  */
@@ -46,7 +48,8 @@ import type { ReplayCrashGuard } from "../execution/replay_crash_guard.ts";
  *
  * A replay's `guard` finds out whether the replay kills its process. Once the process has survived,
  * that guard becomes the `survivor`. It goes on holding back the other steps and replays that are
- * suspected of a crash, until the survival is stored or the instance stops, even if the code stops
+ * suspected of a crash (`execution/crash_isolation.ts`), since their crash would count against this
+ * replay too. It does so until the survival is stored or the instance stops, even if the code stops
  * first.
  */
 export type CodeState =
@@ -73,7 +76,9 @@ export type CodeEvent =
 export type InstanceState =
   | { readonly kind: "active" }
   /**
-   * The code goes on until the local attempts end. Only a host of 0.2.0 makes this wait necessary.
+   * The code goes on until the steps that run on this node (the local attempts) end. This wait is
+   * needed only while a node of version 0.2.0 hosts the workflow, since it could not take their
+   * results.
    */
   | { readonly kind: "leaving"; readonly handover: Promise<void> }
   /**

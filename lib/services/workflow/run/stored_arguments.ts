@@ -1,6 +1,7 @@
 /**
  * Keeps the stored arguments of a workflow run small, by the `ArgumentRules` of its workflow. Only
- * a chat's workflow has such rules, since each of its runs gets the chat's history as an argument.
+ * a chat's workflow has such rules, since a chat of `lib/ai` answers each question in a run, which
+ * gets the chat's history as an argument. `LoadedRun` applies the rules.
  *
  * Attached files are stored elsewhere, and are added to the arguments before the workflow is
  * called. The history is dropped when the run has ended and cannot be retried (`hasEndedForGood`).
@@ -26,6 +27,7 @@ export function argumentReader(env: RunEnvironment, history: History): Replayabl
   return async (stored, signal) => {
     try {
       const { args, addedBytes } = await rules.complete(stored, { id, services, signal });
+      // The added files count toward the run's memory, which `idle_runs.ts` bounds.
       history.valueBytes += addedBytes;
       return args;
     } catch (error) {

@@ -4,9 +4,10 @@
  * are pure.
  *
  * A write is planned in two stages. {@link planLease} and {@link activityOf} say what happens to
- * the run's lease (its claim that a process is working on it) and to its slot under `concurrency`.
- * {@link planWrite} takes the lease and the slot that result, and gives the public state, the time
- * of the stored timer that wakes the run, and whether the run is unloaded.
+ * the run's lease (its claim that a process is working on it) and to its slot (its place among the
+ * runs that the option `concurrency` lets work at once). {@link planWrite} takes the lease and the
+ * slot that result, and gives the public state, the time of the stored timer that wakes the run,
+ * and whether the run is unloaded.
  *
  * @module
  */
@@ -15,7 +16,10 @@ import type { Execution } from "../execution/execution.ts";
 import type { Activity } from "../limits/run_slot.ts";
 import type { RunState } from "../workflow_types.ts";
 
-/** The properties of an execution that a write plan depends on. */
+/**
+ * The properties of an execution (the current call of the workflow's function) that a write plan
+ * depends on. `isBlocked` means that it has steps that are ready but may not begin yet.
+ */
 export type ExecutionFacts = Pick<
   Execution,
   "isActive" | "isBlocked" | "isWaiting" | "keepsSlot" | "dueAt"
@@ -28,7 +32,10 @@ export interface RunFacts {
     | { readonly kind: "not-running" | "awaiting-replay"; readonly execution?: undefined }
     | { readonly kind: "paused"; readonly nextTryAt: number; readonly execution?: undefined }
     | { readonly kind: "replaying" | "running"; readonly execution: ExecutionFacts };
-  /** Whether the journal has a running attempt, on this node or on another. */
+  /**
+   * Whether the journal has a running attempt (a call of a step's function), on this node or on
+   * another.
+   */
   readonly hasAttempts: boolean;
   /** How and when the run has ended; `undefined` while it is open. */
   readonly end: { readonly state: RunState; readonly at: number } | undefined;
@@ -48,9 +55,11 @@ export interface WriteFacts {
   readonly isPaused: boolean;
   /** Whether the run waits for a slot. */
   readonly isQueued: boolean;
+  /** Whether the run has never had a slot, so that none of its code has run. */
   readonly awaitsFirstSlot: boolean;
   /** When undelivered messages are sent again; `Infinity` if there are none. */
   readonly resendAt: number;
+  /** How long a run is kept after its end. Its timer then deletes it. */
   readonly keepMs: number;
 }
 
@@ -64,7 +73,11 @@ export interface WritePlan {
   readonly shouldUnload: boolean;
 }
 
-/** Whether a run has work under way that no timer and no event would bring back after a crash. */
+/**
+ * Whether a run has work under way that no timer and no event would bring back after a crash. Such
+ * a run needs a lease. The lease expires if the process dies, and the run's timer is due then; see
+ * `lease.ts`.
+ */
 export function isWorking({ code, hasAttempts }: RunFacts): boolean {
   if (code.kind === "paused") return hasAttempts;
   if (code.execution === undefined) return code.kind === "awaiting-replay";
@@ -118,9 +131,9 @@ function openState(run: RunFacts, { isPaused, isQueued }: WriteFacts): RunState 
  * When an open run has to be woken: when a sleep, a timeout, a backoff or the next replay of a
  * paused run is due, or its lease ends.
  *
- * A run whose code was stopped without a lease is woken at once, so that its next owner replays it.
- * That time is `now + 1`, since the entity removes a timer that has the same time as the running
- * timer.
+ * If the run's code was stopped, as for a move to another node, and the run has no lease and no
+ * next try, nobody knows what it waits for. So it is woken at once, and a replay finds out. That
+ * time is `now + 1`, since the entity removes a timer that has the same time as the running timer.
  */
 function nextWake({ code }: RunFacts, { now, leaseUntil, awaitsFirstSlot }: WriteFacts): number {
   if (awaitsFirstSlot) return Infinity; // the limiter's grant wakes the run
