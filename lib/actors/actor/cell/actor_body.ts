@@ -65,6 +65,8 @@ export interface ActorBody {
   drain?(): Promise<void>;
   /** Whether the restart policy hears of an error of a call. Absent: of all. */
   isFailure?(error: unknown): boolean;
+  /** Called when a call has answered with a stream, which now counts as running. */
+  onStreamOpened?(): void;
   /**
    * Finds the method for a message. It may convert the message for that method.
    *

@@ -424,6 +424,7 @@ export class ActorRunner {
     }
     running.addStream(envelope, stream, this.cell.node.loop.now);
     envelope.succeed(new ReplyStream(stream));
+    this.#body?.onStreamOpened?.();
   }
 
   /**
