@@ -13,6 +13,10 @@ class TalkerActor {
     const writer = await pul.context().system.topic.write(topic);
     return (await writer.publish(message, { mode: "wait-all" })).delivered;
   }
+  async *follow(topic: string): AsyncGenerator<unknown> {
+    const { system, signal } = pul.context();
+    yield* await system.topic.read(topic, { signal });
+  }
   heard(): unknown[] {
     return this.#heard;
   }

@@ -141,6 +141,12 @@ export interface TopicReadOptions {
    * @default 16_384
    */
   readonly outboxCapacity?: number;
+  /**
+   * Stops the reader for good. Its loops then throw the signal's reason, and so does `start`.
+   *
+   * A reader does not end with the call that has opened it, unless this is `context().signal`.
+   */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /**
@@ -244,6 +250,7 @@ export interface TopicReader<T = unknown> extends AsyncDisposable, AsyncIterable
    * loops. A message counts as handled when the loop requests the next one or exits.
    *
    * @throws {PulsingRuntimeError} Kind `"reader-evicted"`, after the messages that it still has.
+   * @throws The reason of the reader's `signal`, when that aborts.
    */
   [Symbol.asyncIterator](): AsyncIterator<T, undefined>;
 }
@@ -267,7 +274,8 @@ export interface Topics {
    *
    * @typeParam T The type of the messages. It is not checked.
    * @param name The name of the topic, any text.
-   * @param options The id of the reader, and the size of its outbox.
+   * @param options The id of the reader, the size of its outbox, and a signal that stops it.
+   * @throws The signal's reason, if it has aborted already.
    */
   read<T = unknown>(name: string, options?: TopicReadOptions): Promise<TopicReader<T>>;
 }

@@ -27,6 +27,8 @@ export interface ReaderParts {
   readonly topic: string;
   readonly readerId: string;
   readonly capacity: number;
+  /** Stops the reader for good. */
+  readonly signal: AbortSignal | undefined;
   readonly host: ServiceHost;
   /** Returns the session of this node for the topic. */
   session(): TopicSession;
@@ -56,6 +58,11 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   #work: ObservedWork | undefined = undefined;
   /** Set while the reader is started. */
   #running: Running | undefined = undefined;
+  /** Listens only while the reader is started, so that a long-lived signal holds no idle reader. */
+  readonly #onAbort = (): void => {
+    for (const iterator of this.#iterators) iterator.end(this.#parts.signal?.reason);
+    void this.stop();
+  };
 
   constructor(parts: ReaderParts) {
     this.#parts = parts;
@@ -93,6 +100,8 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
 
   async start(options: TopicWaitOptions = {}): Promise<void> {
     checkOptions("start", options, WAIT_OPTIONS);
+    const { signal } = this.#parts;
+    signal?.throwIfAborted();
     options.signal?.throwIfAborted();
     if (this.#callbacks.length === 0 && this.#iterators.size === 0) {
       throw new TypeError(
@@ -103,9 +112,11 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
       this.#missed = 0;
       const session = this.#parts.session();
       this.#running = { session, ...session.join(this) };
+      signal?.addEventListener("abort", this.#onAbort);
     }
     const operation = `start reader of topic "${this.topic}"`;
     await within(this.#parts.host.clock, this.#running.joined, operation, options);
+    signal?.throwIfAborted();
   }
 
   async stop(): Promise<void> {
@@ -115,6 +126,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   async #stop(isDone: boolean): Promise<void> {
     const running = this.#running;
     this.#running = undefined;
+    this.#parts.signal?.removeEventListener("abort", this.#onAbort);
     for (const iterator of this.#iterators) iterator.end();
     await running?.session.leave(running.inbox, isDone);
   }
@@ -171,6 +183,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
 
   ended(cause: EvictionCause | undefined): void {
     this.#running = undefined;
+    this.#parts.signal?.removeEventListener("abort", this.#onAbort);
     const error = cause && evicted(this.topic, this.readerId, cause);
     for (const iterator of this.#iterators) iterator.end(error);
     if (error === undefined) return;

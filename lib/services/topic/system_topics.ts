@@ -9,6 +9,7 @@
 
 import { DEFAULT_TOPIC_OUTBOX, MAX_IDLE_TOPICS } from "../../base/fixed_limits.ts";
 import {
+  abortSignal,
   checkArgument,
   integer,
   nonEmptyText,
@@ -34,6 +35,7 @@ const WRITE_OPTIONS = { writerId: nonEmptyText } satisfies OptionTable<TopicWrit
 const READ_OPTIONS = {
   readerId: nonEmptyText,
   outboxCapacity: withDefault(integer(1), DEFAULT_TOPIC_OUTBOX),
+  signal: abortSignal,
 } satisfies OptionTable<TopicReadOptions>;
 
 /** The topics of a system, always the same object. */
@@ -67,15 +69,17 @@ class SystemTopics implements Topics {
   // deno-lint-ignore require-await -- wrong arguments must reject, not throw
   async read<T>(name: string, options: TopicReadOptions = {}): Promise<TopicReader<T>> {
     if (this.#host.draining.aborted) throw shutDown(name);
-    const { readerId = this.#newId("reader"), outboxCapacity } = readOptions(
+    const { readerId = this.#newId("reader"), outboxCapacity, signal } = readOptions(
       "read",
       options,
       READ_OPTIONS,
     );
+    signal?.throwIfAborted();
     return new Reader<T>({
       topic: checkArgument("topic", name, nonEmptyText),
       readerId,
       capacity: outboxCapacity,
+      signal,
       host: this.#host,
       session: () => this.#sessionOf(name),
     });
