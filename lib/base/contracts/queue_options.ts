@@ -165,7 +165,11 @@ export interface QueueReadOptions extends QueueStorageOptions, LeaseOptions {
    * The name of a group. Its readers share the buckets, and continue where the group has committed.
    */
   readonly group?: string;
-  /** Ends the wait for the queue; opening it then rejects with the signal's reason. */
+  /**
+   * Ends the wait for the queue; opening it then rejects with the signal's reason.
+   *
+   * It does not close the open reader. To end a wait for records, pass it to `get` or `take` too.
+   */
   readonly signal?: AbortSignal | undefined;
 }
 
