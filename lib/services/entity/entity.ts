@@ -72,6 +72,7 @@ const OPTIONS = {
   staleReadMs: withDefault(duration, 0),
   version: withDefault(integer(0), 1),
   readOnly: withDefault(list, []),
+  live: withDefault(list, []),
   storagePath: nonEmptyText,
   migrate: callback,
   system: anything,
@@ -259,11 +260,13 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
   const read = readOptions(`entity "${cls.name}"`, options, OPTIONS);
   const methods = new Map(methodsOf(cls));
   methods.delete("onIdle");
-  for (const name of read.readOnly) {
-    if (methods.has(name)) continue;
-    throw new TypeError(
-      `Cannot set option "readOnly" of "${cls.name}": "${String(name)}" is no public method`,
-    );
+  for (const option of ["readOnly", "live"] as const) {
+    for (const name of read[option]) {
+      if (methods.has(name)) continue;
+      throw new TypeError(
+        `Cannot set option "${option}" of "${cls.name}": "${String(name)}" is no public method`,
+      );
+    }
   }
   methods.set(CHANGES, { name: CHANGES, body: () => {}, form: "stream" });
   methods.set(DELETE, { name: DELETE, body: () => {}, form: "async" });

@@ -122,6 +122,20 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
    */
   readonly readOnly?: readonly Method[];
   /**
+   * The methods whose streams never finish, such as one that tells who is online.
+   *
+   * Such a stream fails at once with a retryable `"not-owner"` when its key moves, its node shuts
+   * down, or its class is declared again. `keepOpen` then opens it on the new instance. Other
+   * streams get 30 s to finish on the old one.
+   *
+   * Its `context().signal` aborts, and its `finally` blocks run. A generator that waits for
+   * something else reaches them only after that wait, and the instance ends without it after
+   * 250 ms.
+   *
+   * @default none
+   */
+  readonly live?: readonly Method[];
+  /**
    * The version of the state's shape. Only the nodes with the highest version get keys.
    *
    * While only older nodes run, calls to a migrated entity fail with a retryable `"not-decodable"`,

@@ -55,7 +55,7 @@ export function writesLost(actor: string): PulsingRuntimeError {
   );
 }
 
-/** Fails a read on an instance whose key has moved to another owner. */
+/** Fails a read or a stream on an instance whose key has moved to another owner. */
 export function moved(verb: string, actor: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
     `Cannot ${verb} ${actor}: its key is leaving this node, call it again`,

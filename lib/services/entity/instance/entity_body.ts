@@ -130,6 +130,10 @@ export class EntityBody implements ActorBody, TransactionEnd {
     });
   }
 
+  onStreamOpened(): void {
+    this.#cell.onStreamOpened();
+  }
+
   unwrap(_envelope: Envelope, result: object): unknown {
     return result;
   }

@@ -27,6 +27,7 @@ import type { EntityStorage } from "../storage/entity_storage.ts";
 import { EntityBody } from "./entity_body.ts";
 import { checkInitialState, forgetInitialState } from "./class_mistakes.ts";
 import { InstanceCollections } from "./collections/instance_collections.ts";
+import { endLiveStreams } from "./live_streams.ts";
 import { ReadOnlyCalls } from "./read_only_calls.ts";
 import { RecordWriter } from "./record_writer.ts";
 import type { BackgroundWork } from "./background_work.ts";
@@ -99,6 +100,8 @@ export class EntityCell extends ActorCell {
   readonly isBare: boolean;
   readonly reads: ReadOnlyCalls | undefined;
   readonly #activator: CellActivator;
+  /** The option `live` of the declaration that has made the instance. */
+  readonly #live: readonly string[];
   #scope: InstanceContext | undefined = undefined;
   #body: EntityBody | undefined = undefined;
   #backgroundWork: BackgroundWork | undefined = undefined;
@@ -121,6 +124,7 @@ export class EntityCell extends ActorCell {
     super(node, actorId, makeBody, options);
     enableGates();
     this.#activator = activator;
+    this.#live = host.definition.live;
     this.host = host;
     this.key = key;
     this.isBare = isBare;
@@ -264,12 +268,14 @@ export class EntityCell extends ActorCell {
   }
 
   /**
-   * Ends each `follow`, so that its reader goes to the next owner. Background work finishes first.
+   * Ends each `follow` and each live stream, so that its reader goes to the next owner. Background
+   * work finishes first.
    */
   onMoved(): void {
     const finishing = this.#backgroundWork?.finish();
     if (finishing === undefined) {
       this.#hasMoved = true;
+      endLiveStreams(this, this.#live);
       this.collections.notifyFollowers();
       return;
     }
@@ -277,6 +283,11 @@ export class EntityCell extends ActorCell {
       this.onMoved();
       this.wake();
     });
+  }
+
+  /** Ends a live stream that has opened after the move. */
+  onStreamOpened(): void {
+    if (this.#hasMoved) endLiveStreams(this, this.#live);
   }
 
   /** Lets the remaining readers read items through `grace`, since the next owner may now write. */
