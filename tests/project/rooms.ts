@@ -130,6 +130,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/actors/bootstrap": ["lib/actors/system", "lib/databases/postgres"],
   "lib/client": [
     "lib/actors/wire",
+    "lib/actors/actor/keep_open.ts",
     "lib/actors/actor/reply_stream.ts",
     "lib/actors/actor/classes/proxy.ts",
     "lib/services/workflow/workflow_types.ts",

@@ -1,7 +1,7 @@
 import type * as pul from "@pulsing/core";
 import type { connect } from "@pulsing/core/client";
 
-export { connect, isPulsingError } from "@pulsing/core/client";
+export { connect, keepOpen } from "@pulsing/core/client";
 export { useEffect } from "react";
 
 declare class Chat {

@@ -1,0 +1,175 @@
+/**
+ * `keepOpen`, which opens a stream again after each retryable error. Browsers load this file too.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../base/errors.ts";
+import { abortSignal, callback, checkArgument, checkOptions } from "../../base/options.ts";
+import { backoffMs } from "../../base/platform/backoff.ts";
+import { sleep, systemTimers } from "../../base/platform/clock.ts";
+import { iteratorOf, ReplyStream, type StreamSource } from "./reply_stream.ts";
+
+/** The pause before a stream is opened again doubles from the first to the longest. */
+const FIRST_PAUSE_MS = 100;
+const LONGEST_PAUSE_MS = 5_000;
+
+/**
+ * Options of {@link keepOpen}.
+ *
+ * @category Streams
+ */
+export interface KeepOpenOptions {
+  /** Cancels the open stream, or ends the pause. The reader then gets the signal's reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Reads a stream, and opens it again after each retryable error, for as long as that takes.
+ *
+ * `open` is first called when reading begins. It is called again only after the reader has taken
+ * all earlier items, so it can ask for the next index. The pause before that doubles from 100 ms to
+ * 5 s, and starts anew after an item. The result ends when a stream ends, and passes on every error
+ * that is not a retryable `PulsingError`. Leaving it cancels the open stream, even a quiet one.
+ *
+ * @typeParam T The type of an item.
+ * @param open Returns a stream, or a promise of one. What it throws counts as the stream's error.
+ * @param options A signal that ends the reading.
+ * @throws {TypeError} `open` is no function, or an option is wrong.
+ * @category Streams
+ *
+ * @example Follow a list, wherever its entity moves
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * const Room = pul.entity(class Room {
+ *   messages = pul.storedList<string>();
+ *   say(text: string) {
+ *     this.messages.push(text);
+ *   }
+ *   async *follow(from: number) {
+ *     yield* this.messages.follow(from);
+ *   }
+ * });
+ * await pul.init({ storage: "memory" });
+ * const room = Room.at("lobby");
+ * await room.say("hello");
+ * await room.say("bye");
+ * const messages: string[] = [];
+ * for await (const message of pul.keepOpen(() => room.follow(messages.length))) {
+ *   messages.push(message);
+ *   if (message === "bye") break;
+ * }
+ * assert.deepEqual(messages, ["hello", "bye"]);
+ * await pul.shutdown();
+ * ```
+ */
+export function keepOpen<T>(
+  open: () => AsyncIterable<T> | PromiseLike<AsyncIterable<T>>,
+  options: KeepOpenOptions = {},
+): ReplyStream<T> {
+  checkArgument("open", open, callback);
+  checkOptions("keepOpen", options, { signal: abortSignal });
+  return new ReplyStream(new ReopeningSource<T>(open, options.signal));
+}
+
+/**
+ * The items of one stream after another.
+ *
+ * A generator alone would not do: its `return()` waits for the item that was asked for.
+ */
+class ReopeningSource<T> implements StreamSource<T> {
+  readonly #open: () => unknown;
+  readonly #signal: AbortSignal | undefined;
+  readonly #items = this.#read();
+  /** Aborts when the reader has left, by its signal or by `cancel`. */
+  readonly #left = new AbortController();
+  readonly #onAbort = (): void => {
+    this.#leave(this.#signal?.reason).catch(() => {}); // the reader gets the reason instead
+  };
+  #isCancelled = false;
+  #iterator: AsyncIterator<unknown> | Iterator<unknown> | undefined = undefined;
+  /** Set while a read waits for the stream to open, or for its next item. */
+  #failRead: ((reason: unknown) => void) | undefined = undefined;
+
+  constructor(open: () => unknown, signal: AbortSignal | undefined) {
+    this.#open = open;
+    this.#signal = signal;
+  }
+
+  pull(): Promise<IteratorResult<T, undefined>> {
+    return this.#items.next();
+  }
+
+  async cancel(reason?: unknown): Promise<void> {
+    this.#isCancelled = true;
+    const isWaiting = this.#failRead !== undefined;
+    const closing = this.#leave(reason);
+    // While a generator works on an item, its `finally` blocks have to wait, perhaps forever.
+    if (isWaiting) closing.catch(() => {});
+    else await closing;
+  }
+
+  async *#read(): AsyncGenerator<T, undefined> {
+    this.#signal?.addEventListener("abort", this.#onAbort);
+    if (this.#signal?.aborted) this.#onAbort();
+    try {
+      for (let pauses = 0;; pauses++) {
+        try {
+          await this.#unlessLeft(() => this.#openStream());
+          while (true) {
+            const result = await this.#unlessLeft(() => this.#iterator?.next());
+            if (result === undefined || result.done) return;
+            pauses = 0;
+            yield result.value as T; // the type of the items of `open`
+          }
+        } catch (error) {
+          if (!isPulsingError(error) || !error.retryable) throw error;
+        } finally {
+          this.#iterator = undefined;
+        }
+        const pauseMs = backoffMs(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, pauses);
+        await sleep(systemTimers, pauseMs, this.#left.signal);
+      }
+    } catch (error) {
+      if (!this.#isCancelled) throw error;
+    } finally {
+      this.#signal?.removeEventListener("abort", this.#onAbort);
+    }
+  }
+
+  async #openStream(): Promise<void> {
+    const opened = this.#open();
+    // A call is both a promise and a stream. Only as a stream can it be cancelled while it opens.
+    const stream = Symbol.asyncIterator in Object(opened) ? opened : await opened;
+    const iterator = typeof stream === "object" && stream !== null ? iteratorOf(stream) : undefined;
+    if (iterator === undefined) {
+      throw new TypeError("Cannot keep a stream open: the function has not returned a stream");
+    }
+    if (this.#left.signal.aborted) await iterator.return?.();
+    else this.#iterator = iterator;
+  }
+
+  /** Begins a step and waits for it. Throws as soon as the reader has left. */
+  async #unlessLeft<R>(step: () => R | PromiseLike<R>): Promise<R> {
+    this.#left.signal.throwIfAborted();
+    try {
+      return await new Promise<R>((resolve, reject) => {
+        this.#failRead = reject;
+        Promise.resolve(step()).then(resolve, reject);
+      });
+    } finally {
+      this.#failRead = undefined;
+    }
+  }
+
+  async #leave(reason: unknown): Promise<void> {
+    this.#signal?.removeEventListener("abort", this.#onAbort);
+    this.#left.abort(reason);
+    this.#failRead?.(reason);
+    const iterator = this.#iterator;
+    this.#iterator = undefined;
+    await iterator?.return?.();
+  }
+}
