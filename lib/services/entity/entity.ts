@@ -213,6 +213,12 @@ export async function hostsBefore(
   return owners.before(release);
 }
 
+/** Whether the hosts of a class that this node has called name a method in their option `live`. */
+export function isLive(services: ServiceHost, className: string, method: string): boolean {
+  const hosts = code.loaded?.routerOf(services, className).owners.current ?? [];
+  return hosts.some(({ live }) => live.includes(method));
+}
+
 /**
  * Whether a class is known to have replicas: nodes outside of this cluster that use its storage.
  */

@@ -21,7 +21,7 @@ import { LateModule } from "../../../base/platform/late_module.ts";
 import { takeAddress } from "../call_address.ts";
 import { malformedKey } from "../errors.ts";
 import { isKeyText, keyText, RESERVED_KEYS, SCHEDULE_KEY } from "../key.ts";
-import { readOnlyText } from "../ownership/known_hosts.ts";
+import { namesText } from "../ownership/known_hosts.ts";
 import {
   type HandoverStatus,
   type HostCounters,
@@ -112,12 +112,17 @@ class HostActor {
   }
 
   metadata(): Metadata {
-    const { definition: { version, latestVersion, readOnly }, storage: { id = "" } } = this.#host;
+    const { definition: { version, latestVersion, readOnly, live }, storage: { id = "" } } =
+      this.#host;
     const numbers = { version: `${version}`, since: `${this.#since}`, format: `${FORMAT}` };
     const storage = { backend: this.#backend, storage: id, ...this.#claims };
     const ofRuns = latestVersion > version &&
       { latestVersion: `${latestVersion}`, journalFormat: "4" };
-    return { ...storage, readOnly: readOnlyText(readOnly), ...numbers, ...ofRuns };
+    const methods = {
+      readOnly: namesText(readOnly),
+      ...(live.length > 0 && { live: namesText(live) }),
+    };
+    return { ...storage, ...methods, ...numbers, ...ofRuns };
   }
 
   get counters(): HostCounters {

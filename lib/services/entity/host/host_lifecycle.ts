@@ -223,7 +223,7 @@ function isSameHost(one: EntityDefinition, other: EntityDefinition): boolean {
       a.every((item, index) => item === b[index]));
   return one.backend === other.backend && one.storagePath === other.storagePath &&
     one.adoptStorage === other.adoptStorage && one.version === other.version &&
-    isSame(one.readOnly, other.readOnly) &&
+    isSame(one.readOnly, other.readOnly) && isSame(one.live, other.live) &&
     options.every((name) => isSame(one.backendOptions[name], other.backendOptions[name]));
 }
 

@@ -100,8 +100,6 @@ export class EntityCell extends ActorCell {
   readonly isBare: boolean;
   readonly reads: ReadOnlyCalls | undefined;
   readonly #activator: CellActivator;
-  /** The option `live` of the declaration that has made the instance. */
-  readonly #live: readonly string[];
   #scope: InstanceContext | undefined = undefined;
   #body: EntityBody | undefined = undefined;
   #backgroundWork: BackgroundWork | undefined = undefined;
@@ -124,7 +122,6 @@ export class EntityCell extends ActorCell {
     super(node, actorId, makeBody, options);
     enableGates();
     this.#activator = activator;
-    this.#live = host.definition.live;
     this.host = host;
     this.key = key;
     this.isBare = isBare;
@@ -275,7 +272,7 @@ export class EntityCell extends ActorCell {
     const finishing = this.#backgroundWork?.finish();
     if (finishing === undefined) {
       this.#hasMoved = true;
-      endLiveStreams(this, this.#live);
+      endLiveStreams(this, this.host.definition.live);
       this.collections.notifyFollowers();
       return;
     }
@@ -287,7 +284,7 @@ export class EntityCell extends ActorCell {
 
   /** Ends a live stream that has opened after the move. */
   onStreamOpened(): void {
-    if (this.#hasMoved) endLiveStreams(this, this.#live);
+    if (this.#hasMoved) endLiveStreams(this, this.host.definition.live);
   }
 
   /** Lets the remaining readers read items through `grace`, since the next owner may now write. */

@@ -30,6 +30,8 @@ const NO_OWNER_MS = 60_000;
 /** A host, with the target through which it is called. */
 export interface KnownHost extends Host, Claimant, HostSigns {
   readonly target: ActorTarget;
+  /** The methods in its option `live`. */
+  readonly live: readonly string[];
 }
 
 /** Knows the owner of each key. */
@@ -183,8 +185,8 @@ export function searchPauses(): Backoff {
   return new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
 }
 
-/** Joins as many names of read-only methods as fit into one metadata value. */
-export function readOnlyText(names: readonly string[]): string {
+/** Joins as many names of methods as fit into one metadata value. */
+export function namesText(names: readonly string[]): string {
   const text = `${names.filter((name) => !name.includes(" ")).join(" ")} `;
   return text.slice(0, Math.max(0, text.lastIndexOf(" ", MAX_TEXT)));
 }
@@ -205,6 +207,7 @@ function knownHost(target: ActorTarget, metadata: Metadata): KnownHost {
     format: Number(format) || 1,
     ...claimsIn(metadata),
     readOnly: readOnly ? readOnly.split(" ") : [],
+    live: metadata["live"]?.split(" ") ?? [],
   };
 }
 
