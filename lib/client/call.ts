@@ -79,7 +79,10 @@ export class Call implements Exchange {
       ? undefined
       : Math.max(0, timeoutMs - this.#elapsedMs);
     const fields = [...this.#target, this.#args, leftMs, traceparent, lastItemId] as const;
-    const body = encode((tracestate ? [...fields, tracestate] : fields) satisfies CallBody);
+    const traced: CallBody = tracestate ? [...fields, tracestate] : fields;
+    const body = encode(
+      this.#isLatestOnly ? [...fields, tracestate, true] satisfies CallBody : traced,
+    );
     const { maxBodyBytes } = connection.limits;
     if (body.length > maxBodyBytes) return this.#fail(tooLarge(body.length, maxBodyBytes));
     this.#connection = connection;
@@ -113,6 +116,14 @@ export class Call implements Exchange {
   onLost(error: unknown): void {
     if (this.#streamId) this.#sendAgain();
     else this.#fail(error);
+  }
+
+  get hasUploads(): boolean {
+    return this.#uploads.length > 0;
+  }
+
+  get #isLatestOnly(): boolean {
+    return this.#target[2] === "$changes";
   }
 
   get #elapsedMs(): number {
@@ -152,6 +163,7 @@ export class Call implements Exchange {
     this.#streamId = streamId;
     this.#args = NO_BYTES;
     this.#items = new ItemReceiver({
+      isLatestOnly: this.#isLatestOnly,
       decode,
       grant: (bytes) => this.#connection?.send(Frame.credit, this.#id, encode(bytes)),
       cancel: () => this.abort(undefined),

@@ -77,7 +77,8 @@ export const webSocketChannel: OpenChannel = (url, host) => {
 /** One long response for all that the gateway sends, and one `POST` at a time for the way there. */
 export const fetchChannel: OpenChannel = (url, host, init) => {
   const closing = new AbortController();
-  const headers: Record<string, string> = {};
+  // Frameworks such as SvelteKit take a `POST` without a type for a forged form, and refuse it.
+  const headers: Record<string, string> = { "content-type": "application/octet-stream" };
   let sending: Promise<void> | undefined;
   const post = async (body: Uint8Array<ArrayBuffer> | null) => {
     const { signal } = closing;

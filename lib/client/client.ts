@@ -31,7 +31,7 @@ import {
   clientProxy,
 } from "./client_proxy.ts";
 import { clientRun, type ClientRunOf, type ClientRuns, listRuns } from "./client_run.ts";
-import { Dialler } from "./dialler.ts";
+import { Dialler, type DiallerWorld } from "./dialler.ts";
 import { ClientCalls } from "./client_calls.ts";
 import { subscription } from "./subscription.ts";
 
@@ -127,16 +127,25 @@ export interface Client extends AsyncDisposable {
  * assert.equal(await calendar.yearOf(new Date(0)), 1970);
  * ```
  */
-export async function connect(
+export function connect(
   addresses: string | URL | readonly (string | URL)[],
   options: ConnectOptions = {},
+): Promise<Client> {
+  const clocks = { clock: systemClock, pauseClock: backgroundClock };
+  return connectIn({ ...clocks, random: systemRandom, page: globalThis }, addresses, options);
+}
+
+/** {@link connect} with the given clocks and page. */
+export async function connectIn(
+  world: DiallerWorld,
+  addresses: string | URL | readonly (string | URL)[],
+  options: ConnectOptions,
 ): Promise<Client> {
   checkOptions("the client", options, CONNECT_OPTIONS);
   const { signal } = options;
   signal?.throwIfAborted();
-  const world = { clock: systemClock, pauseClock: backgroundClock, random: systemRandom };
   const dialler = new Dialler(urlsOf(addresses), options, world);
-  const clientCalls = new ClientCalls(dialler, options, systemClock);
+  const clientCalls = new ClientCalls(dialler, options, world.clock);
   const onAbort = () => {
     void clientCalls.close(signal?.reason);
   };

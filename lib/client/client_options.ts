@@ -2,6 +2,7 @@
 
 import {
   abortSignal,
+  boolean,
   callback,
   check,
   checkOptions,
@@ -45,6 +46,9 @@ export interface ConnectOptions {
   /**
    * Milliseconds for one attempt to connect, and for one call of `token`.
    *
+   * A page that wakes, or is online again, tests its connection and waits as long for the answer.
+   * While it has unanswered calls or uploads, it also waits for one heartbeat of the gateway.
+   *
    * @default 5_000
    */
   readonly connectTimeoutMs?: number;
@@ -54,7 +58,9 @@ export interface ConnectOptions {
    * Then the waiting calls fail with `"node-unreachable"`. The next call tries again. With
    * `Infinity`, only a gateway that refuses the user ends the attempts.
    *
-   * `$changes` and topics with `onGap` continue on any gateway, and fail after this time too.
+   * `$changes` and topics with `onGap` continue on any gateway, and fail after this time too,
+   * unless the gateway answers that it is at a limit.
+   *
    * Attempts have random pauses of up to 3 s. A connection that ends within a second, without an
    * answer, is a failed attempt. Meanwhile, only an `onState` or a waiting call keeps the process
    * alive.
@@ -62,6 +68,16 @@ export interface ConnectOptions {
    * @default 30_000
    */
   readonly reconnectMs?: number;
+  /**
+   * Whether the connection is closed at `pagehide`, when the user leaves the page.
+   *
+   * Without it, a page in the browser's back/forward cache keeps its streams open until it misses
+   * the heartbeats. With it, sent calls fail with `"node-lost"` and new ones wait, also those of a
+   * later `pagehide` listener. A page that comes back reconnects, and its subscriptions go on.
+   *
+   * @default false
+   */
+  readonly closeOnHide?: boolean;
   /**
    * Is told each change of the client's `state`, from `"connecting"` on.
    *
@@ -110,6 +126,7 @@ export const CONNECT_OPTIONS: OptionTable<ConnectOptions> = {
   credentials: /* @__PURE__ */ oneOf("omit", "same-origin", "include"),
   connectTimeoutMs: duration,
   reconnectMs: duration,
+  closeOnHide: boolean,
   onState: callback,
   signal: abortSignal,
 };

@@ -16,7 +16,8 @@ import type {
 import { Call, type CallHost } from "./call.ts";
 import { checkCallOptions, type ClientCallOptions } from "./client_options.ts";
 import type { ClientEntities } from "./client_proxy.ts";
-import { callAgain, isInterruption, subscription } from "./subscription.ts";
+import { isUndecided } from "./error_conversion.ts";
+import { callAgain, isInterruption, Pauses, subscription } from "./subscription.ts";
 
 /** The rows that one call of `list` asks for. */
 const PAGE_ROWS = 500;
@@ -98,11 +99,13 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
       const deadline = clock.now() + (options.timeoutMs ?? Infinity);
       const leftMs = () => deadline < Infinity ? Math.max(0, deadline - clock.now()) : undefined;
       const open = () => begin("result", [], { timeoutMs: leftMs() });
-      for (let reply = open().reply;; reply = callAgain(host, open, options.signal)) {
+      const pauses = new Pauses(clock);
+      for (let reply = open().reply;; reply = callAgain(host, pauses, open, options.signal)) {
         try {
           return await reply;
         } catch (error) {
-          if (!isInterruption(error) || host.closed.aborted) throw error;
+          // Not after any retryable error: that may be the one with which the run has failed.
+          if (!(isInterruption(error) || isUndecided(error)) || host.closed.aborted) throw error;
         }
       }
     },

@@ -1,6 +1,6 @@
 /**
  * Opens the connections of the client library: it tries the addresses given to `connect` until a
- * gateway answers.
+ * gateway answers. In a browser, it also tests or closes them when the page wakes or is left.
  *
  * @module
  */
@@ -9,6 +9,7 @@ import { asError, isPulsingError } from "../base/errors.ts";
 import { Backoff } from "../base/platform/backoff.ts";
 import { type Clock, endsWithin, sleep } from "../base/platform/clock.ts";
 import { warnOnConsole } from "../base/platform/console_warning.ts";
+import { propertiesOf } from "../base/properties.ts";
 import type { Random } from "../base/platform/random.ts";
 import { fetchChannel, type OpenChannel, webSocketChannel } from "./channel.ts";
 import { retryableError } from "./error_conversion.ts";
@@ -24,12 +25,21 @@ const FALLBACK_AFTER_MS = 1_000;
 /** A connection that ends sooner than this, without an answer, has not ended an outage. */
 const STEADY_MS = 1_000;
 
+/** After these events of a page, a socket may be dead although it looks open. */
+const WAKE_EVENTS = ["online", "visibilitychange", "pageshow"];
+
+type PageListener = (event: { readonly target: unknown }) => void;
+
 /** What a dialler needs of its surroundings. */
 export interface DiallerWorld {
   readonly clock: Clock;
   /** For the pauses between attempts, which must not keep an idle process alive. */
   readonly pauseClock: Clock;
   readonly random: Random;
+  /** The window or the worker. Node's global object has no events. */
+  readonly page: {
+    addEventListener?(type: string, listener: PageListener, options: { signal: AbortSignal }): void;
+  };
 }
 
 /** Opens the connections of a client, and owns them. */
@@ -49,6 +59,8 @@ export class Dialler {
   /** What the last `redial` has opened, and when. */
   #replacement: readonly [Connection, number] | undefined = undefined;
   #hasWarned = false;
+  /** Set while the page is left, with `closeOnHide`. Resolves when it is shown again. */
+  #hidden: PromiseWithResolvers<void> | undefined = undefined;
 
   constructor(urls: readonly string[], options: ConnectOptions, world: DiallerWorld) {
     const { credentials, connectTimeoutMs = 5_000 } = options;
@@ -66,14 +78,20 @@ export class Dialler {
       init: credentials ? { credentials } : {},
       token: () => this.#token(),
     };
+    for (const type of WAKE_EVENTS) this.#listen(type, ({ target }) => this.#onWake(target));
+    if (options.closeOnHide) {
+      this.#listen("pagehide", () => this.#onHide());
+      this.#listen("pageshow", () => this.#onShow());
+    }
   }
 
   /**
-   * Tries each address once.
+   * Tries each address once. With `closeOnHide`, it waits while the page is left.
    *
    * @throws What the option `token` throws, the refusal of a gateway, or `"node-unreachable"`.
    */
   async dial(): Promise<Connection> {
+    if (this.#hidden) await this.#hidden.promise;
     let cause: unknown;
     for (const url of this.#urls) {
       const token = await this.#token();
@@ -83,6 +101,7 @@ export class Dialler {
         return connection;
       } catch (error) {
         if (isRefusal(error)) throw error;
+        if (this.#hidden) return await this.dial();
         cause = error;
       }
     }
@@ -121,8 +140,30 @@ export class Dialler {
   /** Ends all attempts and connections. */
   async close(reason: unknown): Promise<void> {
     this.#closing.abort(reason);
+    this.#onShow();
     for (const connection of this.#connections) connection.close(reason);
     await Promise.all([...this.#connections].map(({ closed }) => closed));
+  }
+
+  #listen(type: string, listener: PageListener): void {
+    this.#world.page.addEventListener?.(type, listener, { signal: this.closed });
+  }
+
+  #onWake(target: unknown): void {
+    // A tab that goes into the background may be frozen before it can read the answer.
+    if (propertiesOf(target)["visibilityState"] === "hidden") return;
+    for (const connection of this.#connections) connection.probe();
+  }
+
+  #onHide(): void {
+    this.#hidden ??= Promise.withResolvers();
+    for (const connection of this.#connections) connection.close(pageLeft());
+  }
+
+  #onShow(): void {
+    this.extend(); // the time in the back/forward cache was no outage
+    this.#hidden?.resolve();
+    this.#hidden = undefined;
   }
 
   /** Asks for a token, but waits only for `connectTimeoutMs`, and not once the client is closed. */
@@ -158,6 +199,7 @@ export class Dialler {
 
   #begin(url: string, open: OpenChannel, token: string | undefined): Connection {
     this.closed.throwIfAborted();
+    if (this.#hidden) throw pageLeft();
     const connection = new Connection(url, open, this.#host, token);
     this.#connections.add(connection);
     void connection.closed.then(() => this.#connections.delete(connection));
@@ -185,6 +227,10 @@ export class Dialler {
       `${what}. Let the server and its proxy pass "Upgrade" and "Host", or set transport: "http"`,
     );
   }
+}
+
+function pageLeft(): Error {
+  return retryableError("node-lost", "Cannot get an answer: the page was left");
 }
 
 /** The cause of a lost connection shows whether the path is wrong or the server is down. */

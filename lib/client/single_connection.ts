@@ -29,6 +29,8 @@ const SIGN_OF_LIFE_MS = 100;
 
 /** A call or an upload that uses a connection. */
 export interface Exchange {
+  /** Whether it is a call with streams in its arguments. */
+  readonly hasUploads?: boolean;
   onFrame(kind: number, body: Uint8Array): void;
   onLost(error: unknown): void;
 }
@@ -62,6 +64,8 @@ export class Connection {
   readonly #opening = Promise.withResolvers<Connection>();
   readonly #closing = Promise.withResolvers<unknown>();
   #timer: Timer;
+  /** Runs from a probe until any bytes arrive. */
+  #probeTimer: Timer | undefined = undefined;
   #silentBeats = 0;
   #sentAt = 0;
   #onUnusable: ((reason?: unknown) => void) | undefined = undefined;
@@ -109,11 +113,27 @@ export class Connection {
     if (this.state === "leaving" && this.#exchanges.size === 0) this.#lose("was closed");
   }
 
+  /**
+   * Asks the gateway for a sign of life, and gives the connection up if none comes in time. Gateways
+   * do not answer a `ping`, but all releases answer a `cancel`.
+   */
+  probe(): void {
+    if (this.state === "opening" || this.state === "closed" || this.#probeTimer) return;
+    const { clock, connectTimeoutMs } = this.#host;
+    // On a slow line the probe may wait behind arguments, and a heartbeat is the next sign of life.
+    const isSending = this.unanswered.size > 0 ||
+      [...this.#exchanges.values()].some(({ hasUploads }) => hasUploads);
+    const timeoutMs = connectTimeoutMs + (isSending ? this.limits.heartbeatMs : 0);
+    this.#probeTimer = clock.setTimer(() => this.#lose("is silent"), timeoutMs);
+    this.send(Frame.cancel, 0, encode(undefined));
+  }
+
   /** Ends the connection, and all exchanges with an error. */
   close(error: unknown): void {
     if (this.state === "closed") return;
     this.state = "closed";
     this.#timer.cancel();
+    this.#probeTimer?.cancel();
     this.#opening.reject(error);
     this.#closing.resolve(this.#release());
     this.#onUnusable?.(error);
@@ -144,6 +164,8 @@ export class Connection {
 
   #onBytes(bytes: Uint8Array): void {
     this.#silentBeats = 0;
+    this.#probeTimer?.cancel();
+    this.#probeTimer = undefined;
     try {
       this.#reader.read(bytes);
       const isDue = this.#host.clock.now() - this.#sentAt > SIGN_OF_LIFE_MS;

@@ -1,13 +1,13 @@
 /**
- * A stream of the client library that subscribes again when its connection or its gateway is lost.
- * It is used for the changes of a state, for a topic, and for the output of a workflow run.
+ * A stream of the client library that subscribes again after a retryable error, as when its
+ * connection is lost. It is used for the changes of a state, for a topic, and for the output of a workflow run.
  *
  * @module
  */
 
 import { ReplyStream } from "../actors/actor/reply_stream.ts";
-import { isPulsingError } from "../base/errors.ts";
-import { sleep } from "../base/platform/clock.ts";
+import { isPulsingError, type PulsingError } from "../base/errors.ts";
+import { type Clock, sleep } from "../base/platform/clock.ts";
 import { type Call, type CallHost, streamOf } from "./call.ts";
 
 /** The pause before an attempt to subscribe again grows by this step, up to the longest. */
@@ -23,7 +23,8 @@ export interface SubscriptionHooks {
 }
 
 /**
- * Reads the stream of a call, and repeats the call when the stream is interrupted.
+ * Reads the stream of a call, and repeats the call when the stream ends with a retryable error.
+ * The gateway's refusal of the first call is passed on.
  *
  * @param open Subscribes again; like any call, that waits for a connection.
  */
@@ -34,6 +35,8 @@ export function subscription(
   { onGap, onItem }: SubscriptionHooks = {},
 ): ReplyStream<unknown> {
   const cancelled = new AbortController();
+  const pauses = new Pauses(host.clock);
+  const hasOpened = first.reply.then(() => true, () => false);
   let stream = streamOf(first);
 
   function subscribe(): Call {
@@ -52,9 +55,9 @@ export function subscription(
           }
           return;
         } catch (error) {
-          if (!isInterruption(error)) throw error;
+          if (!(isRetryable(error) && await hasOpened) && !isInterruption(error)) throw error;
         }
-        await callAgain(host, subscribe, cancelled.signal);
+        await callAgain(host, pauses, subscribe, cancelled.signal);
         await onGap?.();
       }
     } catch (error) {
@@ -73,22 +76,57 @@ export function subscription(
   });
 }
 
-/** Repeats an interrupted call, with pauses, until it is answered or `reconnectMs` have passed. */
+/** The pauses between the attempts of one subscription. They also grow if each opens and fails. */
+export class Pauses {
+  readonly #clock: Clock;
+  #lastMs = 0;
+  #endedAt = 0;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Waits. After an attempt that has outlasted the longest pause, they begin anew. */
+  async wait(signal: AbortSignal): Promise<void> {
+    if (this.#clock.now() - this.#endedAt > LONGEST_PAUSE_MS) this.#lastMs = 0;
+    this.#lastMs = Math.min(this.#lastMs + PAUSE_MS, LONGEST_PAUSE_MS);
+    await sleep(this.#clock, this.#lastMs, signal);
+    this.#endedAt = this.#clock.now();
+  }
+}
+
+/**
+ * Repeats an interrupted call, with pauses, until it is answered or `reconnectMs` have passed.
+ *
+ * A gateway that is at a limit gets any time. It counts the streams of a dead connection until it
+ * misses the heartbeats, which takes longer than `reconnectMs`.
+ */
 export async function callAgain(
   { clock, reconnectMs, closed }: CallHost,
+  pauses: Pauses,
   open: () => Call,
   cancelled: AbortSignal = closed,
 ): Promise<unknown> {
-  const deadline = clock.now() + reconnectMs;
+  let deadline = clock.now() + reconnectMs;
   const signal = AbortSignal.any([cancelled, closed]);
-  for (let attempt = 1;; attempt++) {
-    await sleep(clock, Math.min(attempt * PAUSE_MS, LONGEST_PAUSE_MS), signal);
+  while (true) {
+    await pauses.wait(signal);
     try {
       return await open().reply;
     } catch (error) {
-      if (!isPulsingError(error) || !error.retryable || clock.now() >= deadline) throw error;
+      if (!isRetryable(error)) throw error;
+      if (isAtLimit(error)) deadline = clock.now() + reconnectMs;
+      else if (clock.now() >= deadline) throw error;
     }
   }
+}
+
+function isRetryable(error: unknown): error is PulsingError {
+  return isPulsingError(error) && error.retryable;
+}
+
+function isAtLimit(error: PulsingError): boolean {
+  return error.kind === "limit-exceeded" || Reflect.get(error, "code") === 429;
 }
 
 /** Whether a call has lost its gateway, and says nothing about what it has asked for. */

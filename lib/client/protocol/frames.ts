@@ -37,7 +37,10 @@ export const Frame = {
   end: 8,
   /** The receiver of a stream or an upload has room for this many more bytes. */
   credit: 9,
-  /** The call or upload is no longer wanted. The body is a stream id to forget, if there is one. */
+  /**
+   * The call or upload is no longer wanted. The body is a stream id to forget, if there is one.
+   * With the id 0 it cancels nothing, and tests whether the gateway answers.
+   */
   cancel: 10,
   /** From the gateway at each heartbeat. The client sends it back, and also while bytes arrive. */
   ping: 11,
@@ -72,7 +75,12 @@ export type CallBody = readonly [
   traceparent: string | undefined,
   lastItemId: string | undefined,
   /** Left out if there is none. Older gateways skip it. */
-  tracestate?: string,
+  tracestate?: string | undefined,
+  /**
+   * Asks for a small window: the client keeps only the latest item, and returns credit as items
+   * arrive. Older gateways skip it.
+   */
+  isLatestOnly?: true,
 ];
 
 /** The error that a plain HTTP request would get, with its status. */
@@ -87,6 +95,8 @@ export interface Failure {
   readonly fields?: object;
   /** The error's `retryable`, as a caller on a node would see it. Older gateways leave it out. */
   readonly retryable?: boolean;
+  /** The check of a stream has failed without refusing the user. Older gateways leave it out. */
+  readonly isUndecided?: boolean;
 }
 
 /** The header that names a connection that consists of HTTP requests. */

@@ -16,16 +16,24 @@ import { violation } from "./frames.ts";
  */
 export const WINDOW_BYTES = 262_144;
 
+/**
+ * The window of a stream of which only the latest item matters. All that is on its way is out of
+ * date by then, and delays the answers behind it.
+ */
+export const LATEST_WINDOW_BYTES = 4_096;
+
 /** What an item costs on top of its bytes, so that a window holds at most 1 024 items. */
 const ITEM_BYTES = 256;
 
 /** Sends the encoded items of a source for as long as it has credit. */
 export class ItemSender {
+  readonly #windowBytes: number;
   #credit: number;
   #wake: (() => void) | undefined = undefined;
   #isStopped = false;
 
-  constructor(credit: number) {
+  constructor(credit: number, windowBytes: number = WINDOW_BYTES) {
+    this.#windowBytes = windowBytes;
     this.#credit = credit;
   }
 
@@ -56,7 +64,7 @@ export class ItemSender {
   /** Adds credit, up to one window. */
   grant(bytes: unknown): void {
     if (typeof bytes !== "number" || !(bytes > 0)) throw violation("a credit is not positive");
-    this.#credit = Math.min(this.#credit + bytes, WINDOW_BYTES);
+    this.#credit = Math.min(this.#credit + bytes, this.#windowBytes);
     this.#wake?.();
   }
 
@@ -68,6 +76,8 @@ export class ItemSender {
 
 /** What an {@link ItemReceiver} needs of its connection. */
 export interface ReceiverHost {
+  /** Whether an item replaces the one that has not been consumed yet. */
+  readonly isLatestOnly?: boolean;
   decode(item: Uint8Array): unknown;
   grant(bytes: number): void;
   /** The consumer has left before the end. */
@@ -82,6 +92,8 @@ export class ItemReceiver implements StreamSource<unknown> {
   readonly #waiting: (() => void)[] = [];
   #items: Uint8Array[] = [];
   #keptBytes = 0;
+  /** Credit for the latest items that has not been returned yet. */
+  #owedBytes = 0;
   #credit: number;
   #end: { readonly error?: unknown } | undefined = undefined;
 
@@ -95,9 +107,14 @@ export class ItemReceiver implements StreamSource<unknown> {
   push(item: Uint8Array): void {
     if (this.#end) return;
     if (this.#credit <= 0) throw violation("an item came without credit");
-    this.#credit -= item.length + ITEM_BYTES;
-    this.#keptBytes += item.length + ITEM_BYTES;
-    this.#items.push(item);
+    if (this.#host.isLatestOnly) {
+      this.#items = [item];
+      this.#returnCredit(item.length + ITEM_BYTES);
+    } else {
+      this.#credit -= item.length + ITEM_BYTES;
+      this.#keptBytes += item.length + ITEM_BYTES;
+      this.#items.push(item);
+    }
     this.count++;
     this.#waiting.shift()?.();
   }
@@ -137,7 +154,7 @@ export class ItemReceiver implements StreamSource<unknown> {
   }
 
   #consume(item: Uint8Array): unknown {
-    this.#keptBytes -= item.length + ITEM_BYTES;
+    if (!this.#host.isLatestOnly) this.#keptBytes -= item.length + ITEM_BYTES;
     this.#topUp();
     try {
       return this.#host.decode(item);
@@ -145,6 +162,14 @@ export class ItemReceiver implements StreamSource<unknown> {
       void this.cancel();
       throw error;
     }
+  }
+
+  /** Not for each small item: over HTTP, each grant is a request. */
+  #returnCredit(bytes: number): void {
+    this.#owedBytes += bytes;
+    if (this.#owedBytes < LATEST_WINDOW_BYTES / 2) return;
+    this.#host.grant(this.#owedBytes);
+    this.#owedBytes = 0;
   }
 
   #topUp(): void {

@@ -1,0 +1,143 @@
+/** A page that wakes, is online again, is left, or comes back from the back/forward cache. */
+
+import assert from "node:assert/strict";
+import { connect } from "../../lib/client/mod.ts";
+import type { GatewayLimits } from "../../lib/gateway/gateway_limits.ts";
+import * as pul from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
+import { METHODS } from "./desk.ts";
+import { NO_HEARTBEAT, openPage, type Page, Score, TRANSPORTS, watch } from "./page.ts";
+import { startRelay } from "./relay.ts";
+import { startSite } from "./site.ts";
+
+async function start(limits: Partial<GatewayLimits> = {}) {
+  const site = await startSite({
+    actors: { desk: METHODS },
+    entities: { Score: ["$changes"] },
+    resumable: { desk: ["story"] },
+    limits: { ...NO_HEARTBEAT, ...limits },
+  });
+  return Object.assign(site, { score: pul.entity(Score, { system: site.system }).at("a") });
+}
+
+const follow = ({ cluster }: Page) => watch(cluster.entity<Score>("Score").at("a").$changes());
+
+for (const transport of TRANSPORTS) {
+  for (const type of ["online", "visibilitychange", "pageshow"]) {
+    test(`client by ${transport}: a dead connection is replaced after "${type}"`, async () => {
+      await using site = await start();
+      await using relay = await startRelay(site.addr);
+      await using page = await openPage(relay.url, { transport });
+      const seen = follow(page);
+      await eventually(() => seen.items.length === 1);
+      relay.mute();
+      await site.score.add();
+      page.fire(type);
+      await page.clock.advance(4_999);
+      assert.equal(page.cluster.state, "connected");
+      await page.clock.advance(1);
+      assert.equal(page.cluster.state, "reconnecting");
+      relay.cut();
+      await page.until(() => seen.items.at(-1)?.points === 1);
+    });
+  }
+
+  test(`client by ${transport}: a connection that answers the probe stays`, async () => {
+    await using site = await start();
+    await using page = await openPage(site.url, { transport });
+    const idle = page.clock.pendingTimers;
+    page.fire("online");
+    page.fire("pageshow");
+    assert.equal(page.clock.pendingTimers, idle + 1);
+    await eventually(() => page.clock.pendingTimers === idle);
+    page.fire("visibilitychange", "hidden");
+    page.fire("pagehide");
+    await page.clock.advance(60_000);
+    assert.equal(await (await page.cluster.resolve("desk")).add(1, 2), 3);
+  });
+
+  test(`client by ${transport}: with closeOnHide, a page that is left ends its streams, and goes on when it is back`, async () => {
+    await using site = await start();
+    let dials = 0;
+    const token = () => `${++dials}`;
+    await using page = await openPage(site.url, { transport, token, closeOnHide: true });
+    const desk = await page.cluster.resolve("desk");
+    const seen = follow(page);
+    const story = await desk.story(100, 9_000);
+    for (const points of [1, 2]) {
+      const quiet = watch(await desk.quiet());
+      await eventually(() => site.counts.waiting === points && seen.items.length > 0);
+      const before = dials;
+      page.fire("pagehide");
+      await eventually(() => site.counts.aborted === points);
+      await site.score.add();
+      await page.clock.advance(600_000);
+      assert.deepEqual([dials, page.cluster.state], [before, "reconnecting"]);
+      assert.equal(Object(quiet.error).kind, "node-lost");
+      page.fire("pageshow");
+      await page.until(() => seen.items.at(-1)?.points === points);
+    }
+    assert.equal((await Array.fromAsync(story)).length, 100);
+    page.fire("pagehide"); // a page that is left can still close its client
+  });
+}
+
+test("client: a probe that may wait behind a call or an upload also waits for a heartbeat", async () => {
+  for (const method of ["wait", "doubled"]) {
+    await using site = await start({ heartbeatMs: 600_000 });
+    await using relay = await startRelay(site.addr);
+    await using page = await openPage(relay.url, { transport: "websocket" });
+    const desk = await page.cluster.resolve("desk");
+    const call = desk[method](...method === "wait" ? [] : [new ReadableStream()]);
+    call.catch(() => {});
+    await desk.add(1, 2);
+    if (method === "doubled") await call;
+    await desk.add(1, 2);
+    relay.mute();
+    page.fire("online");
+    await page.clock.advance(604_999);
+    assert.equal(page.cluster.state, "connected");
+    await page.clock.advance(1);
+    assert.equal(page.cluster.state, "reconnecting");
+    relay.cut();
+  }
+});
+
+test("client: a subscription outwaits the streams that its dead connection still holds", async () => {
+  await using site = await start({ maxStreams: 1 });
+  await using relay = await startRelay(site.addr);
+  const options = { transport: "websocket", connectTimeoutMs: 60_000 } as const;
+  await using page = await openPage(relay.url, { ...options, reconnectMs: 1_000 });
+  const seen = follow(page);
+  await eventually(() => seen.items.length === 1);
+  relay.mute();
+  page.fire("online");
+  await page.clock.advance(60_000);
+  await page.until(() => page.cluster.state === "connected");
+  for (let round = 0; round < 5; round++) {
+    await page.clock.advance(1_000);
+    await page.cluster.resolve("desk");
+  }
+  await site.score.add();
+  relay.cut();
+  await page.until(() => seen.error ?? seen.items.at(-1)?.points === 1);
+  assert.equal(seen.error, undefined);
+});
+
+test("client: closeOnHide is a boolean", async () => {
+  await using site = await start();
+  await assert.rejects(connect(site.url, { closeOnHide: "yes" as never }), TypeError);
+});
+
+test("client: each of its requests has a content type that no form can have", async () => {
+  const types = new Set<string | null>();
+  await using site: Awaited<ReturnType<typeof startSite>> = await startSite({}, "node port", {
+    http(request, env) {
+      types.add(request.headers.get("content-type"));
+      return site.app.fetch(request, env);
+    },
+  });
+  await using cluster = await connect(site.url, { transport: "http" });
+  await cluster.resolve("desk");
+  assert.deepEqual([...types], ["application/octet-stream"]);
+});
