@@ -53,8 +53,10 @@ export interface GatewayLimits extends BodyLimits {
    * Milliseconds after which a connection needs a fresh token. Without a valid one it is closed.
    *
    * Its streams then fail with `"node-lost"`, whose `cause` is `"unauthenticated"`. For a plain
-   * HTTP stream, `identify` gets the original request again. A refusal of `allow` ends only that
-   * stream.
+   * HTTP stream, `identify` gets the original request again.
+   *
+   * `allow` is asked as often for each open stream, each at a time of its own, and at once if
+   * `identify` returns a user that has changed. Its refusal or failure ends only that stream.
    *
    * @default 60_000
    */

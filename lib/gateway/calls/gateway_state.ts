@@ -98,6 +98,11 @@ export class GatewayState {
     return { request, user, userJson, userKey, clientKey };
   }
 
+  /** Whether the gateway has `identify` or `allow`, whose answers for a caller can change. */
+  checksAgain({ userJson }: Caller): boolean {
+    return userJson !== undefined || this.settings.allow !== undefined;
+  }
+
   /** What the client is told about an error. */
   report(error: unknown, target?: Target): HttpError {
     const fields = target && { [target.kind]: target.name, method: target.method };

@@ -19,6 +19,8 @@ import { keyText } from "../../services/entity/key.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
+import { cancelStreamsIn } from "./inner_streams.ts";
+import { Rechecks } from "./rechecks.ts";
 import { isListing, listedPrefix } from "./run_listing.ts";
 import { checkRunArguments, firstIndexOf, followsRun, operationsOf } from "./run_calls.ts";
 import type { Caller, GatewayState, Work } from "./gateway_state.ts";
@@ -89,8 +91,6 @@ export class Operation<T extends Encoded> implements Work {
   #isOver = false;
   /** What `allow` has accepted for the open stream, or for the wait for the result of a run. */
   #streamArgs: unknown[] | undefined = undefined;
-  /** When `reauthorize` began, while it runs. */
-  #reauthorizingSince: number | undefined = undefined;
 
   constructor(gatewayState: GatewayState, request: OperationRequest<T>) {
     this.#gatewayState = gatewayState;
@@ -131,46 +131,42 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   /**
-   * Asks `allow` again if a stream is open, and ends the stream unless it is still allowed.
-   *
-   * An earlier check that has not ended within `callTimeoutMs` counts as a failure.
+   * Asks `allow` again and again while a stream is open, and ends the stream unless it is still
+   * allowed. The caller stops the checks. There are none if the gateway lets everybody in.
    *
    * @param onRefused Tells the client. It runs first, so that the client does not see the
    * cancellation.
    */
-  async reauthorize(
+  keepChecking(
     identify: () => Caller | Promise<Caller>,
     onRefused: (error: HttpError) => void,
-  ): Promise<void> {
-    const { settings: { limits: { callTimeoutMs } }, resources: { clock } } = this.#gatewayState;
-    const args = this.#streamArgs;
-    const since = this.#reauthorizingSince;
-    if (args === undefined || (since !== undefined && clock.now() - since < callTimeoutMs)) return;
-    try {
-      if (since !== undefined) throw new PulsingTimeoutError("allow", callTimeoutMs);
-      this.#reauthorizingSince = clock.now();
-      await this.#authorize(args, await identify());
-      this.#reauthorizingSince = undefined;
-    } catch (error) {
-      this.#streamArgs = undefined;
-      const failure = this.#gatewayState.report(error, this.#request.target);
-      onRefused(failure);
-      if (failure.status === 403) this.cancel();
-      else this.detach(); // a resumable stream can go on with a fresh token
-    }
+  ): Rechecks | undefined {
+    if (!this.#gatewayState.checksAgain(this.#request.caller)) return undefined;
+    return new Rechecks(this.#gatewayState, {
+      check: async () => {
+        if (this.#streamArgs) await this.#authorize(this.#streamArgs, await identify());
+      },
+      onFailed: (error) => {
+        const failure = this.#failedCheck(error);
+        onRefused(failure);
+        if (failure.status === 403) this.cancel();
+        else this.detach(); // a resumable stream can go on with a fresh token
+      },
+    });
   }
 
   /**
    * Fails the call or its stream, and aborts the actor's work on all nodes.
    *
+   * @param failure What the client is told, if the reason was reported already.
    * @returns The first reason. An actor that throws it does not count as failed.
    */
-  abort(reason: unknown): unknown {
+  abort(reason: unknown, failure?: HttpError): unknown {
     if (this.#isOver) return this.#call.reason ?? reason;
     this.#observed?.end(reason);
     if (this.#check) this.#gatewayState.abandoned.add(this.#request.caller.clientKey, this.#check);
     this.#end();
-    this.#failure = this.#gatewayState.report(reason, this.#request.target);
+    this.#failure = failure ?? this.#gatewayState.report(reason, this.#request.target);
     this.#outcome.reject(this.#failure);
     this.#call.cancel(reason);
     return reason;
@@ -191,14 +187,14 @@ export class Operation<T extends Encoded> implements Work {
       throw badRequest(`expected a list of at most ${MAX_ARGUMENTS} arguments, such as ["a", 1]`);
     }
     const args = await this.#checked(() => argumentsFor(target, given));
-    await this.#checked(() => this.#authorize(args));
+    if (this.#streamReleases.length > 0) await this.#authorizeStream(args);
+    else await this.#checked(() => this.#authorize(args));
     await request.ready;
     if (target.kind === "workflow" && target.method === "result") this.#waitForRun(args);
     const result = await this.#send(args);
-    this.checkWanted();
     if (result instanceof ReplyStream) return this.#open(result, args);
     const isOneRecord = target.kind === "queue" && !Array.isArray(given[0]);
-    const value = request.encode(isOneRecord && Array.isArray(result) ? result[0] : result);
+    const value = this.#encode(isOneRecord && Array.isArray(result) ? result[0] : result);
     this.#end();
     return { value };
   }
@@ -253,6 +249,24 @@ export class Operation<T extends Encoded> implements Work {
     }
   }
 
+  /** A stream that a failed check has ended may be opened again while the check still fails. */
+  async #authorizeStream(args: unknown[]): Promise<void> {
+    try {
+      await this.#checked(() => this.#authorize(args));
+    } catch (error) {
+      this.checkWanted();
+      this.abort(error, this.#failedCheck(error));
+      throw error;
+    }
+  }
+
+  /** A check that was rate-limited or has failed says nothing about the user's rights. */
+  #failedCheck(error: unknown): HttpError {
+    const failure = this.#gatewayState.report(error, this.#request.target);
+    if (failure.status !== 429 && failure.status < 500) return failure;
+    return Object.assign(failure, { retryable: true, isUndecided: true });
+  }
+
   async #authorize(args: unknown[], caller: Caller = this.#request.caller): Promise<void> {
     const { kind, method } = this.#request.target;
     if (kind !== "workflow") return await this.#authorizeAs(method, args, caller);
@@ -287,6 +301,7 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   #open(stream: ReplyStream<unknown>, args: unknown[]): OpenStream<T> {
+    this.checkWanted();
     const { quotas, streaming, store } = this.#gatewayState;
     const { caller: { clientKey, userKey }, target, encode } = this.#request;
     this.#answered();
@@ -313,7 +328,7 @@ export class Operation<T extends Encoded> implements Work {
     const [, streamId, seen] = /^(\w+):(\d+)$/.exec(lastItemId) ?? [];
     if (streamId === undefined) throw expired();
     const find = () => this.#gatewayState.store.find(streamId, { userKey, target, encode });
-    await this.#checked(() => this.#authorize(find().args));
+    await this.#authorizeStream(find().args);
     this.checkWanted();
     const { stream, args } = find(); // the stream may have expired meanwhile
     this.#items = stream.attach(Number(seen));
@@ -325,13 +340,26 @@ export class Operation<T extends Encoded> implements Work {
   async #pull(stream: ReplyStream<unknown>): Promise<IteratorResult<T, undefined>> {
     try {
       const next = await stream.next();
+      if (!next.done) return { done: false, value: this.#encode(next.value) };
       this.checkWanted();
-      if (!next.done) return { done: false, value: this.#request.encode(next.value) };
       this.#end();
       return next;
     } catch (error) {
       this.abort(asMove(error, this.#request.target) ?? error);
       throw this.#failure;
+    }
+  }
+
+  /** Encodes the result or an item. If it is not sent, the streams inside it are cancelled. */
+  #encode(value: unknown): T {
+    try {
+      this.checkWanted();
+      return this.#request.encode(value);
+    } catch (cause) {
+      if (!cancelStreamsIn(value) || this.#failure !== undefined) throw cause;
+      const message = "Cannot send the answer: a stream inside of a value cannot pass a gateway, " +
+        "return the stream itself or yield the other values as its items";
+      throw new HttpError(500, "not-encodable", message, { cause });
     }
   }
 

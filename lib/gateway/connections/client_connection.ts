@@ -151,8 +151,9 @@ export class ClientConnection implements SocketEvents, Work {
     if (this.#isClosed) return;
     if (this.#caller === undefined) this.#welcome(caller);
     this.#caller = caller;
-    void this.#calls.reauthorize(caller);
-    if (caller.userJson === undefined) return this.#timers.get("hello")?.cancel();
+    void this.#calls.onIdentified(caller);
+    // Also without `identify`, since `allow` may read the token.
+    if (!this.#gatewayState.checksAgain(caller)) return this.#timers.get("hello")?.cancel();
     this.#setTimer("hello", this.#gatewayState.settings.limits.reidentifyMs, () => {
       this.#wantsHello = true;
       this.#excusedBytes = this.#movedBytes;

@@ -10,11 +10,19 @@
 
 import { joinTraceContext } from "../../actors/actor/calls/trace_chain.ts";
 import { ReplyStream, toWebStream } from "../../actors/actor/reply_stream.ts";
+import { isDeeplyEqual } from "../../base/platform/is_deeply_equal.ts";
 import { type CallBody, Frame, violation } from "../../client/protocol/frames.ts";
-import { ItemReceiver, ItemSender, WINDOW_BYTES } from "../../client/protocol/item_flow.ts";
+import {
+  ItemReceiver,
+  ItemSender,
+  LATEST_WINDOW_BYTES,
+  WINDOW_BYTES,
+} from "../../client/protocol/item_flow.ts";
 import { encode, encodeAnswer, encodeExposedAnswer } from "../../client/protocol/values.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
 import { Operation } from "../calls/operation.ts";
+import type { Rechecks } from "../calls/rechecks.ts";
+import { followsRun } from "../calls/run_calls.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
 import { checkShape } from "../../http/shape_check.ts";
 import { type AttachUpload, decode } from "./restricted_decoder.ts";
@@ -36,6 +44,7 @@ interface RunningCall {
   readonly sender: ItemSender;
   readonly uploadIds: number[];
   uploadedBytes: number;
+  rechecks?: Rechecks | undefined;
 }
 
 /**
@@ -50,6 +59,8 @@ export class ConnectionCalls {
     { readonly call: RunningCall; readonly items: ItemReceiver }
   >();
   readonly #order = new CallOrder();
+  /** Who the user was at the last token. */
+  #caller: Caller | undefined = undefined;
   #pause: PromiseWithResolvers<void> | undefined = undefined;
 
   constructor(gatewayState: GatewayState, host: CallsHost) {
@@ -83,18 +94,16 @@ export class ConnectionCalls {
     this.#pause ??= Promise.withResolvers();
   }
 
-  /** Ends the streams that the user may no longer read, and then a pause. */
-  async reauthorize(caller: Caller): Promise<void> {
+  /**
+   * Takes the user of a fresh token, and ends a pause. After a pause, or if anything about the user
+   * has changed, the streams do not wait for their next check.
+   */
+  async onIdentified(caller: Caller): Promise<void> {
     const pause = this.#pause;
-    await Promise.all(
-      [...this.#calls].map(([id, call]) =>
-        call.operation.reauthorize(() => caller, (error) => {
-          if (this.#calls.get(id) !== call) return;
-          this.#host.send(Frame.failure, id, encodeFailure(error));
-          this.#end(id, call);
-        })
-      ),
-    );
+    const isSame = isDeeplyEqual(caller.user, this.#caller?.user);
+    this.#caller = caller;
+    if (isSame && pause === undefined) return;
+    await Promise.all([...this.#calls.values()].map(({ rechecks }) => rechecks?.checkNow()));
     if (this.#pause === pause) this.#pause = undefined;
     pause?.resolve();
   }
@@ -142,17 +151,27 @@ export class ConnectionCalls {
       ready: this.#pause?.promise.then(() => ready) ?? ready,
       onSent,
     };
+    const windowBytes = body[8] === true ? LATEST_WINDOW_BYTES : WINDOW_BYTES;
     const call: RunningCall = {
       operation: new Operation(this.#gatewayState, request),
-      sender: new ItemSender(lastItemId === undefined ? WINDOW_BYTES : 0),
+      sender: new ItemSender(lastItemId === undefined ? windowBytes : 0, windowBytes),
       uploadIds: [],
       uploadedBytes: 0,
     };
     this.#calls.set(id, call);
-    void this.#answer(id, call);
+    if (followsRun(target)) this.#keepChecking(id, call, caller); // `result` opens no stream
+    void this.#answer(id, call, caller);
   }
 
-  async #answer(id: number, call: RunningCall): Promise<void> {
+  #keepChecking(id: number, call: RunningCall, first: Caller): void {
+    if (this.#calls.get(id) !== call) return;
+    call.rechecks ??= call.operation.keepChecking(() => this.#caller ?? first, (error) => {
+      this.#host.send(Frame.failure, id, encodeFailure(error));
+      this.#end(id, call);
+    });
+  }
+
+  async #answer(id: number, call: RunningCall, caller: Caller): Promise<void> {
     const send = (kind: number, body?: Uint8Array) => {
       if (this.#calls.get(id) === call) this.#host.send(kind, id, body);
     };
@@ -160,6 +179,7 @@ export class ConnectionCalls {
       const outcome = await call.operation.run();
       if ("value" in outcome) return send(Frame.reply, outcome.value);
       send(Frame.open, encode(outcome.streamId));
+      this.#keepChecking(id, call, caller);
       await call.sender.run(
         () => outcome.items.pull(),
         (item) => send(Frame.item, item),
@@ -210,6 +230,7 @@ export class ConnectionCalls {
     if (this.#calls.get(id) !== call) return;
     this.#calls.delete(id);
     call.sender.stop();
+    call.rechecks?.stop();
     for (const uploadId of call.uploadIds) {
       const error = new DOMException("The call of the upload has ended", "AbortError");
       this.#uploads.get(uploadId)?.items.end({ error });
@@ -220,12 +241,14 @@ export class ConnectionCalls {
 }
 
 /** Encodes the body of a `failure`. Details that cannot be encoded are left out. */
-export function encodeFailure({ status, body, retryable, isExposed }: HttpError): Uint8Array {
+export function encodeFailure(error: HttpError): Uint8Array {
+  const { status, body, retryable, isUndecided, isExposed } = error;
   const write = isExposed ? encodeExposedAnswer : encodeAnswer;
+  const failure = { status, ...body, retryable, ...(isUndecided && { isUndecided }) };
   try {
-    return write({ status, ...body, retryable });
+    return write(failure);
   } catch {
-    return write({ status, ...body, retryable, details: undefined });
+    return write({ ...failure, details: undefined });
   }
 }
 

@@ -8,7 +8,6 @@
 import type { Context } from "../../http/http_app.ts";
 import { type HttpError, toHttpError } from "../../http/http_error.ts";
 import { STREAM_HEADERS } from "../../http/long_response_settings.ts";
-import type { Timer } from "../../base/platform/clock.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
 import type { OpenStream, Operation } from "../calls/operation.ts";
 import { errorJson } from "./json.ts";
@@ -89,7 +88,8 @@ export async function keepEventSource(context: Context, next: () => Promise<void
 }
 
 /**
- * Identifies the user of a long request again and again, by that request: it has no fresh token.
+ * Checks a long request again and again. Its user is identified by that request, since it has no
+ * fresh token.
  *
  * @returns A function that stops it.
  */
@@ -97,22 +97,8 @@ export function keepIdentifying(
   { gatewayState, operation, caller }: Omit<StreamSettings, "format">,
   onRefused: (error: HttpError) => void,
 ): () => void {
-  if (caller.userJson === undefined) return () => {};
-  const { settings: { limits }, resources: { clock }, atEnd } = gatewayState;
-  let timer: Timer = clock.setTimer(identify, limits.reidentifyMs);
-  atEnd.add(stop);
-  return stop;
-
-  function identify(): void {
-    timer = clock.setTimer(identify, limits.reidentifyMs);
-    const again = () => gatewayState.identify(caller.request, () => "", caller);
-    void operation.reauthorize(again, onRefused);
-  }
-
-  function stop(): void {
-    timer.cancel();
-    atEnd.delete(stop);
-  }
+  const identify = () => gatewayState.identify(caller.request, () => "", caller);
+  return operation.keepChecking(identify, onRefused)?.stop ?? (() => {});
 }
 
 class StreamBody {

@@ -1,0 +1,214 @@
+/** The repeated checks of open streams: when they run, and what follows if one fails. */
+
+import assert from "node:assert/strict";
+import { systemClock } from "../../lib/base/platform/clock.ts";
+import { seededRandom } from "../../lib/base/platform/random.ts";
+import { connect } from "../../lib/client/mod.ts";
+import { Frame, VERSION } from "../../lib/client/protocol/frames.ts";
+import { encode } from "../../lib/client/protocol/values.ts";
+import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
+import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
+import * as pul from "../../mod.ts";
+import { eventually, test } from "../harness.ts";
+import { Desk } from "./desk.ts";
+import { NO_HEARTBEAT, openPage, Score, TRANSPORTS, watch } from "./page.ts";
+import { RawConnection } from "./raw_connection.ts";
+import { SERVERS } from "./servers.ts";
+import { startSite } from "./site.ts";
+
+const EXPOSED = {
+  actors: { desk: ["quiet", "add"] },
+  entities: { Score: ["$changes"] },
+  topics: { news: ["read"] },
+  workflows: { order: ["result", "output"] },
+  limits: { ...NO_HEARTBEAT, reidentifyMs: 20, bodyTimeoutMs: Infinity },
+} as const;
+
+const FAILURES = {
+  system: () => new Error("no database"),
+  business: () => new pul.PulsingBusinessError(429, "later"),
+};
+
+for (const transport of TRANSPORTS) {
+  for (const [kind, failure] of Object.entries(FAILURES)) {
+    test(`client by ${transport}: a check that fails as "${kind}" ends streams as retryable, and subscriptions go on`, async () => {
+      let isDown = false;
+      const failed: string[] = [];
+      await using site = await startSite({
+        ...EXPOSED,
+        allow({ method }) {
+          if (!isDown) return true;
+          failed.push(method);
+          throw failure();
+        },
+      });
+      const { system } = site;
+      const score = pul.entity(Score, { system }).at("a");
+      const order = pul.workflow("order", async (run) => await run.waitFor("paid"), {
+        backend: "memory",
+        system,
+      }).at("a");
+      await order.start();
+      await using cluster = await connect(site.url, { transport });
+      const desk = await cluster.resolve("desk");
+      const run = cluster.workflow("order").at("a");
+      const result = run.result();
+      const output = Array.fromAsync(run.output());
+      const states = watch(cluster.entity<Score>("Score").at("a").$changes());
+      let gaps = 0;
+      watch(await cluster.read("news", { onGap: () => gaps++ }));
+      const quiet = await desk.quiet();
+      await eventually(() => states.items.length === 1);
+      await desk.add(1, 2);
+
+      isDown = true;
+      await assert.rejects(quiet.next(), { kind, retryable: true });
+      await assert.rejects(desk.quiet(), { kind, retryable: true });
+      await assert.rejects(desk.add(1, 2), { kind, retryable: false });
+      await eventually(() => site.counts.aborted === 1);
+      const hasFailedTwice = (method: string) => failed.filter((one) => one === method).length > 1;
+      await eventually(() => ["$changes", "read", "result", "output"].every(hasFailedTwice));
+      isDown = false;
+      await score.add();
+      await order.send("paid", 7);
+      await eventually(() => states.items.at(-1)?.points === 1 && gaps === 1);
+      assert.equal(await result, 7);
+      await output;
+    });
+  }
+
+  test(`client by ${transport}: allow is asked again without identify, with a fresh token`, async () => {
+    let token = "first";
+    let isRevoked = false;
+    const seen = new Set<string | null>();
+    await using site = await startSite({
+      ...EXPOSED,
+      allow: ({ request }) => seen.add(request.headers.get("authorization")) && !isRevoked,
+    });
+    await using cluster = await connect(site.url, { transport, token: () => token });
+    const news = await cluster.read("news", { onGap: assert.fail });
+    token = "second";
+    await eventually(() => seen.has("Bearer second"));
+    isRevoked = true;
+    await assert.rejects(news.next(), { kind: "forbidden", retryable: false });
+  });
+}
+
+for (const server of SERVERS) {
+  test(`gateway in ${server}: allow is asked again for a plain stream without identify`, async () => {
+    const links = new Set(["1"]);
+    let checks = 0;
+    await using site = await startSite({
+      ...EXPOSED,
+      allow: ({ request }) => ++checks > 0 && links.has(new URL(request.url).search.slice(1)),
+    }, server);
+    const response = await fetch(`${site.url}/topics/news?1`);
+    await eventually(() => checks > 2);
+    links.clear();
+    assert.match(await response.text(), /"kind":"forbidden"/);
+  });
+}
+
+test("client: the pause grows for a subscription that opens and fails again and again", async () => {
+  const openedAt: number[] = [];
+  let checks = 0;
+  await using site = await startSite({
+    ...EXPOSED,
+    allow() {
+      if (++checks % 2 === 0) throw new Error("no database");
+      return true;
+    },
+  });
+  await using page = await openPage(site.url, { transport: "websocket" });
+  const { clock } = page;
+  const idle = clock.pendingTimers;
+  watch(await page.cluster.read("news", { onGap: () => openedAt.push(clock.now()) }));
+  for (const pauseMs of [100, 200, 300, 400]) {
+    await eventually(() => clock.pendingTimers > idle);
+    const before = openedAt.length;
+    await clock.advance(pauseMs - 1);
+    assert.equal(clock.pendingTimers, idle + 1);
+    await clock.advance(1);
+    await eventually(() => openedAt.length > before);
+  }
+  assert.deepEqual(openedAt, [100, 300, 600, 1_000]);
+});
+
+/** A gateway on a manual clock, with twelve quiet streams that were opened together. */
+async function startTiles<User>(way: "connection" | "plain", options: GatewayOptions<User>) {
+  const clock = Object.assign(new ManualClock(), { defer: systemClock.defer });
+  const system = await pul.actorSystem({
+    clock,
+    random: seededRandom(1),
+    logger: pul.silentLogger,
+  });
+  const counts = await (await Desk.spawn({ system, name: "desk" })).counts();
+  const limits = { ...NO_HEARTBEAT, bodyTimeoutMs: Infinity };
+  const app = gateway({ actors: EXPOSED.actors, limits, system, ...options });
+  const connection = await RawConnection.open(app);
+  connection.onFrame = (kind) => {
+    if (kind === Frame.renew) connection.write(Frame.hello, 0, { version: VERSION });
+  };
+  const texts: Promise<string>[] = [];
+  for (let id = 1; id <= 12; id++) {
+    if (way === "connection") {
+      connection.write(Frame.call, id, ["actor", "desk", "quiet", encode([id])]);
+    } else {
+      const response = await app.request("/actors/desk/quiet", { method: "POST", body: `[${id}]` });
+      texts.push(response.text());
+    }
+  }
+  await eventually(() => counts.waiting === 12);
+  const end = async () => {
+    connection[Symbol.dispose]();
+    await Promise.all([system.shutdown(), clock.advance(60_000), ...texts]);
+  };
+  return { clock, counts, connection, [Symbol.asyncDispose]: end };
+}
+
+for (const way of ["connection", "plain"] as const) {
+  test(`gateway: ${way} streams are checked at different times, each once a minute`, async () => {
+    let now = () => 0;
+    const times = new Map<unknown, number[]>();
+    await using tiles = await startTiles(way, {
+      identify: () => ({ id: "ann" }),
+      allow: ({ args: [id] }) => Boolean(times.set(id, [...times.get(id) ?? [], now()])),
+    });
+    now = () => tiles.clock.now();
+    await tiles.clock.advance(180_000);
+    for (const [opened, first, ...later] of times.values()) {
+      assert.ok(opened === 0 && first! >= 30_000 && first! <= 60_000);
+      assert.deepEqual(later.map((at) => Math.round(at - first!)), [60_000, 120_000]);
+    }
+    assert.equal(new Set([...times.values()].map(([, first]) => first)).size, 12);
+  });
+}
+
+test("gateway: streams are checked at once for a user who has changed, even during a check", async () => {
+  const slow = Promise.withResolvers<void>();
+  let rights = ["read"];
+  let checks = 0;
+  await using tiles = await startTiles("connection", {
+    identify: () => ({ id: "ann", rights: new Set(rights) }),
+    async allow({ user }) {
+      if (++checks === 13) await slow.promise;
+      return user.rights.has("read");
+    },
+  });
+  rights = [];
+  await tiles.clock.advance(60_000);
+  await eventually(() => tiles.counts.aborted === 11);
+  slow.resolve();
+  await eventually(() => tiles.counts.aborted === 12);
+});
+
+test("gateway: a check that hangs ends its stream as retryable", async () => {
+  let checks = 0;
+  await using tiles = await startTiles("connection", {
+    allow: () => ++checks <= 12 || new Promise(() => {}),
+  });
+  await tiles.clock.advance(120_000);
+  await eventually(() => tiles.connection.failure(12) && tiles.counts.aborted === 12);
+  const { kind, retryable } = tiles.connection.failure(12)!;
+  assert.deepEqual([kind, retryable, checks], ["timeout", true, 24]);
+});
