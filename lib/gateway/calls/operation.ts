@@ -14,6 +14,7 @@ import { isPulsingError, PulsingTimeoutError } from "../../base/errors.ts";
 import { ClientCall } from "../../http/client_call.ts";
 import { badRequest, decide, HttpError, notHandled } from "../../http/http_error.ts";
 import type { Timer } from "../../base/platform/clock.ts";
+import { isLive } from "../../services/entity/entity.ts";
 import { labelOf } from "../../services/entity/errors.ts";
 import { keyText } from "../../services/entity/key.ts";
 import { hasMethods, type Target } from "../exposure.ts";
@@ -118,10 +119,16 @@ export class Operation<T extends Encoded> implements Work {
     else this.#giveUp();
   }
 
-  /** A run may take days, so its followers are sent to another gateway instead of waited for. */
+  /**
+   * A run may take days, and a live stream never ends. So their followers are sent to another
+   * gateway instead of waited for.
+   */
   drain(): void {
-    if (!followsRun(this.#request.target)) return;
-    this.abort(notHandled(this.#gatewayState.resources.draining.reason));
+    const { resources } = this.#gatewayState;
+    const { target } = this.#request;
+    const isEndless = target.kind === "entity" && this.#streamArgs !== undefined &&
+      isLive(resources, target.name, target.method);
+    if (isEndless || followsRun(target)) this.abort(notHandled(resources.draining.reason));
   }
 
   /** The connection of the client is lost. Only a resumable stream goes on. */
@@ -338,6 +345,7 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   async #pull(stream: ReplyStream<unknown>): Promise<IteratorResult<T, undefined>> {
+    if (this.#gatewayState.resources.draining.aborted) this.drain(); // it may have opened since
     try {
       const next = await stream.next();
       if (!next.done) return { done: false, value: this.#encode(next.value) };
