@@ -55,7 +55,9 @@ export function subscription(
           }
           return;
         } catch (error) {
-          if (!(isRetryable(error) && await hasOpened) && !isInterruption(error)) throw error;
+          // A gateway may have declared the stream resumable, and no longer have it.
+          const mayPass = isRetryable(error) || isPulsingError(error, "stream-expired");
+          if (!(mayPass && await hasOpened) && !isInterruption(error)) throw error;
         }
         await callAgain(host, pauses, subscribe, cancelled.signal);
         await onGap?.();

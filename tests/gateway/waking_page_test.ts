@@ -124,6 +124,32 @@ test("client: a subscription outwaits the streams that its dead connection still
   assert.equal(seen.error, undefined);
 });
 
+test("client: a resumable $changes that has expired subscribes again", async () => {
+  const entities = { Score: ["$changes"] };
+  const limits = { ...NO_HEARTBEAT, maxStreams: 1 };
+  await using site = await startSite({
+    actors: {},
+    entities,
+    resumable: entities,
+    resumeMs: 1,
+    limits,
+  });
+  const score = pul.entity(Score, { system: site.system }).at("a");
+  await using page = await openPage(site.url, { transport: "websocket", closeOnHide: true });
+  const seen = follow(page);
+  await eventually(() => seen.items.length === 1);
+  page.fire("pagehide");
+  await eventually(async () => { // there is room for another stream once it has expired
+    const response = await fetch(`${site.url}/entities/Score/a/$changes`);
+    await response.body?.cancel();
+    return response.ok;
+  });
+  await score.add();
+  page.fire("pageshow");
+  await page.until(() => seen.error ?? seen.items.at(-1)?.points === 1);
+  assert.equal(seen.error, undefined);
+});
+
 test("client: closeOnHide is a boolean", async () => {
   await using site = await start();
   await assert.rejects(connect(site.url, { closeOnHide: "yes" as never }), TypeError);
