@@ -11,6 +11,8 @@ import { parseHostPort } from "../../lib/base/address.ts";
 
 export interface Relay extends AsyncDisposable {
   readonly url: string;
+  /** Whether it has an open connection. */
+  readonly isUsed: boolean;
   /** Keeps the present connections open, and drops all their bytes. */
   mute(): void;
   /** Closes the present connections. */
@@ -45,6 +47,9 @@ export async function startRelay(address: string, options: RelayOptions = {}): P
   const cut = () => sockets.forEach((socket) => socket.destroy());
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`, // it listens on TCP
+    get isUsed() {
+      return sockets.size > 0;
+    },
     mute: () => sockets.forEach((socket) => socket.unpipe().resume()),
     cut,
     async [Symbol.asyncDispose]() {
