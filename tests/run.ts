@@ -71,9 +71,12 @@ const OPTIONS = {
 
 /** The folders and files whose tests also run on Node. */
 const ON_NODE: readonly string[] = [
+  "tests/actor/answer_streams_test.ts",
+  "tests/actor/web_streams_test.ts",
   "tests/ai/",
   "tests/cluster/visitor_test.ts",
   "tests/compatibility/distances/async_values_test.ts",
+  "tests/compatibility/distances/leaving_readers_test.ts",
   "tests/gateway/",
   "tests/link/socket_delivery_test.ts",
   "tests/openai/official_client_test.ts",

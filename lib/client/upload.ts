@@ -5,7 +5,12 @@
  * @module
  */
 
-import { iteratorOf, IteratorSource, type StreamSource } from "../actors/actor/reply_stream.ts";
+import {
+  isWebStream,
+  iteratorOf,
+  IteratorSource,
+  type StreamSource,
+} from "../actors/actor/reply_stream.ts";
 import { tooLarge } from "./error_conversion.ts";
 import type { Connection } from "./single_connection.ts";
 import { Frame } from "./protocol/frames.ts";
@@ -21,8 +26,8 @@ export class Upload {
 
   constructor(id: number, stream: object) {
     this.#id = id;
-    this.#source = sourceOf(stream);
-    this.#isWebStream = stream instanceof ReadableStream;
+    this.#source = new IteratorSource(iteratorOf(stream) ?? [].values());
+    this.#isWebStream = isWebStream(stream);
   }
 
   /** @param onError The source has failed, or an item cannot be sent. */
@@ -69,16 +74,4 @@ export class Upload {
       yield item;
     }
   }
-}
-
-/** A web stream is read with a reader: not all browsers can iterate it. */
-function sourceOf(stream: object): StreamSource<unknown> {
-  if (!(stream instanceof ReadableStream)) {
-    return new IteratorSource(iteratorOf(stream) ?? [].values());
-  }
-  const reader = stream.getReader();
-  return {
-    pull: () => reader.read().then((next) => next.done ? { done: true, value: undefined } : next),
-    cancel: () => reader.cancel(),
-  };
 }

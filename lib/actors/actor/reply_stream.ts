@@ -6,11 +6,28 @@
  */
 
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
+import {
+  isNodeReadable,
+  isPlainWebStream,
+  iterateReadable,
+  iterateWebStream,
+} from "../../base/platform/stream_iterators.ts";
+import {
+  IS_WEB_STREAM,
+  ON_DEMAND,
+  WebStreamBase,
+  type WebStreamSource,
+} from "../../base/platform/web_stream_base.ts";
 import { refuseClones, showAs } from "./inspect_hooks.ts";
 
 const UNCLONEABLE = /* @__PURE__ */ Symbol(
   "a stream of an actor, which only messages to actors can carry",
 );
+
+/** @internal In Bun's types, what `getReader()` returns is not the global type of a reader. */
+type Reader<T> =
+  & ReadableStreamDefaultReader<T>
+  & Extract<ReturnType<ReadableStream<T>["getReader"]>, { read(): unknown }>;
 
 /**
  * The source of the items of a {@link ReplyStream}.
@@ -50,11 +67,12 @@ export interface StreamSource<T> {
  * `for await` loop early, calls `cancel()` or disposes the stream. A stream has one consumer: a
  * second loop continues where the first one stopped.
  *
- * It can also be read as a web stream, with `getReader`, `pipeTo`, `pipeThrough` and `tee`.
+ * It is a real `ReadableStream`, except on Node. There it has the same methods, and `Response`
+ * takes it, but other functions may need {@link ReplyStream.toReadableStream}.
  *
- * These methods lock it and follow the web standard: `tee` reads at the pace of its faster branch,
- * and an error discards the items queued further down the pipe. Unlike a `ReadableStream`, it can
- * be cancelled and disposed of while it is locked.
+ * The methods of web streams lock it and follow the web standard: `tee` reads at the pace of its
+ * faster branch, and an error discards the items queued further down the pipe. Unlike other web
+ * streams, it is not locked by a `for await` loop, and can be cancelled while it is locked.
  *
  * Over a link, the producer also waits while the link is congested. Items are sent in batches, so a
  * producer that blocks its event loop can delay its last few items.
@@ -78,7 +96,7 @@ export interface StreamSource<T> {
  * assert.deepEqual(await stream.next(), { done: false, value: 1 });
  * ```
  */
-export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
+export class ReplyStream<T> extends WebStreamBase<T> implements AsyncIterable<T>, AsyncDisposable {
   #source: StreamSource<T>;
 
   /**
@@ -87,11 +105,14 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
    * @param source The source of the items.
    */
   constructor(source: StreamSource<T>) {
+    // Functions of the runtime, such as `Bun.write`, read without calling any of the methods below.
+    super(webSourceOf(source, () => this.#webSource));
     this.#source = source;
     refuseClones(this, UNCLONEABLE);
     // Done here on first use: at the module's top level, this side effect would keep the class in
     // every bundle of the client.
-    if (!(Symbol.toStringTag in this)) showAs(ReplyStream.prototype, "ReplyStream");
+    const { prototype } = ReplyStream;
+    if (!Object.hasOwn(prototype, Symbol.toStringTag)) showAs(prototype, "ReplyStream");
   }
 
   /** The source of the items; for code that extends the runtime. */
@@ -99,23 +120,41 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
     return this.#source;
   }
 
+  /** Whether a reader or a pipe has the stream to itself: `true` or `false`. */
+  // deno-lint-ignore no-explicit-any -- lets a `StreamCall` be a `ReplyStream`, but no web stream
+  override get locked(): any {
+    if (IS_WEB_STREAM) return super.locked;
+    return this.#source instanceof WebSource && this.#source.stream.locked;
+  }
+
   /** Iterates over the items. Leaving the iteration early cancels the stream. */
-  [Symbol.asyncIterator](): AsyncIterator<T, undefined> {
-    const source = this.#source;
-    source.claim?.();
-    return {
+  override [Symbol.asyncIterator](): AsyncIteratorObject<T, undefined> {
+    return this.values();
+  }
+
+  /** Iterates over the items. With `preventCancel`, leaving early does not cancel the stream. */
+  override values(
+    options?: { readonly preventCancel?: boolean },
+  ): AsyncIteratorObject<T, undefined> {
+    const source = this.#claim();
+    const leave = async () => {
+      if (!options?.preventCancel) await source.cancel();
+    };
+    const iterator: AsyncIteratorObject<T, undefined> = {
       next: () => source.pull(),
       return: async () => {
-        await source.cancel();
+        await leave();
         return { done: true, value: undefined };
       },
+      [Symbol.asyncIterator]: () => iterator,
+      [Symbol.asyncDispose]: leave,
     };
+    return iterator;
   }
 
   /** Reads the next item, as `next` of an async generator does. */
   next(): Promise<IteratorResult<T, undefined>> {
-    this.#source.claim?.();
-    return this.#source.pull();
+    return this.#claim().pull();
   }
 
   /** Cancels the stream, as `return` of an async generator does. */
@@ -135,40 +174,42 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
    *
    * @param reason The reason with which the producer's `context().signal` aborts.
    */
-  cancel(reason?: unknown): Promise<void> {
+  override cancel(reason?: unknown): Promise<void> {
     return this.#source.cancel(reason);
   }
 
-  /** Returns the items as a web stream. Cancelling it cancels this stream. */
+  /** Returns the items as another web stream. Cancelling that one cancels this one. */
   toReadableStream(): ReadableStream<T> {
-    this.#source.claim?.();
-    return toWebStream(this.#source);
+    return toWebStream(this.#claim());
   }
 
+  /** Throws a `TypeError`, as any web stream does that is not of the type `"bytes"`. */
+  override getReader(options: { readonly mode: "byob" }): never;
   /** Locks the stream to a reader, as `ReadableStream` does. */
-  getReader(options?: { readonly mode?: undefined }): ReadableStreamDefaultReader<T> {
-    return this.#web.getReader(options as never) as never; // the overload without a mode
+  override getReader(options?: { readonly mode?: undefined }): Reader<T>;
+  override getReader(options?: object): unknown {
+    return this.#callWebMethod("getReader", options);
   }
 
   /** Writes the items to a web stream, at its pace, as `ReadableStream` does. */
-  pipeTo(
+  override pipeTo(
     destination: WritableStream<T>,
     options?: Parameters<ReadableStream["pipeTo"]>[1],
   ): Promise<void> {
-    return this.#web.pipeTo(destination, options);
+    return this.#callWebMethod("pipeTo", destination, options);
   }
 
   /** Sends the items through a transform, as `ReadableStream` does. */
-  pipeThrough<U>(
+  override pipeThrough<U>(
     transform: { readonly writable: WritableStream<T>; readonly readable: ReadableStream<U> },
     options?: Parameters<ReadableStream["pipeTo"]>[1],
   ): ReadableStream<U> {
-    return this.#web.pipeThrough(transform, options);
+    return this.#callWebMethod("pipeThrough", transform, options);
   }
 
   /** Returns two web streams with the same items. The producer ends when both are cancelled. */
-  tee(): [ReadableStream<T>, ReadableStream<T>] {
-    return this.#web.tee();
+  override tee(): [ReadableStream<T>, ReadableStream<T>] {
+    return this.#callWebMethod("tee");
   }
 
   /** Cancels the stream. */
@@ -176,14 +217,27 @@ export class ReplyStream<T> implements AsyncIterable<T>, AsyncDisposable {
     await this.cancel();
   }
 
+  /** @throws {TypeError} Another reader has the lock. */
+  #claim(): StreamSource<T> {
+    const source = this.locked ? this.#webSource : this.#source;
+    source.claim?.();
+    return source;
+  }
+
+  #callWebMethod<R>(name: "getReader" | "pipeTo" | "pipeThrough" | "tee", ...args: unknown[]): R {
+    return Reflect.apply(ReadableStream.prototype[name], this.#webSource.stream, args);
+  }
+
   /**
-   * The stream as a web stream, created on first use. From then on every read goes through it, so
-   * its lock applies to all of them.
+   * Begins to use the web stream: this object, or a separate one on Node. From then on every read
+   * goes through it, so its lock applies to all of them.
    */
-  get #web(): ReadableStream<T> {
-    const source = this.#source instanceof WebSource ? this.#source : new WebSource(this.#source);
-    this.#source = source;
-    return source.stream;
+  get #webSource(): WebSource<T> {
+    const source = this.#source;
+    if (source instanceof WebSource) return source;
+    const webSource = new WebSource<T>(source, IS_WEB_STREAM ? this : toWebStream(source));
+    this.#source = webSource;
+    return webSource;
   }
 }
 
@@ -197,6 +251,7 @@ const STREAM_METHODS = [
   "pipeTo",
   "pipeThrough",
   "tee",
+  "values",
   Symbol.asyncIterator,
   Symbol.asyncDispose,
 ] as const;
@@ -223,10 +278,10 @@ class WebSource<T> implements StreamSource<T> {
   #reader: { read(): Promise<unknown>; releaseLock(): void } | undefined = undefined;
   #reads = 0;
 
-  constructor(source: StreamSource<T>) {
+  constructor(source: StreamSource<T>, stream: ReadableStream<T>) {
     source.claim?.();
     this.#source = source;
-    this.stream = toWebStream(source);
+    this.stream = stream;
   }
 
   /** @throws {TypeError} Another reader has the lock. */
@@ -264,14 +319,24 @@ class WebSource<T> implements StreamSource<T> {
 
 /** Makes a web stream that reads a source at the pace of its reader. */
 export function toWebStream<T>(source: StreamSource<T>): ReadableStream<T> {
-  return new ReadableStream<T>({
+  return new ReadableStream<T>(webSourceOf(source), ON_DEMAND);
+}
+
+function webSourceOf<T>(source: StreamSource<T>, onPull?: () => unknown): WebStreamSource<T> {
+  return {
     async pull(controller) {
+      onPull?.();
       const result = await source.pull();
       if (result.done) controller.close();
       else controller.enqueue(result.value);
     },
     cancel: (reason) => source.cancel(reason),
-  }, { highWaterMark: 0 });
+  };
+}
+
+/** Whether a value is a web stream other than a {@link ReplyStream}. */
+export function isWebStream(value: unknown): value is ReadableStream<unknown> {
+  return value instanceof ReadableStream && !(value instanceof ReplyStream);
 }
 
 /**
@@ -280,9 +345,13 @@ export function toWebStream<T>(source: StreamSource<T>): ReadableStream<T> {
  * These are sync and async generators, every other `AsyncIterable`, and `ReadableStream`. Arrays,
  * strings, maps and sets are single values, and so are their iterators.
  *
+ * The iterator's `return` ends a web stream or a `Readable` even while a `next` is pending.
+ *
  * @returns `undefined` when the value is not a stream.
  */
 export function iteratorOf(value: object): AsyncIterator<unknown> | Iterator<unknown> | undefined {
+  if (isPlainWebStream(value)) return iterateWebStream(value);
+  if (isNodeReadable(value)) return iterateReadable(value);
   if (Symbol.asyncIterator in value) {
     return (value as AsyncIterable<unknown>)[Symbol.asyncIterator]();
   }

@@ -1,6 +1,6 @@
 /**
- * Detects and makes `Readable` streams of Node, so that a `Readable` that is sent to another node
- * or thread arrives as one.
+ * Makes `Readable` streams of Node, so that a `Readable` that is sent to another node or thread
+ * arrives as one.
  *
  * @module
  */
@@ -13,11 +13,6 @@ export interface ChunkSource {
   pull(): Promise<IteratorResult<unknown, undefined>>;
   /** Stops the producer. */
   cancel(reason?: unknown): Promise<void>;
-}
-
-/** Whether a value is a `Readable`, or a stream that can also be written to. */
-export function isNodeReadable(value: object): value is Readable {
-  return "readableObjectMode" in value && "pipe" in value && Symbol.asyncIterator in value;
 }
 
 /** Whether anybody has begun to read a stream. */

@@ -7,7 +7,7 @@
  * @module
  */
 
-import { isStream } from "../../actors/actor/reply_stream.ts";
+import { isStream, isWebStream } from "../../actors/actor/reply_stream.ts";
 import { CODEC_LIMITS } from "../../base/codec_limits.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { addFields, withoutOrigin } from "../../base/own_fields.ts";
@@ -85,7 +85,7 @@ export function checkPlain(value: object): void {
 }
 
 /** Whether a value is a reference to an actor, or its proxy. */
-export function isActor(value: object): boolean {
+function isActor(value: object): boolean {
   return "$actor" in value || Symbol.for("@pulsing/core/proxied") in value;
 }
 
@@ -94,7 +94,7 @@ function hooksOf(detach?: DetachUpload, errors?: ErrorRules): CodecHooks {
     hasValueForms: true,
     errors,
     detach(value) {
-      const form = value instanceof ReadableStream ? "web" : undefined;
+      const form = isWebStream(value) ? "web" : undefined;
       if (detach && (form || isStream(value))) return { kind: "stream", id: detach(value), form };
       checkPlain(value);
       return undefined;

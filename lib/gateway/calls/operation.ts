@@ -20,7 +20,7 @@ import { keyText } from "../../services/entity/key.ts";
 import { hasMethods, type Target } from "../exposure.ts";
 import { validate } from "../schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
-import { cancelStreamsIn } from "./inner_streams.ts";
+import { cancelStreamsIn } from "../../actors/actor/inner_streams.ts";
 import { Rechecks } from "./rechecks.ts";
 import { isListing, listedPrefix } from "./run_listing.ts";
 import { checkRunArguments, firstIndexOf, followsRun, operationsOf } from "./run_calls.ts";

@@ -100,6 +100,13 @@ const Remote = pul.remote(Subject, { name: "TypesSubject" });
 type Proxy = pul.ActorProxy<Subject>;
 type Returned<K extends keyof Proxy> = Proxy[K] extends (...args: never[]) => infer R ? R : never;
 
+test("an awaited stream passes as a ReadableStream, and its call does not", () => {
+  type Passes<S> = S extends ReadableStream<Uint8Array> ? true : false;
+  same<Passes<Awaited<Returned<"web">>>, true>(true);
+  same<Passes<Returned<"web">>, false>(true);
+  same<Returned<"web"> extends pul.ReplyStream<Uint8Array> ? true : false, true>(true);
+});
+
 test("methods answer with promises, generators with stream calls", () => {
   same<Returned<"add">, Promise<number>>(true);
   same<Returned<"later">, Promise<string>>(true);

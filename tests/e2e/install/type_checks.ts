@@ -20,10 +20,17 @@ const ALL_ENTRY_POINTS = `${
     .map((name, index) => `export * as entry${index} from "${config.name}${name.slice(1)}";`)
     .join("\n")
 }
-import { remote } from "${config.name}";
+import type { Context } from "hono";
+import { remote, type ReplyStream, type StreamCall } from "${config.name}";
 const echo = await remote(class Echo { echo(n: number) { return n; } }).spawn();
 // @ts-expect-error
-echo.echo("text");`;
+echo.echo("text");
+export async function respond(c: Context, call: StreamCall<Uint8Array>) {
+  // @ts-expect-error
+  c.body(call);
+  const reply: ReplyStream<Uint8Array> = call;
+  return [c.body(await call), new Response(await call), reply];
+}`;
 
 /** The oldest Hono that the package accepts, and the newest. */
 const HONO_VERSIONS = ["5.0.0", "5"];

@@ -18,6 +18,7 @@ import {
   text,
 } from "../../../base/options.ts";
 import type { ActorIdentity } from "../actor_ref.ts";
+import { answerStreamsOf } from "./answer_streams.ts";
 import { whenAborted } from "./call_group.ts";
 import type { CallHeaders, Envelope } from "./envelope.ts";
 import { AbortableSource, ReplyStream } from "../reply_stream.ts";
@@ -45,6 +46,7 @@ export interface CallOptions {
   readonly timeoutMs?: number | undefined;
   /**
    * Cancels the call or the stream that it opened: `context().signal` of the called actor aborts.
+   * It also ends the streams inside an answer from another thread or node.
    */
   readonly signal?: AbortSignal | undefined;
   /**
@@ -154,7 +156,7 @@ export function withCallOptions(
     };
     call.reply.then((value) => {
       finish();
-      resolve(bindStream(value, signal, outer));
+      resolve(bindStreams(value, signal, outer));
     }, (error) => {
       finish();
       // After the event loop was blocked, a call that the called actor has made may time out before
@@ -198,17 +200,21 @@ function earlier(one: number, other: number): number {
   return one === 0 || other === 0 ? one + other : Math.min(one, other);
 }
 
-function bindStream(
+/** Lets the call's signal, and a caller of the handler that gives up, end the answer's streams. */
+function bindStreams(
   value: unknown,
   signal: AbortSignal | undefined,
   outer: Envelope | undefined,
 ): unknown {
-  if (!(value instanceof ReplyStream)) return value;
-  const signals = [signal, outer?.isDone === false ? outer.signal : undefined];
-  return signals.reduce<ReplyStream<unknown>>(
-    (stream, one) => one === undefined ? stream : new ReplyStream(new AbortableSource(stream, one)),
-    value,
-  );
+  const inside = value instanceof ReplyStream ? [] : answerStreamsOf(value);
+  if (inside === undefined) return value;
+  let bound = value;
+  for (const one of [signal, outer?.isDone === false ? outer.signal : undefined]) {
+    if (one === undefined) continue;
+    if (bound instanceof ReplyStream) bound = new ReplyStream(new AbortableSource(bound, one));
+    for (const stream of inside) stream.endWith(one);
+  }
+  return bound;
 }
 
 /**

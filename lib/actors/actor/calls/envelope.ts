@@ -67,6 +67,7 @@ export interface HandlingActor {
   readonly entity: EntityScope | undefined;
   readonly node: { readonly system: unknown; readonly random: Random };
   readonly runner: { isOfHooks(envelope: Envelope): boolean };
+  readonly lifecycle?: { whenKilled(callback: (error: Error) => void): () => void };
 }
 
 /** What produces the items of a stream. */
@@ -371,6 +372,12 @@ export class Envelope {
 
   /** Answers with a value. */
   succeed(_value: unknown): void {}
+
+  /**
+   * Releases the streams inside an answer that comes too late. Within a thread they are left alone,
+   * since they pass by reference and the actor may share them.
+   */
+  dropAnswer(_value: unknown): void {}
 
   /** Answers with an error. */
   fail(_error: unknown): void {}

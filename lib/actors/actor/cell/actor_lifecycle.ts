@@ -30,6 +30,7 @@ import { ActorDrain } from "./actor_drain.ts";
 import { ActorRestarts } from "./actor_restarts.ts";
 import { ActorStart } from "./actor_start.ts";
 import { Children } from "./children.ts";
+import { callInterrupted } from "./stopped_target.ts";
 import { Watches } from "./watches.ts";
 import { outsideCalls } from "../current_call.ts";
 
@@ -77,6 +78,7 @@ export class ActorLifecycle {
   /** Resolves when the actor has ended; `undefined` until it is stopped. */
   #stopped: Promise<void> | undefined = undefined;
   #abortOnStop: (() => void) | undefined = undefined;
+  #onKill: Set<(error: Error) => void> | undefined = undefined;
   /** Why the actor ends, set when no restart is left. A later stop does not change it. */
   #ending: Ending | undefined = undefined;
   #notice: Terminated | undefined = undefined;
@@ -250,11 +252,26 @@ export class ActorLifecycle {
     if (this.#cell.state === "stopped") return;
     this.#stopped ??= Promise.resolve();
     this.#cell.runner.interruptCalls("was killed");
+    const { label, nodeId } = this.#cell;
+    for (const callback of this.#onKill ?? []) {
+      callback(callInterrupted(label, nodeId, "was killed"));
+    }
     this.#children?.kill();
     this.#end("killed", undefined);
     this.#start?.abort();
     this.#restarts?.endBackoff();
     this.#abortOnStop?.();
+  }
+
+  /**
+   * Calls back if the actor is killed, with the error that its running calls get.
+   *
+   * @returns Removes the callback.
+   */
+  whenKilled(callback: (error: Error) => void): () => void {
+    const callbacks = this.#onKill ?? new Set();
+    this.#onKill = callbacks.add(callback);
+    return () => callbacks.delete(callback);
   }
 
   /**

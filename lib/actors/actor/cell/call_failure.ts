@@ -19,7 +19,7 @@ import {
 import type { Envelope } from "../calls/envelope.ts";
 import { Refusal } from "../calls/refusal.ts";
 import { deadLetterOf } from "../dead_letters.ts";
-import { iteratorOf } from "../reply_stream.ts";
+import { isStream, iteratorOf } from "../reply_stream.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { enterEnvelope, leaveEnvelope, runInEnvelope } from "../current_call.ts";
 
@@ -128,7 +128,7 @@ export function logLateFailure(cell: ActorCell, envelope: Envelope, error: unkno
   leaveEnvelope(previous);
 }
 
-/** Closes a stream that was returned after the caller had given up. */
+/** Closes the streams of an answer that was returned after the caller had given up. */
 export async function closeLateStream(
   cell: ActorCell,
   envelope: Envelope,
@@ -136,6 +136,7 @@ export async function closeLateStream(
 ): Promise<void> {
   if (typeof answer !== "object" || answer === null) return;
   try {
+    if (!isStream(answer)) return envelope.dropAnswer(answer);
     await runInEnvelope(envelope, () => iteratorOf(answer)?.return?.());
   } catch (error) {
     logLateFailure(cell, envelope, error);

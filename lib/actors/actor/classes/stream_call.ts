@@ -53,6 +53,14 @@ export class StreamCall<T> extends ReplyStream<T> implements PromiseLike<ReplySt
     this.#lazy = lazy;
   }
 
+  /**
+   * As in {@link ReplyStream}, but `undefined` where the call is a promise. Because of this type,
+   * a call must be awaited before it passes as a `ReadableStream`.
+   */
+  override get locked(): boolean | undefined {
+    return super.locked;
+  }
+
   /** Sends the call and resolves with the open stream. */
   then<A = ReplyStream<T>, B = never>(
     onOpen?: ((stream: ReplyStream<T>) => A | PromiseLike<A>) | null,
@@ -70,7 +78,7 @@ export class StreamCall<T> extends ReplyStream<T> implements PromiseLike<ReplySt
 export type AnyCall<T = unknown> = Promise<T> & AsyncIterable<T>;
 
 /** The methods of a stream, as members of another object. */
-type StreamMethods = Record<Exclude<keyof ReplyStream<unknown>, "source">, unknown>;
+type StreamMethods = Record<keyof ReplyStream<unknown>, unknown>;
 
 const streams = new WeakMap<Promise<unknown>, ReplyStream<unknown>>();
 
@@ -104,6 +112,7 @@ export function makeStreamLike(reply: Promise<unknown>): AnyCall {
   call.pipeTo = METHODS.pipeTo;
   call.pipeThrough = METHODS.pipeThrough;
   call.tee = METHODS.tee;
+  call.values = METHODS.values;
   call[Symbol.asyncIterator] = METHODS[Symbol.asyncIterator];
   call[Symbol.asyncDispose] = METHODS[Symbol.asyncDispose];
   return call as AnyCall; // the methods make it iterable too

@@ -11,7 +11,7 @@
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { actorStopped } from "../../actor/cell/stopped_target.ts";
 import { deadLetterOf } from "../../actor/dead_letters.ts";
-import { ReplyStream } from "../../actor/reply_stream.ts";
+import { cancelStreamsIn } from "../../actor/inner_streams.ts";
 import type { NodeId } from "../../../base/address.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Body, BodyReader } from "../body_reader.ts";
@@ -22,6 +22,7 @@ import type { ReceivedNames } from "../frames/interned_names.ts";
 import { type InboundLoad, loadIsFull } from "../inbound_load.ts";
 import type { LinkHost } from "../link_host.ts";
 import type { LinkIds } from "../link_ids.ts";
+import type { OutboundStream } from "../streams/outbound_stream.ts";
 import { readCallHead } from "./call_head.ts";
 import { CallTable } from "./call_table.ts";
 import { readCaller } from "./caller_address.ts";
@@ -94,17 +95,18 @@ export class CallReceiver implements ReplyLink {
     call?.cancel(this.#parts.bodies.error(head)); // decoded only if the call is pending
   }
 
-  answer(callId: number, value: unknown): void {
+  answer(callId: number, value: unknown): readonly OutboundStream[] | undefined {
     const { link, writer } = this.#parts;
     this.#calls.take(callId);
     if (!link.isUp) {
-      cancelStream(value);
-      return;
+      cancelStreamsIn(value);
+      return undefined;
     }
     try {
-      writer.reply(callId, value, this.#calls.size === 0);
+      return writer.reply(callId, value, this.#calls.size === 0).streams;
     } catch (error) {
       writer.failure(callId, error);
+      return undefined;
     }
   }
 
@@ -201,10 +203,6 @@ export class CallReceiver implements ReplyLink {
     const { host, link } = this.#parts;
     host.logger.debug("dead letter", { target, from: link.nodeId, error });
   }
-}
-
-function cancelStream(value: unknown): void {
-  if (value instanceof ReplyStream) void value.cancel();
 }
 
 function noArguments(method: string): PulsingRuntimeError {

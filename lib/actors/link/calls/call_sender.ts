@@ -15,6 +15,7 @@ import {
   NO_CALL_OPTIONS,
   withCallOptions,
 } from "../../actor/calls/call_options.ts";
+import { noteAnswerStreams } from "../../actor/calls/answer_streams.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { type OnRefused, Refusal, refused } from "../../actor/calls/refusal.ts";
 import { failedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
@@ -171,6 +172,7 @@ export class CallSender {
       const value = bodies.read(head, body, call === undefined ? "drop" : "keep");
       if (call !== undefined && bodies.streams.length > 0) {
         for (const stream of bodies.streams) stream.openedBy(call);
+        noteAnswerStreams(value, bodies.streams);
       }
       call?.resolve(value);
     } catch (error) {

@@ -10,16 +10,19 @@ import type { WaitingActor } from "../../actor/calls/ask_cycle.ts";
 import { TraceChain, withTracestate } from "../../actor/calls/trace_chain.ts";
 import { USER_HEADER, withoutUser } from "../../actor/calls/call_user.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
+import { cancelStreamsIn } from "../../actor/inner_streams.ts";
+import { ReplyStream } from "../../actor/reply_stream.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";
 import type { Clock, Timer } from "../../../base/platform/clock.ts";
 import type { InboundLoad } from "../inbound_load.ts";
 import { cancelUnread, type InboundStream } from "../streams/inbound_stream.ts";
+import type { OutboundStream } from "../streams/outbound_stream.ts";
 import { type CallHead, TRACESTATE_HEADER } from "./call_head.ts";
 
 /** Where a call came from, and where its answer goes. */
 export interface ReplyLink {
-  /** Sends the answer, or an error when the answer cannot be sent. */
-  answer(callId: number, value: unknown): void;
+  /** Sends the answer, or an error when the answer cannot be sent. Returns the streams in it. */
+  answer(callId: number, value: unknown): readonly OutboundStream[] | undefined;
   /** Sends an error. */
   fail(callId: number, error: unknown): void;
   /** Answers that no actor has handled the call and none will. */
@@ -110,8 +113,14 @@ export class InboundCall extends Envelope {
 
   override succeed(value: unknown): void {
     if (typeof value === "object") this.answered(value);
-    if (this.#mayReply()) this.#link.answer(this.#callId, value);
+    const streams = this.#mayReply() ? this.#link.answer(this.#callId, value) : undefined;
+    if (streams !== undefined && !(value instanceof ReplyStream)) this.#bindAnswer(streams);
+    if (this.#isLate) this.dropAnswer(value);
     this.release();
+  }
+
+  override dropAnswer(value: unknown): void {
+    if (this.wantsReply) cancelStreamsIn(value);
   }
 
   override fail(error: unknown): void {
@@ -130,9 +139,35 @@ export class InboundCall extends Envelope {
     this.release();
   }
 
+  /** Also ends the streams in the arguments, for which the method may be waiting. */
   override cancel(reason: unknown): void {
     this.#timer?.cancel();
     super.cancel(reason);
+    for (const stream of this.#streams) stream.interrupt(this.reason);
+  }
+
+  /**
+   * Ties the streams inside the answer to this call. A kill of the actor fails them. If a reader has
+   * left early, the call's signal aborts, but only with the last of them: a caller that drops
+   * `audio` may still be reading `text`.
+   */
+  #bindAnswer(streams: readonly OutboundStream[]): void {
+    const open = new Set(streams.filter((stream) => !stream.isOver));
+    if (open.size === 0) return;
+    const unbind = this.cell?.lifecycle?.whenKilled((error) => {
+      this.cancel(error);
+      for (const stream of open) stream.fail(error);
+    });
+    let isLeft = false;
+    for (const stream of open) {
+      stream.onEnd = ({ isStopped }) => {
+        isLeft ||= isStopped;
+        open.delete(stream);
+        if (open.size > 0) return;
+        unbind?.();
+        if (isLeft) this.cancel(new DOMException("The stream was cancelled", "AbortError"));
+      };
+    }
   }
 
   /** Whether an answer is to be sent: only the first one, and none after the deadline. */

@@ -8,6 +8,8 @@
  * @module
  */
 
+import type { AnswerStream } from "../../actor/calls/answer_streams.ts";
+import { whenAborted } from "../../actor/calls/call_group.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { isRunningCall } from "../../actor/current_call.ts";
 import { StreamEnd, type StreamSource } from "../../actor/reply_stream.ts";
@@ -45,7 +47,7 @@ interface WaitingRead {
 const DONE: IteratorResult<unknown, undefined> = Object.freeze({ done: true, value: undefined });
 
 /** Keeps the items that the peer has sent until the consumer reads them. */
-export class InboundStream implements StreamSource<unknown> {
+export class InboundStream implements StreamSource<unknown>, AnswerStream {
   readonly id: number;
   readonly #link: StreamLink;
   readonly #window: ReceiveWindow;
@@ -58,7 +60,7 @@ export class InboundStream implements StreamSource<unknown> {
   #sequence = 0;
   #isOver = false;
   #isClaimed = false;
-  /** What the consumer reads, when that is no `ReplyStream`. */
+  /** What the consumer reads. */
   #formed: FormedStream | undefined = undefined;
   /** The error that the next read rejects with. */
   #unreadError: Error | undefined = undefined;
@@ -66,6 +68,8 @@ export class InboundStream implements StreamSource<unknown> {
   /** Whether the message that brought the stream was done before anybody began to read it. */
   #isTooLate = false;
   #opening: OpeningCall | undefined = undefined;
+  /** The signals of {@link InboundStream.endWith}. */
+  #signals: readonly AbortSignal[] | undefined = undefined;
 
   constructor(id: number, link: StreamLink) {
     this.id = id;
@@ -76,6 +80,8 @@ export class InboundStream implements StreamSource<unknown> {
   }
 
   pull(): Promise<IteratorResult<unknown, undefined>> {
+    const aborted = this.#signals?.find((signal) => signal.aborted);
+    if (aborted !== undefined) return this.cancel().then(() => Promise.reject(aborted.reason));
     if (this.#taken < this.#arrived.length) {
       return Promise.resolve({ done: false, value: this.#take() });
     }
@@ -94,13 +100,24 @@ export class InboundStream implements StreamSource<unknown> {
     this.#isClaimed = true;
   }
 
-  /** Sets what the consumer reads in place of a `ReplyStream`. */
+  /** Sets what the consumer reads. */
   readAs(formed: FormedStream): void {
     this.#formed = formed;
   }
 
   whenEnded(callback: (error?: Error) => void): void {
     this.#end.when(() => callback(this.#endedWith));
+  }
+
+  endWith(signal: AbortSignal): void {
+    if (this.#signals?.includes(signal)) return;
+    this.#signals = [...this.#signals ?? [], signal];
+    const abort = () => {
+      for (const read of this.#reads.splice(0)) read.reject(signal.reason);
+      void this.cancel();
+    };
+    if (signal.aborted) abort();
+    else this.#end.when(whenAborted(signal, abort));
   }
 
   /** Called when the stream has come with the answer to a call of this node. */
@@ -198,6 +215,13 @@ export class InboundStream implements StreamSource<unknown> {
   /** Ends the stream because the link is gone or an item could not be read. */
   fail(error: unknown): void {
     if (!this.#isOver) this.#finish(asError(error));
+  }
+
+  /** Stops the producer. The consumer gets the items that have arrived, and then the error. */
+  interrupt(error: unknown): void {
+    if (this.#isOver) return;
+    this.fail(error);
+    this.#link.writer.stopStream(this.id);
   }
 
   #take(): unknown {

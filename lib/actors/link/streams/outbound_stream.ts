@@ -51,6 +51,8 @@ export class OutboundStream {
   #transfer: BulkTransfer | undefined = undefined;
   #isRunning = false;
   #isOver = false;
+  /** Called at the end. `isStopped` tells that the consumer has left, or the link is gone. */
+  onEnd: ((how: { readonly isStopped: boolean }) => void) | undefined = undefined;
 
   /**
    * @param window The credit that the consumer gives at the start.
@@ -70,6 +72,11 @@ export class OutboundStream {
     this.#credit = new SendCredit(window);
   }
 
+  /** Whether the stream has ended, in any way. */
+  get isOver(): boolean {
+    return this.#isOver;
+  }
+
   /** Adds credit from the consumer and goes on producing. */
   grant(credit: Credit): void {
     this.#credit.grant(credit);
@@ -86,7 +93,7 @@ export class OutboundStream {
   /** Ends the producer, whose `finally` runs: the consumer has stopped, or the link is gone. */
   stop(): void {
     if (this.#isOver) return;
-    this.#end();
+    this.#end({ isStopped: true });
     void this.#close();
   }
 
@@ -186,10 +193,11 @@ export class OutboundStream {
     outsideCalls(() => this.start());
   }
 
-  #end(): void {
+  #end(how = { isStopped: false }): void {
     this.#isOver = true;
     this.#pause?.cancel(); // the timer would outlive a shutdown
     this.#link.forget(this.id);
+    this.onEnd?.(how);
   }
 
   /**

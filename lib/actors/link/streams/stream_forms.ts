@@ -5,15 +5,17 @@
  * @module
  */
 
-import { type StreamSource, toWebStream } from "../../actor/reply_stream.ts";
-import type { StreamForm } from "../../wire/codec_hooks.ts";
 import {
-  hasNodeReader,
-  isNodeReadable,
-  makeNodeReadable,
-} from "../../../base/platform/node_readable.ts";
+  isWebStream,
+  ReplyStream,
+  type StreamSource,
+  toWebStream,
+} from "../../actor/reply_stream.ts";
+import type { StreamForm } from "../../wire/codec_hooks.ts";
+import { hasNodeReader, makeNodeReadable } from "../../../base/platform/node_readable.ts";
+import { isNodeReadable } from "../../../base/platform/stream_iterators.ts";
 
-/** A received stream of one of these types. */
+/** A received stream, as its consumer gets it. */
 export interface FormedStream {
   readonly stream: object;
   /** Whether anybody has begun to read it. */
@@ -22,18 +24,14 @@ export interface FormedStream {
 
 /** The form in which a stream should arrive; `undefined` for a `ReplyStream`. */
 export function formOf(stream: object): StreamForm | undefined {
-  if (stream instanceof ReadableStream) return hasByteReaders(stream) ? "bytes" : "web";
+  if (isWebStream(stream)) return hasByteReaders(stream) ? "bytes" : "web";
   if (!isNodeReadable(stream)) return undefined;
   const { readableObjectMode, readableEncoding } = stream;
   return readableObjectMode || readableEncoding !== null ? "node-objects" : "node";
 }
 
-/**
- * Makes the stream that the receiver of a message gets.
- *
- * @returns `undefined` for a form that is not known here.
- */
-export function inForm(source: StreamSource<unknown>, form: string): FormedStream | undefined {
+/** Makes the stream that the receiver of a message gets: a `ReplyStream` for an unknown form. */
+export function inForm(source: StreamSource<unknown>, form: string | undefined): FormedStream {
   switch (form) {
     case "web":
       return web(toWebStream(source));
@@ -45,13 +43,11 @@ export function inForm(source: StreamSource<unknown>, form: string): FormedStrea
       return { stream, hasReader: () => hasNodeReader(stream) };
     }
     default:
-      return undefined;
+      return web(new ReplyStream(source));
   }
 }
 
-/**
- * Wraps a web stream. It has a reader if it is locked, since every way of reading locks it first.
- */
+/** Wraps a web stream. It has a reader if it is locked. */
 function web(stream: ReadableStream<unknown>): FormedStream {
   return { stream, hasReader: () => stream.locked };
 }

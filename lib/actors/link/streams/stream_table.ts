@@ -82,8 +82,7 @@ export class StreamTable {
     const stream = new InboundStream(id, this.#link);
     this.#inbound.set(id, stream);
     this.#attached.push(stream);
-    const formed = form === undefined ? undefined : inForm(stream, form);
-    if (formed === undefined) return new ReplyStream(stream);
+    const formed = inForm(stream, form);
     stream.readAs(formed);
     return formed.stream;
   }
@@ -161,15 +160,15 @@ export class StreamTable {
     for (const stream of [...this.#inbound.values()]) {
       const className = stream.unawaitedClass;
       if (className === undefined || isKept(className)) continue;
-      stream.fail(error);
-      this.#link.writer.stopStream(stream.id);
+      stream.interrupt(error);
     }
   }
 
   /** Ends all streams because the link is gone. */
   failAll(error: Error): void {
-    for (const stream of [...this.#outbound.values()]) stream.stop();
+    // These first: a stop cancels its call, which would end the call's arguments with another error.
     for (const stream of [...this.#inbound.values()]) stream.fail(error);
+    for (const stream of [...this.#outbound.values()]) stream.stop();
   }
 }
 

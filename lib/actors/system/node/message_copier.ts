@@ -7,6 +7,7 @@
  * @module
  */
 
+import { answerStreamsOf, noteAnswerStreams } from "../../actor/calls/answer_streams.ts";
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
@@ -60,7 +61,9 @@ export class MessageCopier {
       const large = this.#encoder.encode(message, writer, "outOfBand", role);
       const buffers = large.length === 0 ? large : large.map((buffer) => this.#copyBuffer(buffer));
       this.#bytes.bytesCopied += writer.pending;
-      return this.#decoder.decode(writer.bytes, writer.indexOf(0), writer.position, buffers);
+      const copy = this.#decoder.decode(writer.bytes, writer.indexOf(0), writer.position, buffers);
+      if (this.#streams.length > 0) noteAnswerStreams(copy, answerStreamsOf(message) ?? []);
+      return copy;
     } finally {
       writer.rewind(0); // the decoded message has no reference to these bytes
       writer.trim();

@@ -8,6 +8,7 @@ import "@pulsing/core/gateway";
 import "@pulsing/core/openai";
 import { Message } from "@pulsing/core/messaging";
 import { TestCluster } from "@pulsing/core/testing";
+import type { Context } from "hono";
 
 interface Wait {
   readonly timeoutMs?: number;
@@ -34,6 +35,13 @@ export async function greet(name: string, { timeoutMs, signal }: Wait = {}): Pro
   const queue = await system.queue.write<{ readonly name: string }>("names", { signal });
   await queue.put({ name }, wait);
   return await greeter.$with(wait).greet(name);
+}
+
+/** An awaited answer passes as a web stream. The call itself does not, since it may be a promise. */
+export async function respond(c: Context, call: pul.StreamCall<Uint8Array>): Promise<Response[]> {
+  // @ts-expect-error -- not awaited
+  c.body(call);
+  return [c.body(await call), new Response(await call)];
 }
 
 /** The entry point for tests is there as well. */

@@ -18,7 +18,7 @@ function arrival() {
   const clock = new ManualClock();
   const said: string[] = [];
   const link: ReplyLink = {
-    answer: (_, value) => said.push(`answer ${value}`),
+    answer: (_, value) => void said.push(`answer ${value}`),
     fail: (_, error) => said.push(`fail ${error}`),
     refuse: (_, error) => said.push(`refuse ${error}`),
     drop: () => said.push("drop"),

@@ -1,20 +1,21 @@
 /**
- * Releases the streams inside an answer that the gateway does not send. Nobody will read them, and
- * each may hold a request or a file open.
+ * Releases the streams inside an answer that is not sent, because its caller is gone or a gateway
+ * refuses it. Nobody will read them, and each may hold a request or a file open.
  *
  * @module
  */
 
-import { isStream, iteratorOf } from "../../actors/actor/reply_stream.ts";
-import { isNodeReadable } from "../../base/platform/stream_iterators.ts";
-import { isActor } from "../../client/protocol/values.ts";
+import { ActorRef } from "./actor_ref.ts";
+import { refOfProxy } from "./classes/proxy.ts";
+import { isStream, iteratorOf } from "./reply_stream.ts";
 
 /** Cancels the streams in a value, and returns whether it had any. It runs no getters. */
 export function cancelStreamsIn(answer: unknown): boolean {
   let hasStreams = false;
   const values = new Set([answer]);
   for (const value of values) {
-    if (typeof value !== "object" || value === null || isActor(value)) continue;
+    if (typeof value !== "object" || value === null || value instanceof ActorRef) continue;
+    if (refOfProxy(value) !== undefined) continue;
     if (isStream(value)) {
       hasStreams = true;
       cancel(value).catch(() => {}); // it has failed, or has a reader that owns it
@@ -32,6 +33,5 @@ function partsOf(value: object): Iterable<unknown> {
 }
 
 async function cancel(stream: object): Promise<void> {
-  if (isNodeReadable(stream)) stream.destroy();
-  else await iteratorOf(stream)?.return?.();
+  await iteratorOf(stream)?.return?.();
 }
