@@ -8,6 +8,8 @@ import { eventually, test } from "../harness.ts";
 /** The signals of the calls of `speak`, and the writers of their streams. */
 const calls: { signal: AbortSignal; audio: Feed; text: Feed }[] = [];
 let mayAnswer = Promise.resolve();
+/** What a method has left running. */
+let stored: Promise<unknown>;
 
 /** A stream that the test writes to. */
 class Feed {
@@ -22,16 +24,38 @@ class Feed {
 class Speaker {
   state = {};
   async speak() {
-    const call = { signal: pul.context().signal, audio: new Feed(), text: new Feed() };
-    calls.push(call);
+    const answer = this.speakAtOnce();
     await mayAnswer;
-    return { audio: call.audio.stream, text: call.text.stream };
+    return answer;
   }
   short() {
     return { letters: this.#letters() };
   }
-  async *shout(words: AsyncIterable<string>) {
-    for await (const word of words) yield word.toUpperCase();
+  store(upload: ReadableStream<string>) {
+    stored = Array.fromAsync(upload);
+    return this.speakAtOnce();
+  }
+  async *storeAndTell(upload: ReadableStream<string>) {
+    stored = Array.fromAsync(upload);
+    while (true) yield "progress";
+  }
+  bill(biller: pul.ActorProxy<Speaker>) {
+    stored = biller.wait();
+    return this.speakAtOnce();
+  }
+  speakAtOnce() {
+    const call = { signal: pul.context().signal, audio: new Feed(), text: new Feed() };
+    calls.push(call);
+    return { audio: call.audio.stream, text: call.text.stream };
+  }
+  async wait() {
+    await mayAnswer;
+    return "billed";
+  }
+  async failLate(): Promise<unknown> {
+    const answer = this.speakAtOnce();
+    await mayAnswer;
+    return { text: answer.text, error: Object.assign(new Error("x"), { socket: answer.audio }) };
   }
   async *#letters() {
     yield* "ab";
@@ -134,12 +158,48 @@ test("a caller that gives up ends the streams that the method reads inside anoth
   await eventually(() => calls[0]!.text.isCancelled);
 });
 
-test("a reader that leaves an answer also ends the quiet argument that it is made from", async () => {
+test("a reader that leaves the streams of an answer cuts no upload that is still read", async () => {
   await using scene = await start();
-  const words = new Feed();
-  words.queue.enqueue("hey");
-  for await (const _ of scene.speaker.shout(words.stream)) break;
-  await eventually(() => words.isCancelled);
+  const leave = [
+    async (upload: ReadableStream<string>) => {
+      for (const stream of Object.values(await scene.speaker.store(upload))) await stream.cancel();
+    },
+    async (upload: ReadableStream<string>) => {
+      for await (const _ of scene.speaker.storeAndTell(upload)) break;
+    },
+  ];
+  for (const call of leave) {
+    const upload = new Feed();
+    await call(upload.stream);
+    await scene.speaker.short(); // by now the actor's node knows
+    upload.queue.enqueue("chunk");
+    upload.queue.close();
+    assert.deepEqual(await stored, ["chunk"]);
+  }
+});
+
+test("a reader that leaves the streams inside an answer cancels no call of the method", async () => {
+  await using scene = await start();
+  const answer = Promise.withResolvers<void>();
+  mayAnswer = answer.promise;
+  const biller = await scene.host.spawnClass(Speaker);
+  for (const stream of Object.values(await scene.speaker.bill(biller))) await stream.cancel();
+  await eventually(() => calls[0]!.signal.aborted);
+  answer.resolve();
+  assert.equal(await stored, "billed");
+});
+
+test("an answer that comes too late leaves the streams alone that an error refers to", async () => {
+  await using scene = await start();
+  const answer = Promise.withResolvers<void>();
+  mayAnswer = answer.promise;
+  const failing = assert.rejects(scene.speaker.failLate());
+  await eventually(() => calls.length > 0);
+  await scene.near.$kill();
+  await failing;
+  answer.resolve();
+  await eventually(() => calls[0]!.text.isCancelled);
+  assert.equal(calls[0]!.audio.isCancelled, false);
 });
 
 for (const way of ["a timeout", "a signal", "a kill", "a shutdown of the caller"] as const) {
@@ -148,10 +208,13 @@ for (const way of ["a timeout", "a signal", "a kill", "a shutdown of the caller"
     const answer = Promise.withResolvers<void>();
     mayAnswer = answer.promise;
     const leaving = new AbortController();
-    const options = way === "a timeout" ? { timeoutMs: 200 } : { signal: leaving.signal };
-    const speaking = assert.rejects(scene.speaker.$with(options).speak());
-    if (way === "a timeout") await speaking;
-    else await eventually(() => calls.length > 0);
+    const options = way === "a timeout" ? { timeoutMs: 50 } : { signal: leaving.signal };
+    let speaking = Promise.resolve();
+    // On a busy machine, a timeout can pass before the method begins.
+    while (calls.length === 0) {
+      speaking = assert.rejects(scene.speaker.$with(options).speak());
+      await (way === "a timeout" ? speaking : eventually(() => calls.length > 0));
+    }
     if (way === "a signal") leaving.abort();
     if (way === "a kill") await scene.near.$kill();
     if (way === "a shutdown of the caller") await scene.system.shutdown();

@@ -100,6 +100,15 @@ for (const distance of ["here", "on another node"] as const) {
     await eventually(() => instance.ended === 1);
   });
 
+  test(`a Response takes the rest of an answer whose first item was read, ${distance}`, async () => {
+    await using scene = await start(distance);
+    const stream = await scene.report.bytes();
+    const reader = stream.getReader();
+    await reader.read();
+    reader.releaseLock();
+    assert.equal(await new Response(stream).text(), "1,250\n");
+  });
+
   test(`a streamed answer has one lock for all ways to read it, ${distance}`, async () => {
     await using scene = await start(distance);
     const stream = await scene.report.lines();
@@ -123,7 +132,8 @@ if (ownRuntime !== "node") {
     const stream = await scene.report.lines();
     const reader = ReadableStream.prototype.getReader.call(stream) as ReadableStreamDefaultReader;
     assert.throws(() => stream.next(), TypeError);
-    void reader.read().catch(() => {}); // its item stays in the stream's queue
+    assert.throws(() => stream.getReader(), TypeError);
+    assert.equal(stream.locked, true);
     reader.releaseLock();
     assert.equal((await Array.fromAsync(stream)).join(""), TEXT);
   });

@@ -5,17 +5,19 @@
  * @module
  */
 
-import { ActorRef } from "./actor_ref.ts";
-import { refOfProxy } from "./classes/proxy.ts";
 import { isStream, iteratorOf } from "./reply_stream.ts";
 
-/** Cancels the streams in a value, and returns whether it had any. It runs no getters. */
+/**
+ * Cancels the streams in a value, and returns whether it had any. It runs no getters.
+ *
+ * It looks only into plain objects and collections. An instance of a class, such as the error of a
+ * database, may refer to a connection that others still use.
+ */
 export function cancelStreamsIn(answer: unknown): boolean {
   let hasStreams = false;
   const values = new Set([answer]);
   for (const value of values) {
-    if (typeof value !== "object" || value === null || value instanceof ActorRef) continue;
-    if (refOfProxy(value) !== undefined) continue;
+    if (typeof value !== "object" || value === null) continue;
     if (isStream(value)) {
       hasStreams = true;
       cancel(value).catch(() => {}); // it has failed, or has a reader that owns it
@@ -27,8 +29,9 @@ export function cancelStreamsIn(answer: unknown): boolean {
 }
 
 function partsOf(value: object): Iterable<unknown> {
-  if (ArrayBuffer.isView(value)) return [];
   if (value instanceof Map || value instanceof Set) return value.entries();
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype !== Object.prototype && prototype !== null && !Array.isArray(value)) return [];
   return Object.keys(value).map((key) => Object.getOwnPropertyDescriptor(value, key)?.value);
 }
 

@@ -13,7 +13,6 @@ import {
   iterateWebStream,
 } from "../../base/platform/stream_iterators.ts";
 import {
-  IS_WEB_STREAM,
   ON_DEMAND,
   WebStreamBase,
   type WebStreamSource,
@@ -105,8 +104,15 @@ export class ReplyStream<T> extends WebStreamBase<T> implements AsyncIterable<T>
    * @param source The source of the items.
    */
   constructor(source: StreamSource<T>) {
-    // Functions of the runtime, such as `Bun.write`, read without calling any of the methods below.
-    super(webSourceOf(source, () => this.#webSource));
+    // Only the runtime's own functions, such as `Bun.write`, read the base class. The methods below
+    // have a web stream of their own, since a `Response` refuses one that has been read from.
+    super(webSourceOf({
+      pull: () => {
+        this.#source.claim?.();
+        return this.#source.pull();
+      },
+      cancel: (reason) => this.#source.cancel(reason),
+    }));
     this.#source = source;
     refuseClones(this, UNCLONEABLE);
     // Done here on first use: at the module's top level, this side effect would keep the class in
@@ -123,17 +129,16 @@ export class ReplyStream<T> extends WebStreamBase<T> implements AsyncIterable<T>
   /** Whether a reader or a pipe has the stream to itself: `true` or `false`. */
   // deno-lint-ignore no-explicit-any -- lets a `StreamCall` be a `ReplyStream`, but no web stream
   override get locked(): any {
-    if (IS_WEB_STREAM) return super.locked;
-    return this.#source instanceof WebSource && this.#source.stream.locked;
+    return super.locked === true || this.#source instanceof WebSource && this.#source.stream.locked;
   }
 
   /** Iterates over the items. Leaving the iteration early cancels the stream. */
-  override [Symbol.asyncIterator](): AsyncIteratorObject<T, undefined> {
+  [Symbol.asyncIterator](): AsyncIteratorObject<T, undefined> {
     return this.values();
   }
 
   /** Iterates over the items. With `preventCancel`, leaving early does not cancel the stream. */
-  override values(
+  values(
     options?: { readonly preventCancel?: boolean },
   ): AsyncIteratorObject<T, undefined> {
     const source = this.#claim();
@@ -174,7 +179,7 @@ export class ReplyStream<T> extends WebStreamBase<T> implements AsyncIterable<T>
    *
    * @param reason The reason with which the producer's `context().signal` aborts.
    */
-  override cancel(reason?: unknown): Promise<void> {
+  cancel(reason?: unknown): Promise<void> {
     return this.#source.cancel(reason);
   }
 
@@ -184,32 +189,32 @@ export class ReplyStream<T> extends WebStreamBase<T> implements AsyncIterable<T>
   }
 
   /** Throws a `TypeError`, as any web stream does that is not of the type `"bytes"`. */
-  override getReader(options: { readonly mode: "byob" }): never;
+  getReader(options: { readonly mode: "byob" }): never;
   /** Locks the stream to a reader, as `ReadableStream` does. */
-  override getReader(options?: { readonly mode?: undefined }): Reader<T>;
-  override getReader(options?: object): unknown {
-    return this.#callWebMethod("getReader", options);
+  getReader(options?: { readonly mode?: undefined }): Reader<T>;
+  getReader(options?: object): unknown {
+    return this.#web.getReader(options);
   }
 
   /** Writes the items to a web stream, at its pace, as `ReadableStream` does. */
-  override pipeTo(
+  async pipeTo(
     destination: WritableStream<T>,
     options?: Parameters<ReadableStream["pipeTo"]>[1],
   ): Promise<void> {
-    return this.#callWebMethod("pipeTo", destination, options);
+    await this.#web.pipeTo(destination, options);
   }
 
   /** Sends the items through a transform, as `ReadableStream` does. */
-  override pipeThrough<U>(
+  pipeThrough<U>(
     transform: { readonly writable: WritableStream<T>; readonly readable: ReadableStream<U> },
     options?: Parameters<ReadableStream["pipeTo"]>[1],
   ): ReadableStream<U> {
-    return this.#callWebMethod("pipeThrough", transform, options);
+    return this.#web.pipeThrough(transform, options);
   }
 
   /** Returns two web streams with the same items. The producer ends when both are cancelled. */
-  override tee(): [ReadableStream<T>, ReadableStream<T>] {
-    return this.#callWebMethod("tee");
+  tee(): [ReadableStream<T>, ReadableStream<T>] {
+    return this.#web.tee();
   }
 
   /** Cancels the stream. */
@@ -219,25 +224,20 @@ export class ReplyStream<T> extends WebStreamBase<T> implements AsyncIterable<T>
 
   /** @throws {TypeError} Another reader has the lock. */
   #claim(): StreamSource<T> {
-    const source = this.locked ? this.#webSource : this.#source;
-    source.claim?.();
-    return source;
-  }
-
-  #callWebMethod<R>(name: "getReader" | "pipeTo" | "pipeThrough" | "tee", ...args: unknown[]): R {
-    return Reflect.apply(ReadableStream.prototype[name], this.#webSource.stream, args);
+    if (super.locked) throw new TypeError("Cannot read stream: it is locked to another reader");
+    this.#source.claim?.();
+    return this.#source;
   }
 
   /**
-   * Begins to use the web stream: this object, or a separate one on Node. From then on every read
-   * goes through it, so its lock applies to all of them.
+   * The stream as a web stream, created on first use. From then on every read goes through it, so
+   * its lock applies to all of them.
    */
-  get #webSource(): WebSource<T> {
-    const source = this.#source;
-    if (source instanceof WebSource) return source;
-    const webSource = new WebSource<T>(source, IS_WEB_STREAM ? this : toWebStream(source));
-    this.#source = webSource;
-    return webSource;
+  get #web(): ReadableStream<T> {
+    const claimed = this.#claim();
+    const source = claimed instanceof WebSource ? claimed : new WebSource(claimed);
+    this.#source = source;
+    return source.stream;
   }
 }
 
@@ -278,10 +278,9 @@ class WebSource<T> implements StreamSource<T> {
   #reader: { read(): Promise<unknown>; releaseLock(): void } | undefined = undefined;
   #reads = 0;
 
-  constructor(source: StreamSource<T>, stream: ReadableStream<T>) {
-    source.claim?.();
+  constructor(source: StreamSource<T>) {
     this.#source = source;
-    this.stream = stream;
+    this.stream = toWebStream(source);
   }
 
   /** @throws {TypeError} Another reader has the lock. */
@@ -322,10 +321,9 @@ export function toWebStream<T>(source: StreamSource<T>): ReadableStream<T> {
   return new ReadableStream<T>(webSourceOf(source), ON_DEMAND);
 }
 
-function webSourceOf<T>(source: StreamSource<T>, onPull?: () => unknown): WebStreamSource<T> {
+function webSourceOf<T>(source: StreamSource<T>): WebStreamSource<T> {
   return {
     async pull(controller) {
-      onPull?.();
       const result = await source.pull();
       if (result.done) controller.close();
       else controller.enqueue(result.value);

@@ -16,13 +16,13 @@ export interface WebStreamSource<T> {
 }
 
 /** Whether a {@link WebStreamBase} is a real `ReadableStream` here. */
-export const IS_WEB_STREAM: boolean = /* @__PURE__ */ isNotNode();
+const IS_WEB_STREAM: boolean = /* @__PURE__ */ isNotNode();
 
 /** Nothing is read ahead of a reader. */
 export const ON_DEMAND = { highWaterMark: 0 } as const;
 
 /**
- * Like `ReadableStream`, but an empty class on Node, where the subclass must bring all methods.
+ * Like `ReadableStream`, but an empty class on Node. So the subclass must bring all methods.
  *
  * It does not use `extends`, since Deno loads its web streams when the global is first read. That
  * would add 3 % to the start of programs that have no streams.
@@ -39,8 +39,23 @@ export class WebStreamBase<T> {
   }
 }
 
-/** @internal Gives the class the members of a web stream. */
-export interface WebStreamBase<T> extends ReadableStream<T> {}
+/**
+ * Gives the class the members that a runtime's types add to a web stream, so that a subclass with
+ * the standard methods passes as one. If it extended `ReadableStream` itself, the compiler would
+ * narrow it to `never` where `instanceof ReadableStream` is false, as on Node.
+ *
+ * @internal
+ */
+export interface WebStreamBase<T> extends Omit<ReadableStream<T>, StandardMethod> {}
+
+type StandardMethod =
+  | "cancel"
+  | "getReader"
+  | "pipeThrough"
+  | "pipeTo"
+  | "tee"
+  | "values"
+  | typeof Symbol.asyncIterator;
 
 function isNotNode(): boolean {
   return "Deno" in globalThis || "Bun" in globalThis ||

@@ -125,7 +125,8 @@ async function leave({ source, place, way, distance }: Cell, ends: Ends): Promis
   else if (way === "closed page") await page!.close();
 
   await eventually(async () => {
-    if (source === "a topic's reader") return await readers() === 0;
+    // A broker waits for a while for the readers behind a link that it has lost.
+    if (source === "a topic's reader" && way !== "lost link" && await readers() > 0) return false;
     return place === "an argument" ? released.has(id) : await ends.probe.isReleased(id);
   }, { what: `the release of ${source} as ${place}, after ${way}` });
   // Nobody may take a stream that was cut short for a complete one.

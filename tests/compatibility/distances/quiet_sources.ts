@@ -48,8 +48,11 @@ export async function quietSource(
       stream.push("first");
       return stream;
     }
-    case "a topic's reader":
-      return await system.topic.read(id);
+    case "a topic's reader": {
+      const messages = (await system.topic.read(id))[Symbol.asyncIterator]();
+      const end = () => messages.return!().finally(release);
+      return { [Symbol.asyncIterator]: () => ({ next: () => messages.next(), return: end }) };
+    }
   }
 }
 

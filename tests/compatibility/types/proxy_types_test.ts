@@ -107,6 +107,13 @@ test("an awaited stream passes as a ReadableStream, and its call does not", () =
   same<Returned<"web"> extends pul.ReplyStream<Uint8Array> ? true : false, true>(true);
 });
 
+test("a ReplyStream is still there where instanceof ReadableStream is false", () => {
+  const toWeb = (stream: ReadableStream<string> | pul.ReplyStream<string>) =>
+    stream instanceof ReadableStream ? stream : stream.toReadableStream();
+  const stream = new ReadableStream<string>();
+  assert.equal(toWeb(stream), stream);
+});
+
 test("methods answer with promises, generators with stream calls", () => {
   same<Returned<"add">, Promise<number>>(true);
   same<Returned<"later">, Promise<string>>(true);

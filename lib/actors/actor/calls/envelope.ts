@@ -332,6 +332,16 @@ export class Envelope {
   }
 
   /**
+   * Aborts only the signal of a message that has been answered. Unlike {@link Envelope.cancel}, it
+   * spares the calls that the handler has left running.
+   */
+  abortSignal(reason: unknown): void {
+    const controller = this.#state.controller ?? new AbortController();
+    this.#state.controller = controller;
+    runWithValues(this.values, () => controller.abort(reason));
+  }
+
+  /**
    * Whether the object that handles the message has ended. Its code may still run, without effect.
    */
   get isAbandoned(): boolean {

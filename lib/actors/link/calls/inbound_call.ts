@@ -139,10 +139,14 @@ export class InboundCall extends Envelope {
     this.release();
   }
 
-  /** Also ends the streams in the arguments, for which the method may be waiting. */
   override cancel(reason: unknown): void {
     this.#timer?.cancel();
     super.cancel(reason);
+  }
+
+  /** Also ends the streams in the arguments, on which the method's code may still be waiting. */
+  override abandon(error: () => Error): void {
+    super.abandon(error);
     for (const stream of this.#streams) stream.interrupt(this.reason);
   }
 
@@ -155,7 +159,7 @@ export class InboundCall extends Envelope {
     const open = new Set(streams.filter((stream) => !stream.isOver));
     if (open.size === 0) return;
     const unbind = this.cell?.lifecycle?.whenKilled((error) => {
-      this.cancel(error);
+      this.abortSignal(error);
       for (const stream of open) stream.fail(error);
     });
     let isLeft = false;
@@ -165,7 +169,7 @@ export class InboundCall extends Envelope {
         open.delete(stream);
         if (open.size > 0) return;
         unbind?.();
-        if (isLeft) this.cancel(new DOMException("The stream was cancelled", "AbortError"));
+        if (isLeft) this.abortSignal(new DOMException("The stream was cancelled", "AbortError"));
       };
     }
   }

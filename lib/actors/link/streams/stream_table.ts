@@ -166,9 +166,8 @@ export class StreamTable {
 
   /** Ends all streams because the link is gone. */
   failAll(error: Error): void {
-    // These first: a stop cancels its call, which would end the call's arguments with another error.
-    for (const stream of [...this.#inbound.values()]) stream.fail(error);
     for (const stream of [...this.#outbound.values()]) stream.stop();
+    for (const stream of [...this.#inbound.values()]) stream.fail(error);
   }
 }
 
