@@ -92,3 +92,19 @@ test("a topic's reader listens to its signal only while it is started", async ()
   await system.shutdown();
   assert.deepEqual([...counts, listeners()], [0, 1, 1, 0, 1, 0]);
 });
+
+test("a shutdown fails the loop of a reader with a signal, and a stop only ends it", async () => {
+  await using system = await pul.actorSystem();
+  const { signal } = new AbortController();
+  const writer = await system.topic.write("news");
+  const stopped = await system.topic.read("news", { signal });
+  const ended = [stopped, await system.topic.read("news")].map((one) => Array.fromAsync(one));
+  const failed = assert.rejects(Array.fromAsync(await system.topic.read("news", { signal })), {
+    kind: "shutdown",
+    retryable: true,
+  });
+  await untilReaders(writer, 3);
+  await Promise.all([stopped.stop(), system.shutdown()]);
+  assert.deepEqual(await Promise.all(ended), [[], []]);
+  await failed;
+});

@@ -145,6 +145,9 @@ export interface TopicReadOptions {
    * Stops the reader for good. Its loops then throw the signal's reason, and so does `start`.
    *
    * A reader does not end with the call that has opened it, unless this is `context().signal`.
+   *
+   * At a shutdown, the loops of a reader with a signal throw a retryable `"shutdown"` error. Those
+   * of other readers just end.
    */
   readonly signal?: AbortSignal | undefined;
 }

@@ -182,10 +182,14 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   }
 
   ended(cause: EvictionCause | undefined): void {
+    const { signal } = this.#parts;
+    // A reader with a signal serves a caller, who must not take a shutdown for the topic's end.
+    const isCutShort = signal !== undefined && this.#running !== undefined;
     this.#running = undefined;
-    this.#parts.signal?.removeEventListener("abort", this.#onAbort);
+    signal?.removeEventListener("abort", this.#onAbort);
     const error = cause && evicted(this.topic, this.readerId, cause);
-    for (const iterator of this.#iterators) iterator.end(error);
+    const thrown = error ?? (isCutShort ? cutShort(this.topic) : undefined);
+    for (const iterator of this.#iterators) iterator.end(thrown);
     if (error === undefined) return;
     for (const callback of this.#onEvicted) this.#call(() => callback(error));
     const isHeard = this.#onEvicted.length > 0 || this.#iterators.size > 0;
@@ -261,5 +265,12 @@ function evicted(topic: string, readerId: string, cause: EvictionCause): Pulsing
   return new PulsingRuntimeError(
     `Cannot go on reading topic "${topic}" as "${readerId}": ${why}; start it again to go on`,
     { kind: "reader-evicted", retryable: true },
+  );
+}
+
+function cutShort(topic: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot go on reading topic "${topic}": the node shuts down, read it on another one`,
+    { kind: "shutdown", retryable: true },
   );
 }
