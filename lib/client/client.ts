@@ -195,11 +195,11 @@ function clientOf(clientCalls: ClientCalls): Client {
     }),
     read(topic, options = {}) {
       checkOptions("the call", options, READ_OPTIONS);
-      const { onGap } = options;
+      const { onGap, signal } = options;
       const open = () => begin(["topic", topic, "read"], [], options);
       const first = open();
       const opened = first.reply.then((stream) =>
-        onGap ? subscription(clientCalls, first, open, { onGap }) : stream
+        onGap ? subscription(clientCalls, first, open, { onGap, signal }) : stream
       );
       return opened as Promise<never>; // the caller names the type of the messages
     },

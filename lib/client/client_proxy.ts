@@ -77,7 +77,7 @@ export function clientProxy(
 ): AnyClientProxy {
   const open = () => new Call(host, [kind, name, "$changes"], [], options);
   const base = {
-    ...(kind === "entity" && { $changes: () => subscription(host, open(), open) }),
+    ...(kind === "entity" && { $changes: () => subscription(host, open(), open, options) }),
     $with: (more: ClientCallOptions) =>
       clientProxy(host, name, { ...options, ...checkCallOptions(more) }, kind),
     toString: () => `ClientProxy(${name})`,

@@ -91,8 +91,9 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
       const open = () => begin("output", [rest]);
       const onItem = (event: unknown) =>
         rest = { ...given, from: Number(propertiesOf(event)["index"]) + 1 };
+      const { signal } = options;
       // The caller names the type of the items.
-      return subscription(host, open(), open, { onItem }) as ReplyStream<OutputEvent<T>>;
+      return subscription(host, open(), open, { onItem, signal }) as ReplyStream<OutputEvent<T>>;
     },
     async result() {
       const { clock } = host;
@@ -104,6 +105,7 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
         try {
           return await reply;
         } catch (error) {
+          options.signal?.throwIfAborted();
           // Not after any retryable error: that may be the one with which the run has failed.
           if (!(isInterruption(error) || isUndecided(error)) || host.closed.aborted) throw error;
         }

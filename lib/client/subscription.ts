@@ -1,21 +1,25 @@
 /**
  * A stream of the client library that subscribes again after a retryable error, as when its
- * connection is lost. It is used for the changes of a state, for a topic, and for the output of a workflow run.
+ * connection is lost. It is used for the changes of a state, for a topic, and for the output of a
+ * workflow run.
  *
  * @module
  */
 
 import { ReplyStream } from "../actors/actor/reply_stream.ts";
 import { isPulsingError, type PulsingError } from "../base/errors.ts";
+import { Backoff } from "../base/platform/backoff.ts";
 import { type Clock, sleep } from "../base/platform/clock.ts";
 import { type Call, type CallHost, streamOf } from "./call.ts";
 
-/** The pause before an attempt to subscribe again grows by this step, up to the longest. */
-const PAUSE_MS = 100;
+/** The pause before an attempt to subscribe again doubles from the first to the longest. */
+const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 3_000;
 
-/** What a subscription tells its owner. */
-export interface SubscriptionHooks {
+/** How the owner of a subscription ends it, and what it is told. */
+export interface SubscriptionOptions {
+  /** The signal of the calls. Its reason ends the subscription, even if it is a retryable error. */
+  readonly signal?: AbortSignal | undefined;
   /** Runs between the last item of one subscription and the first of the next. */
   readonly onGap?: () => unknown;
   /** Runs before an item is handed on. */
@@ -32,7 +36,7 @@ export function subscription(
   host: CallHost,
   first: Call,
   open: () => Call,
-  { onGap, onItem }: SubscriptionHooks = {},
+  { signal, onGap, onItem }: SubscriptionOptions,
 ): ReplyStream<unknown> {
   const cancelled = new AbortController();
   const pauses = new Pauses(host.clock);
@@ -59,7 +63,7 @@ export function subscription(
           const mayPass = isRetryable(error) || isPulsingError(error, "stream-expired");
           if (!(mayPass && await hasOpened) && !isInterruption(error)) throw error;
         }
-        await callAgain(host, pauses, subscribe, cancelled.signal);
+        await callAgain(host, pauses, subscribe, cancelled.signal, signal);
         await onGap?.();
       }
     } catch (error) {
@@ -81,7 +85,7 @@ export function subscription(
 /** The pauses between the attempts of one subscription. They also grow if each opens and fails. */
 export class Pauses {
   readonly #clock: Clock;
-  #lastMs = 0;
+  readonly #backoff = new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS);
   #endedAt = 0;
 
   constructor(clock: Clock) {
@@ -90,9 +94,8 @@ export class Pauses {
 
   /** Waits. After an attempt that has outlasted the longest pause, they begin anew. */
   async wait(signal: AbortSignal): Promise<void> {
-    if (this.#clock.now() - this.#endedAt > LONGEST_PAUSE_MS) this.#lastMs = 0;
-    this.#lastMs = Math.min(this.#lastMs + PAUSE_MS, LONGEST_PAUSE_MS);
-    await sleep(this.#clock, this.#lastMs, signal);
+    if (this.#clock.now() - this.#endedAt > LONGEST_PAUSE_MS) this.#backoff.reset();
+    await sleep(this.#clock, this.#backoff.next(), signal);
     this.#endedAt = this.#clock.now();
   }
 }
@@ -107,10 +110,10 @@ export async function callAgain(
   { clock, reconnectMs, closed }: CallHost,
   pauses: Pauses,
   open: () => Call,
-  cancelled: AbortSignal = closed,
+  ...signals: (AbortSignal | undefined)[]
 ): Promise<unknown> {
   let deadline = clock.now() + reconnectMs;
-  const signal = AbortSignal.any([cancelled, closed]);
+  const signal = AbortSignal.any([...signals, closed].filter((one) => one !== undefined));
   while (true) {
     await pauses.wait(signal);
     try {

@@ -55,8 +55,8 @@ export interface GatewayLimits extends BodyLimits {
    * Its streams then fail with `"node-lost"`, whose `cause` is `"unauthenticated"`. For a plain
    * HTTP stream, `identify` gets the original request again.
    *
-   * `allow` is asked as often for each open stream, each at a time of its own, and at once if
-   * `identify` returns a user that has changed. Its refusal or failure ends only that stream.
+   * `allow` is then asked for each open stream. These checks are spread over a twentieth of this
+   * time, and at most 3 s. A refusal or a failure ends only that stream.
    *
    * @default 60_000
    */

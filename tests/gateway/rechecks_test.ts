@@ -123,7 +123,7 @@ test("client: the pause grows for a subscription that opens and fails again and 
   const { clock } = page;
   const idle = clock.pendingTimers;
   watch(await page.cluster.read("news", { onGap: () => openedAt.push(clock.now()) }));
-  for (const pauseMs of [100, 200, 300, 400]) {
+  for (const pauseMs of [100, 200, 400, 800]) {
     await eventually(() => clock.pendingTimers > idle);
     const before = openedAt.length;
     await clock.advance(pauseMs - 1);
@@ -131,12 +131,52 @@ test("client: the pause grows for a subscription that opens and fails again and 
     await clock.advance(1);
     await eventually(() => openedAt.length > before);
   }
-  assert.deepEqual(openedAt, [100, 300, 600, 1_000]);
+  assert.deepEqual(openedAt, [100, 300, 700, 1_500]);
 });
+
+for (const kind of ["not-owner", "shutdown"] as const) {
+  for (const when of ["open", "pausing"]) {
+    test(`client: subscriptions that are ${when} end at once with a retryable "${kind}" of their signal`, async () => {
+      await using site = await startSite({ ...EXPOSED, limits: NO_HEARTBEAT });
+      const { system } = site;
+      pul.entity(Score, { system });
+      const body = async (run: pul.WorkflowContext) => await run.waitFor("paid");
+      await pul.workflow("order", body, { backend: "memory", system }).at("a").start();
+      await using page = await openPage(site.url, { transport: "websocket", closeOnHide: true });
+      const { cluster } = page;
+      const leaving = new AbortController();
+      const { signal } = leaving;
+      const run = cluster.workflow("order").at("a").$with({ signal });
+      const errors: unknown[] = [];
+      for (
+        const waiting of [
+          Array.fromAsync(await cluster.read("news", { signal, onGap() {} })),
+          Array.fromAsync(cluster.entity<Score>("Score").at("a").$with({ signal }).$changes()),
+          Array.fromAsync(run.output()),
+          run.result(),
+        ]
+      ) waiting.catch((error) => errors.push(error));
+      await cluster.resolve("desk");
+      if (when === "pausing") page.fire("pagehide");
+      await page.clock.settle();
+      leaving.abort(new pul.PulsingRuntimeError("moved", { kind, retryable: true }));
+      await eventually(() => errors.length === 4);
+      for (const error of errors) assert.equal(error, signal.reason);
+    });
+  }
+}
 
 /** A gateway on a manual clock, with twelve quiet streams that were opened together. */
 async function startTiles<User>(way: "connection" | "plain", options: GatewayOptions<User>) {
-  const clock = Object.assign(new ManualClock(), { defer: systemClock.defer });
+  const clock = new ManualClock();
+  const deferManually = clock.defer.bind(clock);
+  // What is deferred runs before the time moves on, and also if it stands still.
+  clock.defer = (callback) => {
+    const pending = [callback];
+    const run = () => pending.pop()?.();
+    deferManually(run);
+    systemClock.defer(run);
+  };
   const system = await pul.actorSystem({
     clock,
     random: seededRandom(1),
@@ -147,7 +187,9 @@ async function startTiles<User>(way: "connection" | "plain", options: GatewayOpt
   const app = gateway({ actors: EXPOSED.actors, limits, system, ...options });
   const connection = await RawConnection.open(app);
   connection.onFrame = (kind) => {
-    if (kind === Frame.renew) connection.write(Frame.hello, 0, { version: VERSION });
+    if (kind === Frame.renew) {
+      connection.write(Frame.hello, 0, { version: VERSION, token: `${clock.now()}` });
+    }
   };
   const texts: Promise<string>[] = [];
   for (let id = 1; id <= 12; id++) {
@@ -167,34 +209,52 @@ async function startTiles<User>(way: "connection" | "plain", options: GatewayOpt
 }
 
 for (const way of ["connection", "plain"] as const) {
-  test(`gateway: ${way} streams are checked at different times, each once a minute`, async () => {
+  test(`gateway: ${way} streams are checked at different times, just after each minute`, async () => {
     let now = () => 0;
     const times = new Map<unknown, number[]>();
     await using tiles = await startTiles(way, {
-      identify: () => ({ id: "ann" }),
+      identify: () => ({ id: "ann", iat: now() }),
       allow: ({ args: [id] }) => Boolean(times.set(id, [...times.get(id) ?? [], now()])),
     });
     now = () => tiles.clock.now();
-    await tiles.clock.advance(180_000);
+    await tiles.clock.advance(183_000);
     for (const [opened, first, ...later] of times.values()) {
-      assert.ok(opened === 0 && first! >= 30_000 && first! <= 60_000);
+      assert.ok(opened === 0 && first! >= 60_000 && first! <= 63_000);
       assert.deepEqual(later.map((at) => Math.round(at - first!)), [60_000, 120_000]);
     }
     assert.equal(new Set([...times.values()].map(([, first]) => first)).size, 12);
   });
 }
 
-test("gateway: streams are checked at once for a user who has changed, even during a check", async () => {
+test("gateway: an allow that needs a fresh token and limits the rate ends no stream", async () => {
+  let now = () => 0;
+  const times: number[] = [];
+  await using tiles = await startTiles("connection", {
+    allow({ request }) {
+      if (now() === 0) return true;
+      times.push(now());
+      if (times.filter((at) => at > now() - 1_000).length > 5) throw FAILURES.business();
+      return now() - Number(request.headers.get("authorization")?.slice("Bearer ".length)) < 5_000;
+    },
+  });
+  now = () => tiles.clock.now();
+  await tiles.clock.advance(183_000);
+  assert.deepEqual([tiles.counts.aborted, times.length], [0, 36]);
+});
+
+test("gateway: a token that comes during a check is checked after it", async () => {
   const slow = Promise.withResolvers<void>();
   let rights = ["read"];
   let checks = 0;
   await using tiles = await startTiles("connection", {
-    identify: () => ({ id: "ann", rights: new Set(rights) }),
+    identify: () => ({ id: "ann", rights }),
     async allow({ user }) {
-      if (++checks === 13) await slow.promise;
-      return user.rights.has("read");
+      if (++checks === 24) await slow.promise;
+      return user.rights.includes("read");
     },
+    limits: { ...NO_HEARTBEAT, bodyTimeoutMs: Infinity, callTimeoutMs: 600_000 },
   });
+  await tiles.clock.advance(63_000);
   rights = [];
   await tiles.clock.advance(60_000);
   await eventually(() => tiles.counts.aborted === 11);
@@ -207,7 +267,7 @@ test("gateway: a check that hangs ends its stream as retryable", async () => {
   await using tiles = await startTiles("connection", {
     allow: () => ++checks <= 12 || new Promise(() => {}),
   });
-  await tiles.clock.advance(120_000);
+  await tiles.clock.advance(123_000);
   await eventually(() => tiles.connection.failure(12) && tiles.counts.aborted === 12);
   const { kind, retryable } = tiles.connection.failure(12)!;
   assert.deepEqual([kind, retryable, checks], ["timeout", true, 24]);

@@ -138,17 +138,16 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   /**
-   * Asks `allow` again and again while a stream is open, and ends the stream unless it is still
-   * allowed. The caller stops the checks. There are none if the gateway lets everybody in.
+   * Makes the checks that ask `allow` again while a stream is open, and end the stream unless it is
+   * still allowed. The caller starts and stops them.
    *
    * @param onRefused Tells the client. It runs first, so that the client does not see the
    * cancellation.
    */
-  keepChecking(
+  rechecks(
     identify: () => Caller | Promise<Caller>,
     onRefused: (error: HttpError) => void,
-  ): Rechecks | undefined {
-    if (!this.#gatewayState.checksAgain(this.#request.caller)) return undefined;
+  ): Rechecks {
     return new Rechecks(this.#gatewayState, {
       check: async () => {
         if (this.#streamArgs) await this.#authorize(this.#streamArgs, await identify());

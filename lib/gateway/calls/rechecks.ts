@@ -2,16 +2,21 @@
  * Repeats the check of an open stream of the gateway, so that a user who has lost the right to read
  * it stops reading.
  *
- * Each stream has its own timer, and its first interval is shortened at random. A page opens its
- * streams together, and would otherwise have all of them checked in the same moment.
+ * The checks are due at each fresh token of a connection, and every `reidentifyMs` for a plain
+ * request. A page opens its streams together, so their checks are spread over a short time after
+ * that. It must be short, since `allow` may verify a token that soon expires.
  *
  * @module
  */
 
 import { PulsingTimeoutError } from "../../base/errors.ts";
 import type { Timer } from "../../base/platform/clock.ts";
-import { randomFraction } from "../../base/platform/random.ts";
 import type { GatewayState } from "./gateway_state.ts";
+
+/** The time over which checks that are due together are spread. */
+export function spreadMs({ settings }: GatewayState): number {
+  return Math.min(settings.limits.reidentifyMs / 20, 3_000);
+}
 
 /** The stream that is checked. */
 export interface Rechecked {
@@ -20,12 +25,12 @@ export interface Rechecked {
   onFailed(error: unknown): void;
 }
 
-/** Checks one stream at least every `reidentifyMs`, one check at a time, until it is stopped. */
+/** Runs the checks of one stream, one at a time, until it is stopped. */
 export class Rechecks {
   readonly #gatewayState: GatewayState;
   readonly #stream: Rechecked;
-  /** Begins the next check, or fails the one that runs. */
-  #timer: Timer | undefined = undefined;
+  #nextCheck: Timer | undefined = undefined;
+  #timeout: Timer | undefined = undefined;
   #running: Promise<void> | undefined = undefined;
   #isDue = false;
   #isStopped = false;
@@ -33,9 +38,15 @@ export class Rechecks {
   constructor(gatewayState: GatewayState, stream: Rechecked) {
     this.#gatewayState = gatewayState;
     this.#stream = stream;
-    const { settings: { limits }, resources: { random }, atEnd } = gatewayState;
-    this.#setTimer(() => this.checkNow(), limits.reidentifyMs * (1 - randomFraction(random) / 2));
-    atEnd.add(this.stop);
+    gatewayState.atEnd.add(this.stop);
+  }
+
+  /** Checks after a delay, and from then on every `periodMs`, if that is given. */
+  checkAfter(delayMs: number, periodMs?: number): void {
+    this.#nextCheck = this.#gatewayState.resources.clock.setTimer(() => {
+      if (periodMs !== undefined) this.checkAfter(periodMs, periodMs);
+      void this.checkNow();
+    }, delayMs);
   }
 
   /** Checks at once, or right after the check that runs. Never rejects. */
@@ -48,22 +59,21 @@ export class Rechecks {
   /** Ends the checks. Idempotent. */
   readonly stop = (): void => {
     this.#isStopped = true;
-    this.#timer?.cancel();
+    this.#nextCheck?.cancel();
+    this.#timeout?.cancel();
     this.#gatewayState.atEnd.delete(this.stop);
   };
 
   async #checkWhileDue(): Promise<void> {
-    const { settings: { limits: { callTimeoutMs, reidentifyMs } }, resources: { clock } } =
-      this.#gatewayState;
+    const { settings: { limits: { callTimeoutMs } }, resources: { clock } } = this.#gatewayState;
     while (this.#isDue && !this.#isStopped) {
       this.#isDue = false;
-      const nextAt = clock.now() + reidentifyMs;
       await new Promise<void>((resolve, reject) => {
         const onTimeout = () => reject(new PulsingTimeoutError("allow", callTimeoutMs));
-        this.#setTimer(onTimeout, callTimeoutMs);
+        this.#timeout = clock.setTimer(onTimeout, callTimeoutMs);
         this.#stream.check().then(resolve, reject);
       });
-      this.#setTimer(() => this.checkNow(), nextAt - clock.now());
+      this.#timeout?.cancel();
     }
     this.#running = undefined;
   }
@@ -72,11 +82,5 @@ export class Rechecks {
     if (this.#isStopped) return;
     this.stop();
     this.#stream.onFailed(error);
-  }
-
-  #setTimer(callback: () => void, delayMs: number): void {
-    this.#timer?.cancel();
-    if (this.#isStopped) return;
-    this.#timer = this.#gatewayState.resources.clock.setTimer(callback, delayMs);
   }
 }

@@ -10,7 +10,6 @@
 
 import { joinTraceContext } from "../../actors/actor/calls/trace_chain.ts";
 import { ReplyStream, toWebStream } from "../../actors/actor/reply_stream.ts";
-import { isDeeplyEqual } from "../../base/platform/is_deeply_equal.ts";
 import { type CallBody, Frame, violation } from "../../client/protocol/frames.ts";
 import {
   ItemReceiver,
@@ -21,8 +20,7 @@ import {
 import { encode, encodeAnswer, encodeExposedAnswer } from "../../client/protocol/values.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
 import { Operation } from "../calls/operation.ts";
-import type { Rechecks } from "../calls/rechecks.ts";
-import { followsRun } from "../calls/run_calls.ts";
+import { type Rechecks, spreadMs } from "../calls/rechecks.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
 import { checkShape } from "../../http/shape_check.ts";
 import { type AttachUpload, decode } from "./restricted_decoder.ts";
@@ -44,7 +42,7 @@ interface RunningCall {
   readonly sender: ItemSender;
   readonly uploadIds: number[];
   uploadedBytes: number;
-  rechecks?: Rechecks | undefined;
+  rechecks?: Rechecks;
 }
 
 /**
@@ -95,17 +93,20 @@ export class ConnectionCalls {
   }
 
   /**
-   * Takes the user of a fresh token, and ends a pause. After a pause, or if anything about the user
-   * has changed, the streams do not wait for their next check.
+   * Checks the streams with a fresh token, one after the other. During a pause it checks all at
+   * once, and then ends the pause.
    */
   async onIdentified(caller: Caller): Promise<void> {
-    const pause = this.#pause;
-    const isSame = isDeeplyEqual(caller.user, this.#caller?.user);
     this.#caller = caller;
-    if (isSame && pause === undefined) return;
-    await Promise.all([...this.#calls.values()].map(({ rechecks }) => rechecks?.checkNow()));
+    const pause = this.#pause;
+    const all = [...this.#calls].map(([id, call]) => this.#rechecksOf(id, call, caller));
+    if (pause === undefined) {
+      const stepMs = spreadMs(this.#gatewayState) / all.length;
+      return all.forEach((rechecks, index) => rechecks.checkAfter(index * stepMs));
+    }
+    await Promise.all(all.map((rechecks) => rechecks.checkNow()));
     if (this.#pause === pause) this.#pause = undefined;
-    pause?.resolve();
+    pause.resolve();
   }
 
   /** The connection is lost. An upload cannot be resumed, so its call ends. */
@@ -159,19 +160,18 @@ export class ConnectionCalls {
       uploadedBytes: 0,
     };
     this.#calls.set(id, call);
-    if (followsRun(target)) this.#keepChecking(id, call, caller); // `result` opens no stream
-    void this.#answer(id, call, caller);
+    void this.#answer(id, call);
   }
 
-  #keepChecking(id: number, call: RunningCall, first: Caller): void {
-    if (this.#calls.get(id) !== call) return;
-    call.rechecks ??= call.operation.keepChecking(() => this.#caller ?? first, (error) => {
+  #rechecksOf(id: number, call: RunningCall, first: Caller): Rechecks {
+    call.rechecks ??= call.operation.rechecks(() => this.#caller ?? first, (error) => {
       this.#host.send(Frame.failure, id, encodeFailure(error));
       this.#end(id, call);
     });
+    return call.rechecks;
   }
 
-  async #answer(id: number, call: RunningCall, caller: Caller): Promise<void> {
+  async #answer(id: number, call: RunningCall): Promise<void> {
     const send = (kind: number, body?: Uint8Array) => {
       if (this.#calls.get(id) === call) this.#host.send(kind, id, body);
     };
@@ -179,7 +179,6 @@ export class ConnectionCalls {
       const outcome = await call.operation.run();
       if ("value" in outcome) return send(Frame.reply, outcome.value);
       send(Frame.open, encode(outcome.streamId));
-      this.#keepChecking(id, call, caller);
       await call.sender.run(
         () => outcome.items.pull(),
         (item) => send(Frame.item, item),

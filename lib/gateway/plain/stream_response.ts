@@ -8,6 +8,8 @@
 import type { Context } from "../../http/http_app.ts";
 import { type HttpError, toHttpError } from "../../http/http_error.ts";
 import { STREAM_HEADERS } from "../../http/long_response_settings.ts";
+import { randomFraction } from "../../base/platform/random.ts";
+import { spreadMs } from "../calls/rechecks.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
 import type { OpenStream, Operation } from "../calls/operation.ts";
 import { errorJson } from "./json.ts";
@@ -89,7 +91,7 @@ export async function keepEventSource(context: Context, next: () => Promise<void
 
 /**
  * Checks a long request again and again. Its user is identified by that request, since it has no
- * fresh token.
+ * fresh token. So no check comes early: it could end a stream that has just outlived its token.
  *
  * @returns A function that stops it.
  */
@@ -97,8 +99,12 @@ export function keepIdentifying(
   { gatewayState, operation, caller }: Omit<StreamSettings, "format">,
   onRefused: (error: HttpError) => void,
 ): () => void {
+  if (!gatewayState.checksAgain(caller)) return () => {};
+  const { settings: { limits: { reidentifyMs } }, resources: { random } } = gatewayState;
   const identify = () => gatewayState.identify(caller.request, () => "", caller);
-  return operation.keepChecking(identify, onRefused)?.stop ?? (() => {});
+  const rechecks = operation.rechecks(identify, onRefused);
+  rechecks.checkAfter(reidentifyMs + spreadMs(gatewayState) * randomFraction(random), reidentifyMs);
+  return rechecks.stop;
 }
 
 class StreamBody {
