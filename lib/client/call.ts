@@ -163,7 +163,7 @@ export class Call implements Exchange {
     this.#streamId = streamId;
     this.#args = NO_BYTES;
     this.#items = new ItemReceiver({
-      isLatestOnly: this.#isLatestOnly,
+      skipClock: this.#isLatestOnly ? this.#host.clock : undefined,
       decode,
       grant: (bytes) => this.#connection?.send(Frame.credit, this.#id, encode(bytes)),
       cancel: () => this.abort(undefined),

@@ -77,8 +77,7 @@ export const webSocketChannel: OpenChannel = (url, host) => {
 /** One long response for all that the gateway sends, and one `POST` at a time for the way there. */
 export const fetchChannel: OpenChannel = (url, host, init) => {
   const closing = new AbortController();
-  // Frameworks such as SvelteKit take a `POST` without a type for a forged form, and refuse it.
-  const headers: Record<string, string> = { "content-type": "application/octet-stream" };
+  const headers: Record<string, string> = {};
   let sending: Promise<void> | undefined;
   const post = async (body: Uint8Array<ArrayBuffer> | null) => {
     const { signal } = closing;
@@ -89,7 +88,12 @@ export const fetchChannel: OpenChannel = (url, host, init) => {
     );
   };
   const receive = async () => {
-    const response = await post(null);
+    // SvelteKit takes a `POST` without a type for a forged form, and refuses it. The type is not
+    // sent at first, since an app's own answer to a CORS preflight may not allow it.
+    const response = await post(null).catch(() => {
+      headers["content-type"] = "application/octet-stream";
+      return post(null);
+    });
     const reader = response.body?.getReader();
     const id = response.headers.get(CONNECTION_HEADER);
     if (!id || !reader) throw new Error(`Cannot use ${url}: it is not a gateway`);

@@ -46,8 +46,9 @@ export interface ConnectOptions {
   /**
    * Milliseconds for one attempt to connect, and for one call of `token`.
    *
-   * A page that wakes, or is online again, tests its connection and waits as long for the answer.
-   * While it has unanswered calls or uploads, it also waits for one heartbeat of the gateway.
+   * A page that is online again, or has slept through three heartbeats, tests its connection and
+   * waits twice as long for the answer. While it has unanswered calls or uploads, it also waits for
+   * one heartbeat of the gateway.
    *
    * @default 5_000
    */

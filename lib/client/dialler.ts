@@ -9,7 +9,6 @@ import { asError, isPulsingError } from "../base/errors.ts";
 import { Backoff } from "../base/platform/backoff.ts";
 import { type Clock, endsWithin, sleep } from "../base/platform/clock.ts";
 import { warnOnConsole } from "../base/platform/console_warning.ts";
-import { propertiesOf } from "../base/properties.ts";
 import type { Random } from "../base/platform/random.ts";
 import { fetchChannel, type OpenChannel, webSocketChannel } from "./channel.ts";
 import { retryableError } from "./error_conversion.ts";
@@ -28,8 +27,6 @@ const STEADY_MS = 1_000;
 /** After these events of a page, a socket may be dead although it looks open. */
 const WAKE_EVENTS = ["online", "visibilitychange", "pageshow"];
 
-type PageListener = (event: { readonly target: unknown }) => void;
-
 /** What a dialler needs of its surroundings. */
 export interface DiallerWorld {
   readonly clock: Clock;
@@ -38,7 +35,7 @@ export interface DiallerWorld {
   readonly random: Random;
   /** The window or the worker. Node's global object has no events. */
   readonly page: {
-    addEventListener?(type: string, listener: PageListener, options: { signal: AbortSignal }): void;
+    addEventListener?(type: string, listener: () => void, options: { signal: AbortSignal }): void;
   };
 }
 
@@ -78,7 +75,7 @@ export class Dialler {
       init: credentials ? { credentials } : {},
       token: () => this.#token(),
     };
-    for (const type of WAKE_EVENTS) this.#listen(type, ({ target }) => this.#onWake(target));
+    for (const type of WAKE_EVENTS) this.#listen(type, () => this.#onWake(type));
     if (options.closeOnHide) {
       this.#listen("pagehide", () => this.#onHide());
       this.#listen("pageshow", () => this.#onShow());
@@ -145,14 +142,15 @@ export class Dialler {
     await Promise.all([...this.#connections].map(({ closed }) => closed));
   }
 
-  #listen(type: string, listener: PageListener): void {
+  #listen(type: string, listener: () => void): void {
     this.#world.page.addEventListener?.(type, listener, { signal: this.closed });
   }
 
-  #onWake(target: unknown): void {
-    // A tab that goes into the background may be frozen before it can read the answer.
-    if (propertiesOf(target)["visibilityState"] === "hidden") return;
-    for (const connection of this.#connections) connection.probe();
+  /** A mere switch of tabs tests nothing, since a gateway that is only busy would fail the test. */
+  #onWake(type: string): void {
+    for (const connection of this.#connections) {
+      if (type === "online" || connection.isOverdue) connection.probe();
+    }
   }
 
   #onHide(): void {

@@ -27,6 +27,9 @@ const CLOSE_TIMEOUT_MS = 500;
  */
 const SIGN_OF_LIFE_MS = 100;
 
+/** The wait for the answer to a probe has this many timers. A blocked page uses up only one. */
+const PROBE_STEPS = 10;
+
 /** A call or an upload that uses a connection. */
 export interface Exchange {
   /** Whether it is a call with streams in its arguments. */
@@ -68,6 +71,8 @@ export class Connection {
   #probeTimer: Timer | undefined = undefined;
   #silentBeats = 0;
   #sentAt = 0;
+  /** By the wall clock, which goes on while a device sleeps. */
+  #heardAt = 0;
   #onUnusable: ((reason?: unknown) => void) | undefined = undefined;
 
   constructor(url: string, open: OpenChannel, host: ConnectionHost, token: string | undefined) {
@@ -113,18 +118,22 @@ export class Connection {
     if (this.state === "leaving" && this.#exchanges.size === 0) this.#lose("was closed");
   }
 
+  /** Whether three heartbeats are missing. Only a page that was asleep has not given up by then. */
+  get isOverdue(): boolean {
+    return this.#host.clock.wallTime() - this.#heardAt > 3 * this.limits.heartbeatMs;
+  }
+
   /**
-   * Asks the gateway for a sign of life, and gives the connection up if none comes in time. Gateways
-   * do not answer a `ping`, but all releases answer a `cancel`.
+   * Asks the gateway for a sign of life, and gives the connection up if none comes in time.
+   * Gateways do not answer a `ping`, but all releases answer a `cancel`.
    */
   probe(): void {
     if (this.state === "opening" || this.state === "closed" || this.#probeTimer) return;
-    const { clock, connectTimeoutMs } = this.#host;
     // On a slow line the probe may wait behind arguments, and a heartbeat is the next sign of life.
     const isSending = this.unanswered.size > 0 ||
       [...this.#exchanges.values()].some(({ hasUploads }) => hasUploads);
-    const timeoutMs = connectTimeoutMs + (isSending ? this.limits.heartbeatMs : 0);
-    this.#probeTimer = clock.setTimer(() => this.#lose("is silent"), timeoutMs);
+    const timeoutMs = 2 * this.#host.connectTimeoutMs + (isSending ? this.limits.heartbeatMs : 0);
+    this.#awaitAnswer(PROBE_STEPS, timeoutMs / PROBE_STEPS);
     this.send(Frame.cancel, 0, encode(undefined));
   }
 
@@ -148,6 +157,12 @@ export class Connection {
     await endsWithin(clock, this.channel.close(), CLOSE_TIMEOUT_MS);
   }
 
+  #awaitAnswer(steps: number, stepMs: number): void {
+    if (steps === 0) return this.#lose("is silent");
+    const next = () => this.#awaitAnswer(steps - 1, stepMs);
+    this.#probeTimer = this.#host.clock.setTimer(next, stepMs);
+  }
+
   #lose(why: string, cause?: unknown): void {
     this.close(
       retryableError(
@@ -164,6 +179,7 @@ export class Connection {
 
   #onBytes(bytes: Uint8Array): void {
     this.#silentBeats = 0;
+    this.#heardAt = this.#host.clock.wallTime();
     this.#probeTimer?.cancel();
     this.#probeTimer = undefined;
     try {

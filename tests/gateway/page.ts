@@ -19,7 +19,7 @@ export interface Page extends AsyncDisposable {
   readonly cluster: Client;
   readonly clock: ManualClock;
   /** Fires an event of the window, or one of the document that has bubbled to it. */
-  fire(type: string, visibilityState?: "visible" | "hidden"): void;
+  fire(type: string): void;
   /** Lets the page's time run until a condition holds. */
   until(condition: () => unknown): Promise<void>;
 }
@@ -37,9 +37,7 @@ export async function openPage(url: string, options: ConnectOptions): Promise<Pa
   return {
     cluster,
     clock,
-    fire(type, visibilityState = "visible") {
-      Object.assign(page, { visibilityState }).dispatchEvent(new Event(type));
-    },
+    fire: (type) => page.dispatchEvent(new Event(type)),
     until,
     async [Symbol.asyncDispose]() {
       let isClosed = false;

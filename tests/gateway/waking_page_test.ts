@@ -32,8 +32,9 @@ for (const transport of TRANSPORTS) {
       await eventually(() => seen.items.length === 1);
       relay.mute();
       await site.score.add();
+      if (type !== "online") page.clock.jump(3 * NO_HEARTBEAT.heartbeatMs + 1);
       page.fire(type);
-      await page.clock.advance(4_999);
+      await page.clock.advance(9_999);
       assert.equal(page.cluster.state, "connected");
       await page.clock.advance(1);
       assert.equal(page.cluster.state, "reconnecting");
@@ -47,13 +48,42 @@ for (const transport of TRANSPORTS) {
     await using page = await openPage(site.url, { transport });
     const idle = page.clock.pendingTimers;
     page.fire("online");
-    page.fire("pageshow");
+    page.fire("online");
     assert.equal(page.clock.pendingTimers, idle + 1);
     await eventually(() => page.clock.pendingTimers === idle);
-    page.fire("visibilitychange", "hidden");
     page.fire("pagehide");
     await page.clock.advance(60_000);
     assert.equal(await (await page.cluster.resolve("desk")).add(1, 2), 3);
+  });
+
+  test(`client by ${transport}: a switch of tabs does not give up a silent gateway`, async () => {
+    await using site = await start();
+    await using relay = await startRelay(site.addr);
+    await using page = await openPage(relay.url, { transport });
+    relay.mute();
+    page.fire("visibilitychange");
+    page.fire("pageshow");
+    await page.clock.advance(60_000);
+    assert.equal(page.cluster.state, "connected");
+    relay.cut();
+  });
+
+  test(`client by ${transport}: a page that is blocked during a probe still reads the answer`, async () => {
+    await using site = await start();
+    await using page = await openPage(site.url, { transport });
+    // When a block ends, the timers that were set before it fire ahead of any I/O.
+    const due: (() => void)[] = [];
+    const { clock } = page;
+    const { setTimer } = clock;
+    clock.setTimer = (callback) => ({ cancel() {}, index: due.push(callback) });
+    page.fire("online");
+    clock.setTimer = setTimer;
+    assert.equal(due.length, 1);
+    due[0]!();
+    assert.equal(page.cluster.state, "connected");
+    assert.equal(await (await page.cluster.resolve("desk")).add(1, 2), 3);
+    await clock.advance(60_000);
+    assert.equal(page.cluster.state, "connected");
   });
 
   test(`client by ${transport}: with closeOnHide, a page that is left ends its streams, and goes on when it is back`, async () => {
@@ -95,7 +125,7 @@ test("client: a probe that may wait behind a call or an upload also waits for a 
     await desk.add(1, 2);
     relay.mute();
     page.fire("online");
-    await page.clock.advance(604_999);
+    await page.clock.advance(609_999);
     assert.equal(page.cluster.state, "connected");
     await page.clock.advance(1);
     assert.equal(page.cluster.state, "reconnecting");
@@ -112,7 +142,7 @@ test("client: a subscription outwaits the streams that its dead connection still
   await eventually(() => seen.items.length === 1);
   relay.mute();
   page.fire("online");
-  await page.clock.advance(60_000);
+  await page.clock.advance(120_000);
   await page.until(() => page.cluster.state === "connected");
   for (let round = 0; round < 5; round++) {
     await page.clock.advance(1_000);
@@ -155,15 +185,21 @@ test("client: closeOnHide is a boolean", async () => {
   await assert.rejects(connect(site.url, { closeOnHide: "yes" as never }), TypeError);
 });
 
-test("client: each of its requests has a content type that no form can have", async () => {
-  const types = new Set<string | null>();
-  await using site: Awaited<ReturnType<typeof startSite>> = await startSite({}, "node port", {
-    http(request, env) {
-      types.add(request.headers.get("content-type"));
-      return site.app.fetch(request, env);
-    },
+for (const refusal of ["none", "403", "unreadable"]) {
+  test(`client: its requests have a content type only if the app demands one (refusal: ${refusal})`, async () => {
+    const types = new Set<string | null>();
+    await using site: Awaited<ReturnType<typeof startSite>> = await startSite({}, "node port", {
+      http(request, env) {
+        const type = request.headers.get("content-type");
+        if (type === null && refusal === "403") return new Response("forged", { status: 403 });
+        // This makes `fetch` reject, as a 403 without CORS headers does in a browser.
+        if (type === null && refusal === "unreadable") return Response.redirect(request.url, 307);
+        types.add(type);
+        return site.app.fetch(request, env);
+      },
+    });
+    await using cluster = await connect(site.url, { transport: "http" });
+    await cluster.resolve("desk");
+    assert.deepEqual([...types], [refusal === "none" ? null : "application/octet-stream"]);
   });
-  await using cluster = await connect(site.url, { transport: "http" });
-  await cluster.resolve("desk");
-  assert.deepEqual([...types], ["application/octet-stream"]);
-});
+}

@@ -77,8 +77,8 @@ export type CallBody = readonly [
   /** Left out if there is none. Older gateways skip it. */
   tracestate?: string | undefined,
   /**
-   * Asks for a small window: the client keeps only the latest item, and returns credit as items
-   * arrive. Older gateways skip it.
+   * Asks for a small window: the client skips items if its reader is behind, and returns credit as
+   * items arrive. Older gateways skip it.
    */
   isLatestOnly?: true,
 ];

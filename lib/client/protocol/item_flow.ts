@@ -9,6 +9,7 @@
  */
 
 import type { StreamSource } from "../../actors/actor/reply_stream.ts";
+import type { Clock } from "../../base/platform/clock.ts";
 import { violation } from "./frames.ts";
 
 /**
@@ -21,6 +22,12 @@ export const WINDOW_BYTES = 262_144;
  * date by then, and delays the answers behind it.
  */
 export const LATEST_WINDOW_BYTES = 4_096;
+
+/**
+ * The reader of such a stream is behind once items have waited this long. Their number says
+ * nothing, since they arrive in batches.
+ */
+const BEHIND_MS = 50;
 
 /** What an item costs on top of its bytes, so that a window holds at most 1 024 items. */
 const ITEM_BYTES = 256;
@@ -76,8 +83,8 @@ export class ItemSender {
 
 /** What an {@link ItemReceiver} needs of its connection. */
 export interface ReceiverHost {
-  /** Whether an item replaces the one that has not been consumed yet. */
-  readonly isLatestOnly?: boolean;
+  /** If it is given, a reader that is behind by this clock skips to the latest item. */
+  readonly skipClock?: Clock | undefined;
   decode(item: Uint8Array): unknown;
   grant(bytes: number): void;
   /** The consumer has left before the end. */
@@ -94,6 +101,8 @@ export class ItemReceiver implements StreamSource<unknown> {
   #keptBytes = 0;
   /** Credit for the latest items that has not been returned yet. */
   #owedBytes = 0;
+  /** Since when items have been waiting, if they may be skipped. */
+  #waitingSince = 0;
   #credit: number;
   #end: { readonly error?: unknown } | undefined = undefined;
 
@@ -107,14 +116,16 @@ export class ItemReceiver implements StreamSource<unknown> {
   push(item: Uint8Array): void {
     if (this.#end) return;
     if (this.#credit <= 0) throw violation("an item came without credit");
-    if (this.#host.isLatestOnly) {
-      this.#items = [item];
+    const { skipClock } = this.#host;
+    if (skipClock) {
+      if (this.#items.length === 0) this.#waitingSince = skipClock.now();
       this.#returnCredit(item.length + ITEM_BYTES);
     } else {
       this.#credit -= item.length + ITEM_BYTES;
       this.#keptBytes += item.length + ITEM_BYTES;
-      this.#items.push(item);
     }
+    this.#items.push(item);
+    this.#skipIfBehind();
     this.count++;
     this.#waiting.shift()?.();
   }
@@ -136,6 +147,7 @@ export class ItemReceiver implements StreamSource<unknown> {
       this.#topUp();
       await new Promise<void>((wake) => this.#waiting.push(wake));
     }
+    this.#skipIfBehind();
     const item = this.#items.shift();
     if (item !== undefined) return { done: false, value: this.#consume(item) };
     const end = this.#end;
@@ -153,8 +165,14 @@ export class ItemReceiver implements StreamSource<unknown> {
     return Promise.resolve();
   }
 
+  #skipIfBehind(): void {
+    const { skipClock } = this.#host;
+    if (!skipClock || skipClock.now() - this.#waitingSince < BEHIND_MS) return;
+    this.#items = this.#items.slice(-1);
+  }
+
   #consume(item: Uint8Array): unknown {
-    if (!this.#host.isLatestOnly) this.#keptBytes -= item.length + ITEM_BYTES;
+    if (!this.#host.skipClock) this.#keptBytes -= item.length + ITEM_BYTES;
     this.#topUp();
     try {
       return this.#host.decode(item);

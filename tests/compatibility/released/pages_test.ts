@@ -26,7 +26,7 @@ test("pages of 0.6.0 work with today's gateway", async () => {
   for (const transport of TRANSPORTS) {
     const pair = { page: old.host, site, url: `http://${system.addr}`, transport };
     await followsManyStates(pair);
-    await passesAcrossOrigins(pair, "null");
+    await passesAcrossOrigins(pair);
     for (const path of ["users", "links"]) {
       // Such a page does not subscribe again by itself.
       assert.deepEqual(await endOf(pair, path, "fails"), { kind: "system", retryable: true });
@@ -44,7 +44,7 @@ test("today's pages work with a gateway of 0.6.0", async () => {
   for (const transport of TRANSPORTS) {
     const pair = { page, site: old.host, url: `http://${old.addr}`, transport };
     await followsManyStates(pair);
-    await passesAcrossOrigins(pair, "application/octet-stream");
+    await passesAcrossOrigins(pair);
     // Such a gateway does not say that the check may pass later.
     assert.deepEqual(await endOf(pair, "users", "fails"), { kind: "system", retryable: false });
     const refusal = await endOf(pair, "users", "refuses");
@@ -62,12 +62,11 @@ async function followsManyStates({ page, url, transport }: Pair): Promise<void> 
   }
 }
 
-/** Makes the requests that a browser would make for a foreign page, with the page's own type. */
-async function passesAcrossOrigins({ site, url, transport }: Pair, type: string): Promise<void> {
+/** Makes the requests that a browser would make for a foreign page. It sends no content type. */
+async function passesAcrossOrigins({ site, url, transport }: Pair): Promise<void> {
   if (transport === "websocket") return;
-  assert.deepEqual(await site.takeTypes(), [type]);
-  const headers: Record<string, string> = type === "null" ? {} : { "content-type": type };
-  const names = [...Object.keys(headers), "pulsing-connection"].join(",");
+  assert.deepEqual(await site.takeTypes(), ["null"]);
+  const names = "pulsing-connection";
   const preflight = await fetch(`${url}/users/connect`, {
     method: "OPTIONS",
     headers: {
@@ -78,7 +77,7 @@ async function passesAcrossOrigins({ site, url, transport }: Pair, type: string)
   });
   const opened = await fetch(`${url}/users/connect`, {
     method: "POST",
-    headers: { origin: ORIGIN, ...headers },
+    headers: { origin: ORIGIN },
   });
   await opened.body?.cancel();
   assert.equal(preflight.headers.get("access-control-allow-headers"), names);
