@@ -1,4 +1,12 @@
-/** Finds the storage backend of a queue, such as "sqlite" or "nats", by its name, and loads it. */
+/**
+ * Finds the storage backend of a queue, such as "sqlite" or "nats", by its name, and loads it.
+ *
+ * For the code that opens a queue, it also says which storage a new queue gets from the system,
+ * whether options are known to a backend, and whether two sets of options lead to the same server
+ * and the same records.
+ *
+ * @module
+ */
 
 import { withPlainOptions } from "../../base/contracts/storage_options.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
@@ -65,7 +73,9 @@ export function hasServer(backend: string | undefined): boolean {
   return (backend === "postgres" || backend === "nats") && registeredBackend(backend) === undefined;
 }
 
-/** Loads the probe of a backend that {@link hasServer}. */
+/**
+ * Loads the probe of a backend that {@link hasServer}: a function that only logs in to the server.
+ */
 export async function probeOf(backend: string): Promise<ServerProbe> {
   return backend === "nats" ? (await loadNats()).probeNats : (await loadPostgres()).probePostgres;
 }

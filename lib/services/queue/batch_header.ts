@@ -10,7 +10,8 @@
  * writer id (16 bytes)                        serial (float64)         versions without jobs
  * ```
  *
- * Those versions only compare headers, so they read both forms.
+ * The second form is that of early versions of this package, which had no jobs. The sign of the
+ * last field tells the forms apart. Those versions only compare headers, so they read both forms.
  *
  * @module
  */

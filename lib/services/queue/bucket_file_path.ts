@@ -29,7 +29,8 @@ export function safeName(queue: string): string {
 }
 
 /**
- * The metadata under which a bucket stores the name of its queue, if {@link safeName} hashes it. A
+ * The metadata key that records the name of a queue, if {@link safeName} hashes it. A bucket
+ * (partition) stores only numbers under keys, its commits, so the name is a part of the key. A
  * backup needs the name.
  */
 export function nameKeyOf(queue: string): string | undefined {

@@ -2,10 +2,14 @@
  * The open log of records of a queue's bucket (partition), on the node that owns it.
  *
  * It wraps the backend's storage, and runs the calls of writers, readers, jobs and retention on it
- * one at a time.
+ * one at a time (`use`). Once the log is closed or handed over, they fail with "not-owner", so that
+ * their callers look for the bucket again. `bucket/open_log.ts` opens it.
  *
  * Records are stored in batches. Beside them, the log stores numbers under names (`commit`): how
  * far each consumer group has read, and metadata of the bucket.
+ *
+ * A log in memory ends with its node. So this file also hands its records over to the next owner,
+ * and adopts those of a former one.
  *
  * @module
  */

@@ -1,8 +1,9 @@
 /**
  * Names a bucket, which is one partition of a queue: the key that decides which node owns it, and
- * the path of its actor.
+ * the path of its actor. It also names the actor with which a node announces that it cannot reach a
+ * queue's database server.
  *
- * All nodes must agree on both.
+ * All nodes must agree on these names.
  *
  * @module
  */

@@ -1,6 +1,8 @@
 /**
  * The definition of a queue: the settings that all its writers and readers must agree on, such as
- * its number of buckets (partitions) and its backend.
+ * its number of buckets (partitions) and its backend. A client requests some of them, and learns
+ * the rest from the buckets. This file merges the two, and refuses a request that contradicts what
+ * is known.
  *
  * @module
  */
@@ -15,6 +17,7 @@ import type { QueueRetention, QueueStorageOptions } from "../../base/contracts/q
  */
 export interface QueueDefinition extends QueueStorageOptions {
   readonly numBuckets?: number;
+  /** The field of a record whose hash chooses the record's bucket. */
   readonly bucketColumn?: string;
   /** The retention that a bucket has reported. It applies only to buckets that have none stored. */
   readonly retention?: QueueRetention | undefined;
@@ -102,5 +105,9 @@ function differs(wanted: unknown, known: unknown): boolean {
   return wanted !== undefined && known !== undefined && wanted !== known;
 }
 
-/** The commit with the number of buckets. Every written queue has it, and no log of job state. */
+/**
+ * The name under which each bucket stores the number of buckets, beside its committed offsets.
+ * Every written queue has it. A bucket that only logs the state of jobs does not, which tells the
+ * two apart.
+ */
 export const NUM_BUCKETS = "$numBuckets";

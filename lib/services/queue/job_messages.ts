@@ -44,7 +44,7 @@ export interface TakeRequest extends HolderRequest {
   readonly report?: ReportRequest | undefined;
 }
 
-/** A record with its label. */
+/** A record with the job id and the trace that its `put` gave it. */
 export interface JobRecord {
   readonly offset: number;
   /** The encoded record, with its length before it. */
@@ -111,7 +111,10 @@ export interface ReportReply {
   readonly lost: readonly number[];
 }
 
-/** Asks bucket 0 for the permission to start jobs, and ends the holder's last permit. */
+/**
+ * Asks bucket 0, which enforces the group's rate limit, for a permit to start jobs, and ends the
+ * holder's last permit.
+ */
 export interface PermitRequest extends HolderRequest, RateLimit {
   /** How many jobs were started with the permit of the request before. */
   readonly used: number;

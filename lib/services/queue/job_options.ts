@@ -51,7 +51,7 @@ const RATE_LIMIT_OPTIONS = {
   perMs: required(number(1, MAX_DELAY_MS)),
 } satisfies OptionTable<RateLimit>;
 
-/** The terms on which a holder takes jobs. */
+/** The terms on which a worker or reader leases jobs. */
 export interface LeaseTerms extends Required<LeaseOptions> {
   readonly group: string;
 }

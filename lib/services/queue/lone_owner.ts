@@ -3,8 +3,9 @@
  * address, and that this node has ended.
  *
  * No other node can reach such an owner, so all workers and readers of its buckets end with it, and
- * the next owner need not wait for them. Only the lock of "sqlite" proves that end: a server cannot
- * tell a dead client from one that is cut off.
+ * the next owner need not wait for them. For example, a program that runs alone is killed and
+ * started again. Its unfinished jobs then need not wait for their leases to run out. Only the lock
+ * of "sqlite" proves that end: a server cannot tell a dead client from one that is cut off.
  *
  * @module
  */

@@ -6,6 +6,9 @@
  * one. A node's own options win over those, since they may have a newer password or another address
  * of the server. Options that are functions are never sent.
  *
+ * `clients/queue_handle.ts` records the options, and refuses those that lead to other records than
+ * the cluster's. `bucket/open_log.ts` asks for them when it opens a bucket.
+ *
  * @module
  */
 

@@ -11,8 +11,8 @@ import type { BucketOpening } from "./storage.ts";
 /** The opening of a bucket on a server. */
 export interface ServerOpening extends BucketOpening {
   /**
-   * Set if this node has no `backendOptions` for the queue. Those of another one lack its
-   * functions.
+   * Set if this node has no `backendOptions` for the queue. It then uses those that another node
+   * has sent. They lack the options that are functions, which cannot be sent.
    */
   readonly areOptionsBorrowed?: boolean;
   /** Where the backend reports outages of the server. */

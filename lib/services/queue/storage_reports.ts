@@ -1,5 +1,6 @@
 /**
- * Reports the failures of a queue's storage to the node's `StorageWatch`, and logs a warning. The
+ * Reports the failures of a queue's storage to `StorageWatch`, which collects them for the node's
+ * reports and metrics, and logs a warning. `bucket_log.ts` passes on the outcomes of its calls. The
  * next successful write ends the reported outage.
  *
  * @module
@@ -16,7 +17,10 @@ export interface StorageReport {
   written(): void;
 }
 
-/** Warns once for each outage, since a full disk or a lost server fails all queues. */
+/**
+ * Warns only if no storage of the node is known to be failing yet. A full disk or a lost server
+ * fails all queues, and one warning is enough for that.
+ */
 export class StorageReports {
   readonly #failures: StorageWatch;
   /** Rate-limited, since a nearly full disk accepts some writes, and so has many short outages. */

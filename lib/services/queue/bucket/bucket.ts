@@ -324,6 +324,9 @@ class Bucket {
     await removeIfIdle(this.#name, definition, find, host.logger);
   }
 
+  /**
+   * The bucket's groups, jobs and retention. Throws "not-owner" unless this node serves the bucket.
+   */
   get #served(): ServedBucket {
     return this.#ownership.owned.served;
   }
@@ -352,13 +355,20 @@ class Bucket {
     this.#runtime.actor.stop();
   }
 
-  /** Callers learn that their calls were cut off, so the next owner checks what they send again. */
+  /**
+   * Ends the bucket as a crash would. Running calls fail with an unknown outcome. So a writer marks
+   * the batch that it sends again, and the next owner checks whether that batch is stored already.
+   */
   #abandon(): void {
     this.#ownership.open?.log.abandon();
     this.#host.system.kill(bucketActorName(this.#name));
     this.#host.service(NodeBuckets).addClosing(this.onStop()); // a kill skips the hook
   }
 
+  /**
+   * Reacts to a change of the bucket's owner. If another node should own the bucket, this offers it
+   * to that node, or stops the actor if the bucket is not open here; see `ownership_step.ts`.
+   */
   #ownersChanged(change: OwnersChange): void {
     if (change === "shutdown") {
       this.#ended.abort();

@@ -34,10 +34,13 @@ export async function offer({ host, name, ownership, signal, attachOn }: Offer):
   while (!signal.aborted && ownership.nextStep() === "offer") {
     const owner = buckets.ownerOf(name);
     try {
+      // A node that shuts down tells the next owner first. If that one is leaving as well, it is
+      // left out, and the next pass finds another owner.
       const leavesToo = buckets.isLeaving(host.nodeId) && !await announceLeaving(host, owner);
       if (leavesToo) buckets.markLeaving(owner);
       else await attachOn(owner);
     } catch (error) {
+      // If that node has received all records in memory but failed, this one serves them again.
       ownership.notTaken(owner);
       logger.debug("the owner of a bucket does not take it yet", { ...name, owner, error });
       if (isPulsingError(error, "class-not-registered")) return; // too old to have queues

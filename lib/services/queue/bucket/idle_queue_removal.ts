@@ -16,13 +16,18 @@ interface Sibling {
   remove(removal: Removal): Promise<boolean>;
 }
 
-/** Called by an idle bucket. Bucket 0 decides; the others only make sure that bucket 0 is open. */
+/**
+ * Called by the actor of an idle bucket. Bucket 0 decides: it asks all buckets, and removes them
+ * only if each is idle. Another bucket only opens bucket 0, which notices its own idleness only
+ * while it is open.
+ */
 export async function removeIfIdle(
   { queue, bucketId }: BucketName,
   definition: QueueDefinition,
   find: (name: BucketName) => Promise<Sibling>,
   logger: Logger,
 ): Promise<void> {
+  // An owner without `hasJobs` is too old for retention, and so keeps the queue from being removed.
   const open = async (bucketId: number) => {
     const sibling = await find({ queue, bucketId });
     return (await sibling.attach(definition)).hasJobs ? sibling : undefined;

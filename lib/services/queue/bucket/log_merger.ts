@@ -1,6 +1,7 @@
 /**
  * Merges another node's copy of a queue's bucket into the log on this node. Two nodes can have the
- * same bucket in memory, as after a network partition.
+ * same bucket in memory, as after a network partition. Batches that this log has already are
+ * skipped. `ownership.ts` and `open_from_parts.ts` use it.
  *
  * The copy has other offsets, so its commits and leases are ignored: its records are new to all
  * consumer groups. They keep their job ids, due times and traces (`Labels`).

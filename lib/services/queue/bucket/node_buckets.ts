@@ -1,6 +1,10 @@
 /**
  * The buckets (partitions) of all queues that one node has, and how the node hands them over when
- * it leaves the cluster.
+ * it leaves the cluster. Each bucket's actor adds itself to this list.
+ *
+ * This file also says which node owns a bucket, for clients and for the buckets themselves. That is
+ * the member that the bucket's key hashes to, leaving out nodes that are known to be leaving and
+ * those that cannot reach the queue's database server.
  *
  * @module
  */
@@ -30,7 +34,9 @@ export interface NodeBucket extends BucketName {
   handOver(): Promise<void>;
   /** Checks whether the bucket has another owner now. */
   checkOwner(): void;
-  /** See `Ownership.useOwnOptions`. */
+  /**
+   * Opens the bucket again with this node's `backendOptions`, if it has used those of another node.
+   */
   useOwnOptions(): Promise<void>;
   /** Ends the bucket as a crash would, without waiting for its storage. */
   abandon(): void;
@@ -84,7 +90,7 @@ export class NodeBuckets {
     return [...this.#buckets].find((one) => one.queue === queue && one.bucketId === bucketId)?.open;
   }
 
-  /** Renews all leases of a holder, and returns their buckets. */
+  /** Renews all job leases of a worker or reader (their holder), and returns their buckets. */
   keepLeases(queue: string, holder: string): number[] {
     return [...this.#buckets].filter((one) =>
       one.queue === queue && one.open?.served.jobs.keep(holder)

@@ -1,7 +1,8 @@
 /**
  * An actor that answers other nodes about all queues of its node: which queues it has, what their
- * settings are, whether it reaches their server, and whether it can take over buckets (partitions).
- * It also renews the job leases of workers whose thread is blocked.
+ * settings are, whether it reaches the NATS or PostgreSQL server that stores them, and whether it
+ * can take over buckets (partitions). It also renews the job leases of workers whose thread is
+ * blocked. The exported functions start this actor and call it.
  *
  * Writers and readers learn the settings of a queue (`QueueDefinition`), such as its number of
  * buckets, from bucket 0. If that bucket was lost with its node, its next owner asks this actor on
@@ -51,8 +52,8 @@ class Node {
   /**
    * Called by a node that leaves, on the next owner of one of its buckets.
    *
-   * @param leaving The caller, and other nodes that it knows to be leaving. All others still count
-   * them as owners.
+   * @param leaving The caller, and other nodes that it knows to be leaving. They are still members
+   * of the cluster, so a node that is not told would go on choosing them as owners of buckets.
    * @returns Whether this node can take over buckets: not if it leaves as well.
    */
   succeed(leaving: readonly NodeId[]): boolean {
@@ -145,6 +146,7 @@ export async function announceLeaving(host: ServiceHost, nodeId: NodeId): Promis
  */
 export async function findDefinition(host: ServiceHost, queue: string): Promise<QueueDefinition> {
   let known = host.service(NodeBuckets).definitionOf(queue);
+  // The nodes come in groups, since a node that has just joined learns of more while it asks.
   for (const others of otherOwners(host)) {
     if (isComplete(known)) break;
     const answers = await Promise.all(others.map((nodeId) => definitionOn(host, nodeId, queue)));
@@ -184,7 +186,8 @@ export function keepAtOwners(
   onKept?: (bucketId: number) => void,
 ): void {
   const { id, queue, numBuckets: length, leaseMs: timeoutMs } = holder;
-  // This node is a visitor, and knows no member of its cluster any more.
+  // Only a visitor, which is connected to the cluster without being a member, can know of no
+  // possible owner: it has lost all members.
   if (possibleOwners(host).length === 0) return;
   const owners = Array.from(
     { length },
@@ -211,6 +214,7 @@ async function definitionOn(
     const ask = async () => {
       return await (await findOn(host, nodeId, NODE.name, QueueNode))?.definitionOf(queue);
     };
+    // This retries, but soon gives up on a node that seems to be down.
     return await askUnlessSuspect(host, nodeId, ask) ?? {};
   } catch (error) {
     host.logger.debug("a node does not say what a queue is", {

@@ -1,6 +1,8 @@
 /**
  * Opens a queue's bucket (partition) on its new owner, from the records that former owners hand
- * over part by part; see `takeover.ts`.
+ * over part by part; see `takeover.ts`. `ownership.ts` calls it. If the nodes share a storage, the
+ * parts have no records, and this only checks that the storage here is not shorter than the former
+ * owner's.
  *
  * @module
  */

@@ -1,6 +1,8 @@
 /**
  * Opens the log of records of a queue's bucket (partition) on the node that owns it, with the
- * storage backend of the queue.
+ * storage backend of the queue. `ownership.ts` calls it. It also prepares the second bucket to
+ * which some backends log the state of jobs, and can check that the queue's database server
+ * answers.
  *
  * @module
  */
@@ -47,7 +49,9 @@ export async function openLog(
   { definition: given, former, onUnreachable }: LogRequest,
 ): Promise<OpenBucket> {
   const { random, limits: { maxMessageBytes } } = host;
+  // A read-only system that inspects a storage has a stand-in for all backends.
   const open = host.service(BackendStandIn).open ?? await backendNamed(given.backend);
+  // No other node can reach a node without an address; see `lone_owner.ts`.
   const isLone = host.nodeOptions !== undefined && host.nodeOptions.addr === undefined;
   const opening = { ...await openingOf(host, name, given), onUnreachable, isLone };
   const { areOptionsBorrowed = false, backendOptions } = opening;
@@ -55,6 +59,7 @@ export async function openLog(
   const storage = await open(opening);
   const report = host.service(StorageReports).of(name.queue);
   const options = { name, nodeId: host.nodeId, storage, maxMessageBytes, report };
+  // A volatile storage, such as one in memory, loses its records with its node.
   if (!isVolatile(storage)) {
     if (name.queue.endsWith(STATE_SUFFIX)) await expectOwnLog(storage, opening);
     const openStateLog = async () => {

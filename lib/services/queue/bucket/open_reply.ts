@@ -10,7 +10,7 @@
 import type { QueueDefinition } from "../definition.ts";
 import type { OwnedBucket } from "./ownership.ts";
 
-/** What a handle learns when it opens a bucket. */
+/** What a writer, reader or worker learns when it opens a bucket, by calling its `attach`. */
 export interface Attachment {
   /** What is known of the queue; empty before its first writer. */
   readonly definition: QueueDefinition;
@@ -28,7 +28,10 @@ export interface Attachment {
   readonly maxBatchBytes?: number | undefined;
   /** Differs from before if the bucket was removed and created again. */
   readonly generation?: number | undefined;
-  /** Absent if the owner is of a version without jobs, shares and retention. */
+  /**
+   * Absent if the owner is of a version without jobs and retention. Such a version also does not
+   * divide the buckets among a group's readers at bucket 0.
+   */
   readonly hasJobs?: true;
   /** Absent if the owner is older than 0.2.0. */
   readonly hasRateLimits?: true;

@@ -1,6 +1,6 @@
 /**
  * Decides whether this node may serve a bucket (partition) of a queue, takes the bucket over, and
- * hands it over.
+ * hands it over. The bucket's actor (`bucket.ts`) has one `Ownership`.
  *
  * Every bucket has one owner: the node that its key hashes to among the members of the cluster.
  * When members come or go, the owner of a bucket may change:
@@ -240,8 +240,9 @@ export class Ownership {
   async handOver(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
     const log = this.open?.log;
     if (log?.isOpen && log.canConfirm && this.#owner === to) {
-      // If records were lost, this drops the log. The new owner would refuse a storage without
-      // them.
+      // The new owner refuses a storage that ends earlier than this node says. So check first
+      // whether the server has lost records, as in a failover. If it has, the log is dropped and no
+      // end is named.
       await endsWithin(this.#host.clock, log.confirm().catch(() => {}), CONFIRM_MS);
     }
     return await this.#nextPart(to, from, fromKey);

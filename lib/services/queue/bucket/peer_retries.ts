@@ -34,8 +34,8 @@ export function likelyFormerOwner(host: ServiceHost, name: BucketName): NodeId |
 }
 
 /**
- * Like {@link retryWhileMember}, but soon gives up on a node that is suspect or refuses
- * connections.
+ * Like {@link retryWhileMember}, but soon gives up on a node that refuses connections, or that the
+ * cluster's failure detector suspects to be down.
  *
  * Otherwise each crash would delay all buckets that are being opened, not only its own.
  *

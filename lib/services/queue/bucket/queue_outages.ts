@@ -3,7 +3,8 @@
  * NATS or PostgreSQL server that stores them.
  *
  * The node announces that with a public actor, whose name gossip brings to the others. All nodes
- * then leave it out when they look for the owner of a bucket of that queue.
+ * then leave it out when they look for the owner of a bucket of that queue. When the server answers
+ * again, the node stops the actor. `ownership.ts` reports a server that does not answer.
  *
  * @module
  */
@@ -67,6 +68,7 @@ export class QueueOutages {
       await sleep(clock, PAUSE_MS, draining);
       return await probeServer(host, queue, definition).then(() => true, () => false);
     };
+    // Moving buckets helps only if another node reaches the server, so the others probe it too.
     while (!await isAloneInOutage(clock, probes, draining)) {
       // A bucket that is not open reports again when somebody tries to open it.
       if (!host.service(NodeBuckets).queues.includes(queue) || await isBack()) return;

@@ -16,11 +16,16 @@ import type { ServiceHost } from "../../../actors/system/services/service_host.t
 /** How long one try may take. */
 const TIMEOUT_MS = 10_000;
 
-/** Makes the handler for a queue. A repeated request finds the id of its job taken. */
+/**
+ * Makes the handler for a queue. A request's `target` is the job's id, so a request that is handled
+ * twice puts one job. The handler returns the error of a job that can never be put, and throws any
+ * other error.
+ */
 export function jobRequestHandler(host: ServiceHost, queue: string): RequestHandler {
   let opening: Promise<QueueWriter<object>> | undefined;
   return async ({ target, value }) => {
-    // Not before the first job: a writer fixes the number of buckets, if nobody has chosen it.
+    // The writer is opened only for the first job, since a writer fixes the number of buckets, if
+    // nobody has chosen it.
     opening ??= lazyQueues(() => host).write<object>(queue).catch((error) => {
       opening = undefined;
       throw error;

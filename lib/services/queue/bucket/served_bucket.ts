@@ -1,6 +1,8 @@
 /**
  * The parts of a queue's bucket (partition) that live as long as its log is open on this node: its
  * consumer groups, its jobs and its retention. The bucket's actor makes new ones for each opening.
+ * This file also does what involves several of them: it resumes from what is stored, deletes old
+ * records, and removes a group or the bucket.
  *
  * @module
  */
@@ -33,6 +35,7 @@ export class ServedBucket {
   /** Divides the queue's buckets among the readers of each group. Only bucket 0 uses it. */
   readonly shares: GroupShares = new GroupShares();
   readonly jobs: BucketJobs;
+  /** Knows whether the bucket and its groups are in use, and since when they are not. */
   readonly idleness: BucketIdleness;
   readonly onIdle: () => Promise<unknown>;
   readonly #retaining = new Mutex();
@@ -87,6 +90,7 @@ export class ServedBucket {
       this.#generation = log.commits.get(GENERATION);
     }
     this.#sweep();
+    // Programs without a node can leave jobs in the database. Bucket 0 puts those into the queue.
     if (this.name.bucketId === 0) log.takeRequests(jobRequestHandler(this.host, this.name.queue));
   }
 
@@ -143,7 +147,10 @@ export class ServedBucket {
     for (const [group] of ahead) await log.commit(group, log.end);
   }
 
-  /** Starts a sweeper for the stored retention, unless one is running with the same rules. */
+  /**
+   * Starts a sweeper, the loop that applies the stored retention at intervals, unless one is
+   * running with the same rules.
+   */
   #sweep(): void {
     const retention = retentionIn(this.log.commits);
     if (JSON.stringify(retention) === JSON.stringify(this.#retention) || this.log.ended.aborted) {

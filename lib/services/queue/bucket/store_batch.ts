@@ -1,6 +1,8 @@
 /**
  * Handles a `put` at a queue's bucket (partition): stores the writer's batch of records. If the
- * bucket is full, the batch waits until there is space for it.
+ * bucket is full, the batch waits until there is space for it, for at most the request's
+ * `patienceMs`. Space comes from the commits of consumer groups, since a full bucket deletes what
+ * all groups have read. The bucket's actor (`bucket.ts`) calls this.
  *
  * @module
  */

@@ -2,8 +2,9 @@
  * The definition of a queue (its number of buckets, and the column that assigns records to them) as
  * each bucket stores it, beside its records.
  *
- * It outlives all nodes that know the queue. It is stored with `BucketLog.commit`, which takes only
- * numbers, so the bucket column is stored as a hash.
+ * `ownership.ts` calls this when it opens a bucket, so that the definition outlives all nodes that
+ * know the queue. It is stored with `BucketLog.commit`, which takes only numbers, so the bucket
+ * column is stored as a hash.
  *
  * @module
  */
@@ -46,6 +47,7 @@ export async function withStoredDefinition(
         'pass that as "bucketColumn"',
     );
   }
+  // These backends hash an unusual name of a queue, so store the name itself too, for backups.
   const nameKey = ["sqlite", "nats"].includes(definition.backend) ? nameKeyOf(queue) : undefined;
   if (nameKey !== undefined && await log.committed(nameKey) === 0) await log.commit(nameKey, 1);
   if (numBuckets !== undefined) await log.commit(NUM_BUCKETS, numBuckets);

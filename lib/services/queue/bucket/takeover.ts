@@ -1,6 +1,7 @@
 /**
  * Moves a queue's bucket (partition) to its new owner, which fetches it from the former owner part
- * by part.
+ * by part. This is the new owner's side. `ownership.ts` calls it, and also has the former owner's
+ * side.
  *
  * ```text
  * new owner                               former owner

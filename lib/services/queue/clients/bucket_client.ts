@@ -166,6 +166,7 @@ export class BucketClient {
         }
         this.forget(bucket);
         mayBeDone ||= bucket !== undefined && effect === "maybe-done";
+        // "not-owner" names the likely owner. That node is tried at once, but not twice in a row.
         hint = hint === undefined && isPulsingError(error, "not-owner") ? error.nodeId : undefined;
         if (clock.now() + waitMs > until) throw finalError(error, operation, timeoutMs);
       }
@@ -174,7 +175,8 @@ export class BucketClient {
   }
 
   /**
-   * Calls a method that versions without a feature do not have.
+   * Like `run`, for a method that older nodes lack. `feature` says what the bucket's owner must
+   * support, and is "jobs" by default.
    *
    * @throws {PulsingRuntimeError} kind `"unsupported"`, retryable: the owner is of such a version.
    */
@@ -233,6 +235,7 @@ export class BucketClient {
     const { logId, generation = this.#generation } = attachment;
     if (generation !== (this.#generation ?? generation)) this.#removals++;
     this.#generation = generation;
+    // The count makes a bucket that was created again look like another log, so readers start over.
     this.#bucket = { ...attachment, logId: `${logId} ${this.#removals}`, actor };
     return this.#bucket;
   }

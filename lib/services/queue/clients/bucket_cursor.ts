@@ -1,6 +1,10 @@
 /**
  * The position of a queue's reader in one bucket (partition), with the records that it has
- * prefetched from there.
+ * prefetched from there. It fetches batches, and decodes them when `sharded_reader.ts` is about to
+ * give their records out.
+ *
+ * If the bucket turns out to have lost records, as after a failover, new records get their offsets.
+ * The cursor then goes back, so that it does not skip the new ones.
  *
  * @module
  */
@@ -167,6 +171,8 @@ export class BucketCursor {
     this.#logId = logId;
     const batchAt = async (offset: number) =>
       (await actor.read(offset, ONE_BATCH, false, opening))[0];
+    // A log that outlives its node always has the id `LASTING`, even after it has lost records. So
+    // compare it with the batches that were fetched.
     while (logId.startsWith(LASTING) && bucket !== this.#checked) {
       const moves = this.#moves;
       const lostFrom = await this.#trail.lostFrom({ end, openedEnd, batchAt });

@@ -1,6 +1,8 @@
 /**
  * The part of a queue's writer that writes to one bucket (partition): collects records into
- * batches, and sends one batch after the other.
+ * batches, and sends one batch after the other. `sharded_writer.ts` has one for each bucket. If an
+ * answer is lost, the batch is sent again with the lowest offset at which it can be stored, so that
+ * the bucket finds it instead of storing it twice.
  *
  * There are three kinds of puts: with a job id, with only a delay, and with neither. A bucket
  * stores or refuses each kind in its own way, so puts of different kinds never share a batch.
@@ -79,7 +81,10 @@ export class BucketWriter {
   /** The lowest offset at which the current batch can be, and the log for which that holds. */
   #earliest = 0;
   #logId: string | undefined = undefined;
-  /** A log that is opened again may have lost its last records. */
+  /**
+   * Where the bucket's log ended when it was last opened. A log that is opened again may have lost
+   * its last records, so `#earliest` is then lowered to this offset.
+   */
   #openedEnd = 0;
 
   constructor(client: BucketClient, options: BucketWriterOptions) {
@@ -247,6 +252,7 @@ export class BucketWriter {
         if (mayBeSplit && bytes.length > (bucket.maxBatchBytes ?? Infinity)) throw mustBeSplit();
         mustFlush = durability === "always" && bucket.definition.durability !== durability;
         const from = this.#earliestIn(bucket);
+        // This throws if the bucket's node is too old for job ids and delays.
         if (kindOf(labels?.[0]) !== "plain") this.#client.withJobs("put a job into", bucket);
         const plain = { bytes, count, patienceMs: timeoutMs * WAIT_SHARE };
         const request = labels === undefined ? plain : { ...plain, labels };

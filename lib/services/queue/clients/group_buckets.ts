@@ -1,6 +1,7 @@
 /**
  * Tracks which buckets (partitions) of a queue a reader gets from its consumer group, and commits
- * the reader's offsets to them. The buckets change when readers come and go.
+ * the reader's offsets to them. The buckets change when readers come and go. `sharded_reader.ts`
+ * reads the buckets that this file lists.
  *
  * The group gives each reader a share: the set of buckets that it should read. `GroupMembership`
  * keeps the streams over which the reader learns its share, and whether each bucket has accepted
@@ -203,6 +204,11 @@ export class GroupBuckets implements ReaderBuckets {
     return held?.grant;
   }
 
+  /**
+   * Applies what a bucket says about this reader. "granted": the reader gets the bucket, from the
+   * last commit on. "kept": it still has the bucket. "recalled": it must commit and give the bucket
+   * back. "revoked": it was too late with that. "waiting": it does not have the bucket yet.
+   */
   #accept(bucketId: number, { kind, grant, offset }: GroupUpdate): void {
     const held = this.#held.get(bucketId);
     switch (kind) {

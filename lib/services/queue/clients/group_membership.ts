@@ -52,8 +52,8 @@ interface BucketAssignment {
 }
 
 /**
- * Follows the share of a reader. It opens the stream of a new bucket by itself, but ends one only
- * in `leave`, so that the reader can commit first.
+ * Follows the share of a reader, for `group_buckets.ts`. It opens the stream of a new bucket by
+ * itself, but ends one only in `leave`, so that the reader can commit first.
  */
 export class GroupMembership {
   readonly #reader: GroupMember;

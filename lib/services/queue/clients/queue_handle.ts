@@ -66,6 +66,8 @@ export class QueueHandle implements KnownQueue {
     { requested, signal }: { requested: QueueDefinition; signal: AbortSignal | undefined },
   ): Promise<QueueHandle> {
     const handle = new QueueHandle(host, queue, await withStorageFolder(requested, host));
+    // A visitor is connected to the cluster without being a member, and asks a member for
+    // `storage`.
     const mayHaveStorage = host.storage !== undefined || host.cluster.isVisitor;
     if (mayHaveStorage && requested.backend === undefined) {
       await handle.#fallBackOnStorage(signal);
@@ -104,6 +106,7 @@ export class QueueHandle implements KnownQueue {
     const operation = `open queue "${this.queue}"`;
     const requested = this.#requested ?? {};
     this.#requested = undefined;
+    // The node remembers its `backendOptions` for the buckets that it owns; see `own_options.ts`.
     const own = this.#host.service(OwnOptions);
     const undo = own.set(this.queue, requested);
     try {
@@ -179,7 +182,10 @@ export class QueueHandle implements KnownQueue {
     this.learn({ retention });
   }
 
-  /** Asks for the queue first, so that an existing one gets none of the options of `storage`. */
+  /**
+   * Sets `fallback` for a request that names no backend. It first asks whether the queue exists: an
+   * existing queue keeps its own storage, and only a new one gets the system's option `storage`.
+   */
   async #fallBackOnStorage(signal: AbortSignal | undefined): Promise<void> {
     const probe = new QueueHandle(this.#host, this.queue, {});
     const { definition: existing } = await probe.open(signal);

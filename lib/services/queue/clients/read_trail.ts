@@ -3,7 +3,9 @@
  * that the bucket's log has lost them. Each remembered batch is called a mark.
  *
  * After a failover or a restore, new records get the offsets of those that were lost. A reader that
- * went on at its offset would skip them.
+ * went on at its offset would skip them. So when the bucket was opened again, `bucket_cursor.ts`
+ * has the marks compared with the log, and goes back to the end of the newest mark that is still
+ * there.
  *
  * @module
  */

@@ -3,6 +3,7 @@
  *
  * A reader that closes lets the bodies of its loops finish. So it has to know which loops are
  * running, and whether it was closed by the body of one: that one cannot be waited for.
+ * `sharded_reader.ts` starts the loops, and `reader_closing.ts` waits for them.
  *
  * @module
  */
@@ -129,7 +130,8 @@ class RecordLoop<T> implements AsyncIterableIterator<T, void>, ScopedWork {
   }
 
   /**
-   * Makes the code that reads the record a part of the loop.
+   * Makes a result whose `value` marks the code that reads it as the loop's body. `enterWork` sets
+   * that mark in the async context, where `isWithinWork` finds it.
    *
    * `for await` reads it right before the body. If `next` itself did this, it would also affect the
    * code that has started the loop.

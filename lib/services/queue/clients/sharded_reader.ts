@@ -2,7 +2,11 @@
  * The reader of a queue that users get from `system.queue`.
  *
  * A queue is split into buckets, which may be on different nodes. The reader has a cursor in each
- * bucket that it reads, and combines their records.
+ * bucket that it reads, and combines their records. A cursor holds the position in its bucket and
+ * the prefetched records. Records of one bucket keep their order, and the buckets take turns.
+ *
+ * In a consumer group the reader also commits its positions, and `take` leases single records as
+ * jobs.
  *
  * @module
  */
@@ -60,6 +64,7 @@ const SLOW_BUCKET_MS = 250;
 export class ShardedReader<T extends object> implements QueueReader<T> {
   /** The queue's settings, and the clients of its buckets. */
   readonly #handle: QueueHandle;
+  /** The buckets to read: those that the options select, or that the consumer group assigns. */
   readonly #buckets: ReaderBuckets;
   readonly #host: ServiceHost;
   /** Offsets that were set before the queue was defined, by bucket; `undefined` stands for all. */
@@ -111,7 +116,8 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       if (pause !== undefined) await pause;
       const { draining, ended } = this.#host;
       const isOnePoll = !wait || timeoutMs === 0;
-      // Calls that are running when the system shuts down may still look at what is there.
+      // Calls that are running when the system shuts down may still look at what is there. The
+      // signal `draining` aborts when the shutdown begins.
       const canWait = !isOnePoll && !draining.aborted;
       const end = canWait || this.#buckets.areShared ? draining : ended;
       const ends = [this.#end.closed, end, signal];

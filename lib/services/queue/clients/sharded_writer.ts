@@ -2,7 +2,9 @@
  * The writer of a queue that users get from `system.queue`.
  *
  * A queue is split into buckets, which may be on different nodes. The writer chooses the bucket of
- * each record, and passes the record to the `BucketWriter` of that bucket.
+ * each record, and passes the record to the `BucketWriter` of that bucket. The bucket follows from
+ * the hash of the job id if there is one, and otherwise from that of the record's field
+ * `bucketColumn`. The writer also removes jobs by their id, and flushes the queue.
  *
  * @module
  */

@@ -1,4 +1,11 @@
-/** The consumer groups that read one bucket (partition) of a queue, by their names. */
+/**
+ * The consumer groups that read one bucket (partition) of a queue, by their names.
+ *
+ * The open bucket (`bucket/served_bucket.ts`) has one such list. Each `BucketGroup` in it gives the
+ * bucket to one of the group's readers at a time.
+ *
+ * @module
+ */
 
 import { grantKeyOf, groupsIn } from "../group_offsets.ts";
 import { BucketGroup, type BucketGroupOptions } from "./bucket_group.ts";
@@ -14,8 +21,10 @@ export class BucketGroups {
   }
 
   /**
-   * Stops waiting for the reader that had the bucket before, if it has ended with the bucket's last
-   * owner. A group's stored grant says whether there was such a reader.
+   * A newly opened bucket waits a while for the reader that had it before. This cancels that wait
+   * if the reader has certainly ended with the bucket's last owner; see `lone_owner.ts`. A group's
+   * grant, its stored fencing token, also says whether a reader had the bucket. It is stored again
+   * without one.
    */
   async resume(): Promise<void> {
     const { log, bucketId } = this.#options;

@@ -1,9 +1,10 @@
 /**
  * Decides which reader of a consumer group has a bucket (partition) of a queue. A pure function,
- * without time and network.
+ * without time and network, which `bucket_group.ts` calls. Each reader that gets the bucket also
+ * gets a _grant_, a fencing token that it passes with its commits.
  *
- * Readers ask only for the buckets of their share, see `share_decision.ts`. The first one to ask
- * has the bucket until it leaves.
+ * Readers ask only for their share, the buckets that bucket 0 has told them to read; see
+ * `share_decision.ts`. The first one to ask has the bucket until it leaves.
  *
  * Readers of versions without shares ask for all buckets. While one of them is there, bucket `b`
  * goes to number `b % readers.length` of its readers, sorted by their ids. When that changes, the
@@ -45,6 +46,7 @@ export type GroupEvent =
     readonly kind: "joined";
     readonly reader: string;
     readonly grant: number | undefined;
+    /** Whether the reader asks for its share only, and not for all buckets. */
     readonly isPlanned?: boolean;
   }
   /** A reader has left, or its node is lost. */

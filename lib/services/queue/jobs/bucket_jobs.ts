@@ -2,8 +2,10 @@
  * Manages the jobs of one bucket (partition) of a queue, for all its consumer groups. A job is a
  * record of the bucket's log that is leased to a worker.
  *
- * The bucket's actor passes its requests about jobs to this file, which opens the table with their
- * state, has a `GroupJobs` for each group, and deletes rows that are no longer needed.
+ * The bucket's actor passes all puts and its requests about jobs to this file, which opens the
+ * table with their state, has a `GroupJobs` for each group, and deletes rows that are no longer
+ * needed. Retention tells it which records go, so that it can report the unfinished jobs among
+ * them.
  *
  * All writes run within `BucketLog.use`, the lock that lets one call at a time reach the bucket's
  * storage.
@@ -93,7 +95,8 @@ export class BucketJobs implements Disposable {
 
   /**
    * Appends a batch of records, with the job ids, delays and traces in `labels` if there are any;
-   * see `putLabelled`.
+   * see `putLabelled`. `from` is set if the writer sends the batch again after a lost answer: it is
+   * the lowest offset at which the batch can be stored already.
    */
   put(
     batch: RecordBatch,
@@ -117,7 +120,11 @@ export class BucketJobs implements Disposable {
     return this.#use((store) => putLabelled(store, { bytes, count }, kept, from));
   }
 
-  /** Call it before the records up to an offset are deleted; see `deleted_batch_headers.ts`. */
+  /**
+   * Call it before the records up to an offset are deleted. It stores the header of each writer's
+   * last batch among them, so that the batch is still recognized if it is sent again; see
+   * `deleted_batch_headers.ts`.
+   */
   async beforeTrim(offset: number): Promise<void> {
     const now = this.#host.clock.wallTime();
     const notes = await notesBefore(this.#log, offset, now);
@@ -149,7 +156,8 @@ export class BucketJobs implements Disposable {
   withGroup<R>(group: string, step: (jobs: GroupJobs) => R | Promise<R>): Promise<R> {
     return this.#use(async (store) => {
       const reading = this.#host.service(NodeHolds).untilRead();
-      // Until the node has read the operator's holds, a `take` might find no jobs.
+      // An operator can put a queue on hold, which keeps its jobs from starting. Until the node has
+      // read these holds, a `take` might find no jobs.
       if (reading !== undefined) await reading;
       return await step(this.#groups.get(group) ?? await this.#open(store, group));
     });
@@ -185,7 +193,7 @@ export class BucketJobs implements Disposable {
     return true;
   }
 
-  /** See {@link GroupJobs.keep}. */
+  /** Renews the leases of a worker or reader whose thread is blocked; `false` if it has none. */
   keep(holder: string): boolean {
     return [...this.#groups.values()].some((jobs) => jobs.keep(holder));
   }
@@ -260,6 +268,7 @@ export class BucketJobs implements Disposable {
     const committed = await store.storage.committed(group);
     if (committed === 0) await store.storage.commit(group, 0);
     this.#log.noteCommit(group, committed);
+    // A step is one atomic change to the group's job states, which `finish` stores.
     const step = await jobs.states.begin();
     jobs.states.rows.forgetRemoved(step);
     // The bucket's last owner may not have committed the group's progress.
@@ -291,6 +300,10 @@ export class BucketJobs implements Disposable {
     }
   }
 
+  /**
+   * Schedules the erasing of removed dead letters. A `LoggedTable` logs its changes to a second
+   * bucket, so a deleted row stays in that log until the table is compacted.
+   */
   #eraseSoon({ log, table }: JobStore): void {
     if (!(table instanceof LoggedTable) || !table.hasDeletedRecords || this.#isEnded) return;
     this.#erasing ??= this.#host.clock.setTimer(() => {

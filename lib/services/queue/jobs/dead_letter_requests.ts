@@ -1,7 +1,7 @@
 /**
  * Lists, sends back or removes the dead letters (jobs that have failed for good) of a consumer
- * group, one page at a time. This runs at a queue's bucket; `workers/dead_jobs.ts` is the client's
- * side.
+ * group, one page at a time. This runs at a queue's bucket (partition), called by `bucket_jobs.ts`;
+ * `workers/dead_jobs.ts` is the client's side.
  *
  * A dead letter is stored with a copy of its record, so it can be listed or sent back after
  * retention has deleted the record from the log. A job that is sent back waits for a worker again,
@@ -21,7 +21,7 @@ const PAGE_LETTERS = 256;
 /** How many rows are scanned for one page of the newest letters. Only the newest are sent. */
 const SCANNED_LETTERS = 2_048;
 
-/** Handles one page. Runs within `BucketLog.use`. */
+/** Handles one page. Runs within `BucketLog.use`, the lock on the bucket's storage. */
 export async function deadPage(
   store: JobStore,
   states: JobStates,
@@ -51,6 +51,7 @@ export async function deadPage(
     }
     return { letters, count: letters.length, next };
   }
+  // A step collects changes to the group's job states, and `finish` stores them with one write.
   const step = await states.begin();
   for (const [key, { offset, jobId, putAt }] of page) {
     rows.dead.delete(step.changes, key);

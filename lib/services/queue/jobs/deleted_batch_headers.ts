@@ -2,8 +2,13 @@
  * Remembers, for each writer of a queue's bucket (partition), the last batch that retention has
  * deleted.
  *
- * A writer that has missed its answer sends the batch again, and must not store it twice. It has
- * one batch under way at a time, so one row is enough: `w/<period of the put>/<writer>`.
+ * A writer that has missed its answer sends the batch again, and the bucket must not store it
+ * twice. The bucket normally finds the batch in its log, by its header. For a deleted batch,
+ * `bucket_jobs.ts` looks here instead. A writer has one batch under way at a time, so only its last
+ * one matters.
+ *
+ * Each batch gets the row `w/<period of the put>/<writer>` in the key-value table beside the log. A
+ * period is ten minutes long, and comes first so that old rows can be deleted as one range.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
  * Reports the unfinished jobs that a queue's retention has deleted, as a log message and in the
- * node's metrics.
+ * node's metrics. `bucket_jobs.ts` finds those jobs in each bucket (partition), and counts them
+ * here.
  *
  * @module
  */
@@ -29,6 +30,8 @@ export class DroppedJobs {
 
   constructor(host: ServiceHost) {
     this.#host = host.inRoom("queue");
+    // The node adds up all figures for one queue. The buckets report the other numbers, so those
+    // are zero here.
     host.addFigures(() => ({
       queues: [...this.#queues].filter(([, { dropped }]) => dropped > 0).map((
         [name, { dropped }],

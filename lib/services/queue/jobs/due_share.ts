@@ -1,6 +1,7 @@
 /**
  * Decides whether a queue's bucket gives a consumer group a new job next, or a delayed or retried
- * one that is due. It shares the starts between the two kinds.
+ * one that is due. It shares the starts between the two kinds. `job_states.ts` asks it while it
+ * leases jobs.
  *
  * It works in rounds. A round begins with all jobs that are due at that moment. Jobs that become
  * due during the round wait until as many new jobs have started. For example, a round begins with 3

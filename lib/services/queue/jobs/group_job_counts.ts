@@ -1,6 +1,6 @@
 /**
  * Counts the jobs that a consumer group has left to do at one bucket (partition) of a queue, for
- * statistics and metrics.
+ * statistics and metrics. `bucket_jobs.ts` calls it.
  *
  * The count has three parts:
  *

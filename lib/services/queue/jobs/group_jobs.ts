@@ -1,6 +1,8 @@
 /**
- * Serves the job workers of one consumer group at one bucket (partition) of a queue: times their
- * leases, and wakes them when there are jobs. A holder is the worker or reader that has a lease.
+ * Serves the job workers of one consumer group at one bucket (partition) of a queue: leases jobs to
+ * them, stores their reports of how jobs have ended, ends leases that are not renewed, and wakes
+ * the workers when there are jobs. `bucket_jobs.ts` has one `GroupJobs` for each group. A holder is
+ * the worker or reader that has a lease.
  *
  * Leases are timed by counting ticks. So a pause of this node, during which renewals wait unread,
  * does not end them, and no clocks of two machines are compared. A new owner of the bucket gives
@@ -73,6 +75,7 @@ export class GroupJobs implements Disposable {
     this.limiter = new StartLimiter(store, this.states.rows, host);
     this.#store = store;
     this.#host = host;
+    // A system that only inspects a storage must not end leases.
     this.#leasesExpire = !onlyShowsBuckets(host);
     this.#holds = host.service(NodeHolds);
     this.#holds.onChange(() => this.changed(), this.#ended.signal);
@@ -135,7 +138,11 @@ export class GroupJobs implements Disposable {
     return held.length > 0;
   }
 
-  /** Ends the leases whose holders have ended with the last owner. Runs within `BucketLog.use`. */
+  /**
+   * Ends the leases whose holders have ended with the bucket's last owner. That is known only of an
+   * owner without an address, since all its holders were in its own process. Runs within
+   * `BucketLog.use`.
+   */
   async endOrphanedLeases(): Promise<void> {
     const { endedOwner } = this.#store.storage;
     if (endedOwner === undefined) return;
@@ -177,7 +184,8 @@ export class GroupJobs implements Disposable {
   }
 
   /**
-   * Adds the changes that a report causes to `step`, which the caller stores with one write.
+   * Adds the changes that a report causes to `step`, an atomic change to the job states which the
+   * caller stores with one write; see `job_states.ts`.
    *
    * @returns A function that makes the answer, once the step is stored.
    */
@@ -200,6 +208,8 @@ export class GroupJobs implements Disposable {
     if (step.ended.length > 0) {
       states.rows.receipts.set(step.changes, slot, { holder, serial, refused });
     }
+    // The attempt of a job that was prefetched (`isAhead`), or that waited to run alone
+    // (`isReserved`), counts only once the holder reports that the job has begun.
     for (const lease of begun.map((name) => this.#leaseOf(holder, name))) {
       if (!lease?.isReserved && !lease?.isAhead) continue;
       const attempt = lease.isReserved ? lease.attempt + 1 : lease.attempt;

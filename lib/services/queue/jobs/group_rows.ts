@@ -1,6 +1,7 @@
 /**
  * The rows in which a queue's bucket (partition) stores the state of one consumer group's jobs.
  * They are in the bucket's state table, a sorted key-value table beside its log of records.
+ * `job_states.ts` decides how they change.
  *
  * `next` is the first offset at which the group has not looked. A job at or after `next` is only in
  * the log, so a backlog takes no rows. A job before `next` is finished unless it has a row. This is
@@ -57,7 +58,10 @@ export interface PendingJob extends OpenJob {
   readonly hasRun?: true | undefined;
 }
 
-/** A job that a holder has taken, with the terms of its request. */
+/**
+ * A job that a holder (a worker or reader) has taken, with the terms of its request. `serial` is
+ * the number of that request, and `attempts` is how many attempts the job may have.
+ */
 export interface Lease extends OpenJob {
   readonly jobId: string | undefined;
   readonly holder: string;
@@ -66,7 +70,10 @@ export interface Lease extends OpenJob {
   readonly leaseMs: number;
   /** The node that gave it out, if the holder ends with that node; see `lone_owner.ts`. */
   readonly node?: string | undefined;
-  /** Set while the job waits to run alone. `attempt` does not include the coming one. */
+  /**
+   * Set while the job waits to run alone, as a job that may have killed a worker does in its last
+   * attempt. `attempt` does not include the coming one.
+   */
   readonly isReserved?: true | undefined;
   /** Set until a prefetched job is known to have begun. `attempt` includes the coming one. */
   readonly isAhead?: true | undefined;
@@ -133,7 +140,10 @@ export class GroupRows {
     return this.byTime.get(timeKey({ dueAt, offset }));
   }
 
-  /** Deletes the pending rows of removed jobs, which a node of 0.4.0 mistakes for delayed jobs. */
+  /**
+   * Deletes the pending rows of removed jobs. Such a job has the due time `NEVER`, so a node of
+   * 0.4.0, which knows no removal, takes it for a delayed job and gives it these rows.
+   */
   forgetRemoved(step: Step): void {
     for (const job of this.byTime.values(Infinity, numberKey(NEVER))) this.removePending(step, job);
   }

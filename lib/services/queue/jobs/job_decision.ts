@@ -1,6 +1,7 @@
 /**
  * Decides what becomes of a queue's job when its lease ends: it is finished, waits for another
- * attempt, or becomes a dead letter.
+ * attempt, or becomes a dead letter. `job_states.ts` calls this pure function, and stores the
+ * result.
  *
  * ```text
  *   in the log ──► leased ──► finished
@@ -23,7 +24,12 @@ export type JobFate =
   | { readonly kind: "pending"; readonly attempt: number; readonly dueAt: number }
   | { readonly kind: "dead"; readonly error: JobFailure };
 
-/** @param now Milliseconds since 1970. */
+/**
+ * `attempt` counts the job's attempts, and `attempts` is how many it may have. The outcome "unused"
+ * means that the job has not begun or was postponed, so it gets its attempt back.
+ *
+ * @param now Milliseconds since 1970.
+ */
 export function decideFate(
   { attempt, attempts, isReserved }: Pick<Lease, "attempt" | "attempts" | "isReserved">,
   outcome: JobOutcome,

@@ -1,9 +1,11 @@
 /**
  * Removes a job from a queue's bucket (partition), unless a consumer group has begun it. This is
- * the bucket's side of a writer's `remove`. The job's record stays in the log, and workers skip it.
+ * the bucket's side of a writer's `remove`. `bucket_jobs.ts` calls it.
  *
- * The job is removed for all groups or for none. For example, if one group has not reached the job
- * yet but a worker of another group is running it, nothing is removed.
+ * The job's record stays in the log. Removal changes its _label_, the row beside the log that has
+ * the job's id and due time (see `labels.ts`): the job is then never due, so workers skip it. A job
+ * is removed for all groups or for none. For example, if one group has not reached the job yet but
+ * a worker of another group is running it, nothing is removed.
  *
  * @module
  */
@@ -23,7 +25,8 @@ import type { Label } from "./labels.ts";
 type Standing = "unread" | "begun" | PendingJob;
 
 /**
- * Removes a job for all groups or for none. Runs within `BucketLog.use`.
+ * Removes a job for all groups or for none. Runs within `BucketLog.use`, the lock that lets one
+ * call at a time reach the bucket's storage.
  *
  * @param allStates The job states of each group that takes jobs.
  * @returns Whether this request has removed the job, now or at an earlier try.
@@ -34,8 +37,12 @@ export async function removeJob(
   request: RemoveRequest,
 ): Promise<boolean> {
   const { labels, log, storage, table } = store;
-  await storage.confirm?.(); // what is in memory may be outdated
+  // The checks below may answer from memory. So first make sure that no other node has opened the
+  // bucket since, and that the server has not lost writes in a failover.
+  await storage.confirm?.();
+  // `removal` is the request's random id. If it is stored, this request is a repetition.
   if (labels.removalOf(request.jobId) === request.removal) return true;
+  // Nothing is removed if the id is unknown, a group has ended the job, or its record is deleted.
   const label = labels.ofOpenJob(request.jobId);
   if (label === undefined || label.offset < log.start) return false;
   // A group without job states takes no jobs: only its committed offset says how far it has read.
@@ -44,6 +51,8 @@ export async function removeJob(
   if ([...readers.values()].some((committed) => committed > label.offset)) return false;
 
   const changes: Changes = new Map();
+  // A `Step` is one atomic change to a group's job states: `begin` makes it, and `finish` writes it
+  // and then updates what is in memory. A step that is not finished has no effect.
   const steps = new Map<JobStates, Step>();
   for (const states of allStates) {
     const step = { ...await states.begin(), changes };
@@ -54,6 +63,7 @@ export async function removeJob(
     progressRows(table).set(changes, textKey(step.progress.group), step.progress);
     steps.set(states, step);
   }
+  // Makes the job never due, and frees its id for a new job.
   labels.withdraw(changes, label.offset, request, store.now());
   // All steps share one map of changes, so the first write stores the removal for all groups.
   if (steps.size === 0) await writeState(store, changes);
@@ -61,6 +71,10 @@ export async function removeJob(
   return true;
 }
 
+/**
+ * Finds how far a group has got with a job. `progress.next` is the first offset at which the group
+ * has not looked. An earlier job without a pending row is leased, finished or dead.
+ */
 function standingOf(label: Label, { rows }: JobStates, step: Step, now: number): Standing {
   const { offset, dueAt = 0 } = label;
   if (offset >= step.progress.next) return "unread";
@@ -69,6 +83,8 @@ function standingOf(label: Label, { rows }: JobStates, step: Step, now: number):
   // put, so look for it among the due jobs.
   const job = rows.pendingAt(dueAt, offset) ??
     rows.due(now, Infinity).find((one) => one.offset === offset);
+  // `attempt` is also 0 for a former dead letter (`copy`), and for a job that its handler has
+  // postponed (`hasRun`). Both have begun.
   const isUntouched = job?.attempt === 0 && job.copy === undefined && !job.hasRun;
   return isUntouched ? job : "begun";
 }

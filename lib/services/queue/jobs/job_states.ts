@@ -118,9 +118,10 @@ export class JobStates {
    * Leases jobs to a worker or reader, as part of a step. A repeated request gets the jobs that it
    * got before.
    *
-   * Jobs beyond the request's `limit` are prefetched (`isAhead`). Only jobs straight from the log
-   * are prefetched, so a job gets at most one uncounted attempt. Nothing is prefetched while
-   * delayed or retried jobs are due.
+   * Jobs beyond the request's `limit` are prefetched (`isAhead`). If the lease of such a job
+   * expires before the worker has reported its start, the attempt does not count. Only jobs
+   * straight from the log are prefetched, so that happens to a job at most once. Nothing is
+   * prefetched while delayed or retried jobs are due.
    *
    * A job whose lease has expired (`isSuspect`) may have killed its worker. So its last attempt is
    * marked to run alone (`isReserved`), if the worker can do that.
@@ -134,6 +135,7 @@ export class JobStates {
     const now = this.#store.now();
     const ahead = attempts > 1 && this.#dueAt > now ? request.ahead ?? 0 : 0;
     const total = Math.max(limit, Math.min(limit + ahead, room - SPARE_LEASES));
+    // Set if this node has no address, so that the holder ends with it; see `lone_owner.ts`.
     const node = this.#store.storage.loneOwner;
     let bytes = 0;
     await this.#offer(step, { limit: total, now }, (job, record) => {
@@ -166,7 +168,10 @@ export class JobStates {
     return jobs;
   }
 
-  /** Begins a step. It skips what was deleted, and what readers of the group have committed. */
+  /**
+   * Begins a step. Its `progress.next`, the first offset at which the group has not looked, skips
+   * what was deleted and what readers of the group have committed.
+   */
   async begin(): Promise<Step> {
     const { storage, log } = this.#store;
     const committed = Math.min(await storage.committed(this.#progress.group), log.end);
@@ -249,7 +254,10 @@ export class JobStates {
     return unread + pending.filter((offset) => !this.rows.hasCopy(offset)).length;
   }
 
-  /** Commits the offset of the oldest unfinished job. That is all that readers know of jobs. */
+  /**
+   * Commits the offset of the oldest unfinished job as the group's offset. Code that knows no job
+   * states, such as a reader that reads the log in order, sees the group's progress only by that.
+   */
   async commit(): Promise<void> {
     const { storage, log } = this.#store;
     const { group, next, pending } = this.#progress;
@@ -267,6 +275,7 @@ export class JobStates {
   async #writeAndCommit(changes: Changes, progress: Progress): Promise<void> {
     const { storage, log, table } = this.#store;
     const { group, next: offset } = progress;
+    // The table may log its changes to a second bucket, which can be written at the same time.
     if (log.state.isLogged) return await this.#writeBesideCommit(changes, progress);
     const commits = canCommit(table) && offset > await storage.committed(group);
     await writeState(this.#store, changes, commits ? { group, offset } : undefined);
@@ -311,6 +320,8 @@ export class JobStates {
     const { progress } = step;
     const due = this.#dueAt > now ? [] : this.rows.due(now, limit).reverse();
     const end = Math.min(log.end, progress.next + MAX_SCANNED);
+    // A label has the job id, due time and trace of a record; see `labels.ts`. A removed job has
+    // the due time `NEVER`, and is skipped.
     const labelOf = labels.scan(limit);
     for (let left = limit; left > 0;) {
       const job = due.at(-1);

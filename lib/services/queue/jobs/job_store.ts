@@ -1,6 +1,7 @@
 /**
  * What the code for the jobs of a queue's bucket (partition) works on: the log with their records,
- * and the key-value table with their state, such as leases and retries.
+ * and the key-value table with their state, such as leases and retries. `bucket_jobs.ts` makes the
+ * `JobStore`, and `writeState` writes to its table.
  *
  * @module
  */
@@ -12,7 +13,10 @@ import type { LockedStorage } from "../lone_owner.ts";
 import type { StateTable, TableChanges } from "../storage.ts";
 import type { Labels } from "./labels.ts";
 
-/** The storage of a bucket with its state table. Call the storage within `BucketLog.use` only. */
+/**
+ * The storage of a bucket with its state table. Call the storage only within `BucketLog.use`, the
+ * lock that lets one call at a time reach it.
+ */
 export interface JobStore {
   readonly name: BucketName;
   readonly log: BucketLog;

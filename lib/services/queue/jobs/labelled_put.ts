@@ -1,6 +1,8 @@
 /**
  * Stores a batch of records in a queue's bucket (partition) together with its labels: the job ids,
- * due times and traces, which are kept in the bucket's state table.
+ * due times and traces, which are kept in a key-value table beside the bucket's log. A record whose
+ * job id is taken is left out, and gets the offset of the job that has the id. `bucket_jobs.ts`
+ * calls this for each put with labels.
  *
  * The labels are written first, with the header of their batch in the row `p`. If the batch does
  * not follow, they are removed before anything else is stored: at once, or when the bucket is next
@@ -49,7 +51,8 @@ export async function undoUnfinishedPut(store: JobStore): Promise<void> {
   const last = lastPutOf(store).get("");
   if (last === undefined) return;
   const [batch] = await storage.read(last.offset, ONE_BATCH);
-  // An owner without jobs may have stored another batch there.
+  // A node of a version without jobs may have owned the bucket since, and stored another batch
+  // there.
   const isOther = batch?.offset === last.offset && headerOf(batch.bytes) !== last.header;
   if (last.offset < storage.end && !isOther) return;
   const changes: Changes = new Map();
@@ -109,6 +112,10 @@ async function append(
   return log.noteAppend(offset, batch);
 }
 
+/**
+ * Stores the labels and the batch. They share a commit if the table logs its changes to a second
+ * bucket that the storage can write in the same transaction; see `joining_storage.ts`.
+ */
 async function appendWithChanges(
   store: JobStore,
   batch: RecordBatch,

@@ -1,9 +1,12 @@
 /**
  * Stores the labels of the records in a queue's bucket (partition). A label is what a `put` says
- * about its records beyond their values: the job id, the due time and the trace.
+ * about its records beyond their values: the job id, the due time and the trace. This file also
+ * tracks which job ids are taken: an id is taken from its put until a day after its job has ended,
+ * unless the job is removed.
  *
- * Labels are rows of a key-value table beside the log, since every version of this package must be
- * able to read the batches in the log.
+ * `labelled_put.ts` adds labels, and `job_states.ts` reads them when it gives out jobs. They are
+ * rows of a key-value table beside the log, since every version of this package must be able to
+ * read the batches in the log.
  *
  * ```text
  * m/<last offset>     the label of the records of one put
@@ -112,8 +115,9 @@ export class Labels {
     const key = textKey(jobId);
     this.add(changes, { offset, count: 1, dueAt: NEVER });
     this.#ids.set(changes, key, { offset, freeAt: 0, removal });
-    // The expiry gets `NEVER` as its offset. With the job's own offset, it would also delete the
-    // label that marks the job as removed.
+    // After a day, `tidy` deletes the id's row, and the label at the offset that this entry names.
+    // The label must stay, since it marks the job as removed. So the entry names the offset
+    // `NEVER`.
     this.#expiries.set(changes, `${numberKey(now + ID_MS)}/${key}`, [key, NEVER]);
   }
 

@@ -1,6 +1,6 @@
 /**
- * Reads single records from the log of a queue's bucket, which stores whole batches. The bucket
- * uses it to fetch the record of each job that it gives to a worker.
+ * Reads single records from the log of a queue's bucket, which stores whole batches.
+ * `job_states.ts` uses it to fetch the record of each job that it gives to a worker.
  *
  * @module
  */

@@ -8,8 +8,9 @@
  * clocks.
  *
  * In a queue in memory, the start log is lost when the owner dies. So the log has a random id,
- * which workers send back. A new owner that began with an empty log and sees another id lets jobs
- * wait for one window, since the lost starts may have used it up.
+ * which workers send back. A new owner that began with an empty log and sees another id, or a dead
+ * member at its first request, lets jobs wait for one window, since the lost starts may have used
+ * it up.
  *
  * @module
  */
@@ -25,7 +26,10 @@ import { decidePermit, type StartLog, type Starts } from "./start_log.ts";
 /** How far the wall clocks of two owners may differ. */
 const SKEW_MS = 1_000;
 
-/** Gives out permits. Runs within `BucketLog.use`. */
+/**
+ * Gives out permits, for the bucket's `permitStarts`. Runs within `BucketLog.use`, the lock that
+ * lets one call at a time reach the bucket's storage.
+ */
 export class StartLimiter {
   readonly #store: JobStore;
   readonly #rows: GroupRows;

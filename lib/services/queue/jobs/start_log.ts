@@ -1,5 +1,6 @@
 /**
  * Decides how many jobs of a queue's consumer group may start under a rate limit.
+ * `start_limiter.ts` calls this pure function, and stores the result.
  *
  * A worker, called the holder here, asks bucket 0 of the queue for a permit, which allows some
  * starts for a short time. The bucket decides by its start log, the list of recent starts.
@@ -9,8 +10,9 @@
  * - For an open permit, that is the time at which it runs out.
  * - Once the holder has said how many starts it has used, it is the time of that message.
  *
- * A permit is given only if it fits beside all starts recorded for the last `perMs`. So the newest
- * start of any window has counted all others in that window.
+ * A permit is given only if it fits beside all starts recorded for the last `perMs`. So no window
+ * of that length has more starts than the limit: the permit of its newest start was given with all
+ * its other starts counted.
  *
  * @module
  */
@@ -59,7 +61,8 @@ export function decidePermit(
   const { holder, serial, used, wanted, count: limit, perMs, validMs } = request;
   const own = before.find(({ permit }) => permit?.holder === holder);
   if (own?.permit !== undefined && own.permit.serial >= serial) {
-    // The holder may have got the first answer, so the permit cannot shrink.
+    // This request is a repetition. The holder may have got the first answer, so the permit cannot
+    // shrink.
     const afterMs = Math.max(0, own.permit.from - now);
     const renewed = { ...own, at: now + afterMs + validMs };
     return [before.map((one) => one === own ? renewed : one), { count: own.count, afterMs }];

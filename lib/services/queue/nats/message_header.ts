@@ -1,6 +1,7 @@
 /**
  * The header of the NATS messages in which the backend "nats" stores a queue's records. It says
- * which offsets a message has, and which node wrote it.
+ * which offsets a message has, and which node wrote it. This file also finds the message with a
+ * given offset, by a binary search over those headers.
  *
  * @module
  */
@@ -18,7 +19,10 @@ export interface Entry {
   readonly serial: number;
   /** The offset of its first record. */
   readonly offset: number;
-  /** The number of its records. 0 if it only claims the bucket, see `claim.ts`. */
+  /**
+   * The number of its records. 0 for a message without records, such as the one with which a node
+   * claims the bucket; see `claim.ts`.
+   */
   readonly count: number;
 }
 

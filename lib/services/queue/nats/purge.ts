@@ -17,6 +17,7 @@ const MAX_DELETIONS = 1_024;
  * @returns The oldest message that is left, if there were too many for one call.
  */
 export async function purge(stream: StreamClient, before: number): Promise<Entry | undefined> {
+  // One purge request is the fast way. Where that is not safe, messages are deleted one by one.
   if (await stream.run(() => stream.purgeIfSafe(stream.plan.subject, before))) return undefined;
   let from = 1;
   for (let deleted = 0;; deleted++) {

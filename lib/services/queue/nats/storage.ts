@@ -137,6 +137,8 @@ class NatsStorage implements BucketStorage {
     const { log } = this.#claim;
     return this.#try("append to", async () => {
       if (log.isUnreadable(bytes)) throw storageError("append to", this.#opening, UNREADABLE);
+      // The stream had no room for this node's claim, the message that shuts out the former owner.
+      // So check that no other node has opened the bucket since; see `claim.ts`.
       if (!log.isClaimed) await this.#expectOwned("append to");
       const outcome = await log.publish(this.end, count, bytes);
       if (outcome !== "stored") throw storageError("append to", this.#opening, FAILURES[outcome]);
@@ -196,6 +198,7 @@ class NatsStorage implements BucketStorage {
   #setCommitted(committed: ReadonlyMap<string, number>): void {
     const { log, groups } = this.#claim;
     this.#committed = committed;
+    // All buckets of the queue share each stream's size limit, so `space` must know their number.
     const numWriters = committed.get("$numBuckets") ?? MAX_BUCKETS;
     log.space.numWriters = numWriters;
     groups.space.numWriters = numWriters;
@@ -220,7 +223,8 @@ class NatsStorage implements BucketStorage {
 
   /**
    * Makes sure that the server has indexed the last message; `false` if there is no room for that.
-   * A purge would hide a last message that is not indexed; see `indexedLast`.
+   * NATS 2.9 can lose track of a subject's last message when an account is full, and a purge would
+   * then hide it; see `indexedLast` in `stream_client.ts`.
    */
   async #indexLast(): Promise<boolean> {
     const { stream, last } = this.#claim.log;

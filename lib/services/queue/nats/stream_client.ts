@@ -28,7 +28,8 @@ export type Source = "leader" | "any";
  * Reads the messages of one bucket. Each request is made once; callers retry with
  * {@link StreamClient.run}.
  *
- * Behind a leaf node, a message is read directly, and the leader only says that there is none.
+ * If the client is connected through a NATS leaf node (`isJetStreamRemote`), each read first tries
+ * a direct get, which any replica may answer. The leader is asked only if that finds nothing.
  */
 export class StreamClient extends NatsStream<StreamPlan> {
   readonly direct: DirectReads;

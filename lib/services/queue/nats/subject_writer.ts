@@ -136,7 +136,10 @@ export class SubjectWriter {
     });
   }
 
-  /** Tries once to add a last message, under another name of the writer. */
+  /**
+   * Tries once to add a last message when the bucket is closed. `writer` is the name that tells
+   * other nodes so; see `closedName` in `owner_presence.ts`.
+   */
   async signOff(writer: string, bytes: Uint8Array): Promise<void> {
     await this.#send({ ...NO_ENTRY, writer }, bytes);
   }
@@ -178,7 +181,12 @@ export class SubjectWriter {
     return next.serial === serial ? "stored" : "late";
   }
 
-  /** Handles a refusal although no message follows the last one, which the server may have lost. */
+  /**
+   * Handles a message that the server has refused although no other one follows the last known one.
+   * The server's index may have lost that last message; see `indexedLast` in `stream_client.ts`. If
+   * the message itself is still there, this sends again, on the condition that the whole stream has
+   * not grown.
+   */
   async #sendUnindexed(entry: Entry, bytes: Uint8Array): Promise<Outcome | undefined> {
     const { sequence } = this.#last;
     if (((await this.stream.indexedLast())?.entry.sequence ?? 0) >= sequence) return undefined;

@@ -173,6 +173,10 @@ export class BucketRows {
     return { id: this.#id, claim: this.#claim, writes: this.#writes + 1, ...change };
   }
 
+  /**
+   * Counts a stored write. It also gives the client a query that finds a row if the server no
+   * longer has this write, as after a failover.
+   */
   #countWrite(): void {
     this.#writes++;
     const row = `SELECT FROM ${this.#buckets} WHERE id = $1 AND writes >= $2`;

@@ -3,7 +3,9 @@
  * and one row that lists the node's claims. A claim says that the node has a bucket open.
  *
  * Behind PgBouncer no lock lasts longer than a transaction. So a node renews a row that lists the
- * claims it holds. This only keeps two clusters from taking a bucket from each other over and over.
+ * claims it holds, and `claim.ts` refuses to take over a bucket that a valid row lists, unless its
+ * node is known to be gone. If a renewal fails or is slow, the buckets are told that the server
+ * does not answer. This only keeps two clusters from taking a bucket from each other over and over.
  * The safety of the records depends on no clock; see `claim.ts`.
  *
  * @module
@@ -113,6 +115,7 @@ export class Holder {
     const table = `${this.client.options.schema}.queue_holders`;
     await this.client.write([[`DELETE FROM ${table} WHERE held_until < now()`]]);
     await this.shared.prepare();
+    // The heartbeat is a request that the node sends to this schema regularly. It extends the row.
     this.#poll = this.shared.heartbeat.add({
       sql: `UPDATE ${table} h SET held_until = now() + w.ms * interval '1 ms'
         FROM unnest($1::text[], $2::float8[]) WITH ORDINALITY w (id, ms, poll)

@@ -16,7 +16,10 @@ import type { Statement, Value } from "../../../databases/postgres/statement.ts"
 import type { Clock } from "../../../base/platform/clock.ts";
 import type { RecordBatch } from "../storage.ts";
 
-/** One write to a bucket. It says what the bucket is afterwards, so it may be stored twice. */
+/**
+ * One write to a bucket. It has the bucket's new end and size, not the change to them, so storing
+ * it twice does no harm.
+ */
 export interface BucketWrite {
   /** The id of the bucket's row. */
   readonly id: number;

@@ -45,7 +45,10 @@ import type { Outcome } from "./shared_commits.ts";
 
 const OPTIONS = { maxBytes: integer(1) };
 
-/** How long a silent node keeps its buckets from other clusters. A restarted program waits 5 s. */
+/**
+ * How long a node that has gone silent keeps its buckets from other clusters. This is less than the
+ * 5 s for which a restarted program waits for a bucket that its old process has open.
+ */
 const HOLD_MS = 4_000;
 
 /** How much one statement deletes, so that it ends well before any timeout. */
@@ -72,6 +75,7 @@ export async function openPostgresBucket(
   const claim = holder.addClaim(opening.onUnreachable);
   try {
     const row = await claimBucket(holder, claim, opening);
+    // A bucket with a `purpose` logs the state of jobs, and has no size limit.
     return new PostgresStorage(opening, holder, row, opening.purpose ? Infinity : maxBytes);
   } catch (error) {
     await holder.release(claim);
@@ -86,6 +90,10 @@ export async function probePostgres(opening: ServerOpening): Promise<void> {
   await serverIdOf(optionsOf(opening), opening);
 }
 
+/**
+ * Options are "borrowed" if they come from another node, since this one has not opened the queue
+ * with its own.
+ */
 function optionsOf(opening: ServerOpening): PostgresOptions {
   const options = optionsIn(opening.backendOptions);
   return opening.areOptionsBorrowed ? Pool.withOwnPassword(options, opening) : options;
@@ -221,6 +229,7 @@ class PostgresStorage implements JoiningStorage, BulkStorage {
       const change = this.#changeFor(batch);
       const outcome = await write(change);
       if (outcome === "refused") return false;
+      // "refused again": a repeated write was refused, but its first try may have been stored.
       if (outcome === "refused again" && !await this.#wasStored(change.end, batch)) return false;
       this.#noteAppend(change);
       return true;

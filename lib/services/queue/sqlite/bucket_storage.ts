@@ -5,6 +5,10 @@
  * Each write is conditional on the epoch, which counts the openings of the file. So once another
  * node has opened the bucket, the writes of its former owner do nothing; see `claim.ts`.
  *
+ * With `durability: "flush"`, a write is visible at once and reaches the disk by the next `flush`.
+ * With "always", nothing shows a write before it is on the disk. The storage also makes room in a
+ * full bucket, and has deleted records erased from the file.
+ *
  * @module
  */
 

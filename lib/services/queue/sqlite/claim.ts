@@ -1,6 +1,7 @@
 /**
  * Takes over the SQLite file of a queue's bucket (partition), so that the node that owned it before
- * cannot write to it any more.
+ * cannot write to it any more. It also creates the tables, and finds the end of the log after a
+ * crash. `storage.ts` calls it at each opening.
  *
  * The file counts how often it was opened: this number is its epoch. Every write has the epoch of
  * its own opening as a condition, and so does nothing after the next opening:
@@ -82,6 +83,8 @@ export function claimBucket(files: BucketFiles, opening: BucketOpening): Claimed
     const wasFree = files.lock();
     if (!wasFree) seizeLock(files, opening, holder);
     const { nodeId } = opening;
+    // An owner without an address notes its id in a file. If the lock is free and the id is still
+    // there, that node has ended, and its workers and readers with it; see `lone_owner.ts`.
     const lone = files.readLoneOwner();
     const hasEnded = wasFree && lone !== "" && lone === holder?.node && lone !== nodeId;
     database.prepare("UPDATE bucket SET epoch = ?, node = ?, process = ?")
@@ -136,6 +139,7 @@ function seizeLock(files: BucketFiles, opening: BucketOpening, holder?: Holder):
  * is damaged, or missing.
  */
 function recoverEnd(files: BucketFiles, batches: SqliteBatches, opening: BucketOpening): number {
+  // The mark, in a file of its own, is the offset below which all records have reached the disk.
   const durable = files.readMark();
   let last = batches.find(Number.MAX_SAFE_INTEGER);
   while (last !== undefined && !isIntact(last) && last.offset >= durable) {

@@ -10,6 +10,10 @@
  *                    lives on
  * ```
  *
+ * `SqliteFiles` opens, locks, syncs and deletes them, and notices when they were deleted or
+ * replaced while open. `storage.ts` makes one for each bucket that it opens. "The log" is the
+ * database file here, not SQLite's "-wal" file.
+ *
  * @module
  */
 
@@ -209,7 +213,10 @@ export class SqliteFiles implements Disposable {
     writeSync(this.#mark, text, 0, MARK_DIGITS, 0);
   }
 
-  /** Reads the id of the owner without an address; `""` if there is none. */
+  /**
+   * Reads the id of the owner without an address; `""` if there is none. The workers of such a node
+   * end with it, so the next owner need not wait for them; see `lone_owner.ts`.
+   */
   readLoneOwner(): string {
     const text = new Uint8Array(OWNER_DIGITS);
     const length = readSync(this.#mark, text, 0, OWNER_DIGITS, MARK_DIGITS);

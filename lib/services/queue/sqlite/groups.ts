@@ -3,6 +3,8 @@
  * queue's bucket (partition).
  *
  * Names that begin with `$` hold other numbers of the bucket, see `BucketStorage.commit`.
+ * `bucket_storage.ts` uses this table. Its writes do nothing once another node has opened the
+ * bucket; see `claim.ts`.
  *
  * @module
  */
@@ -21,7 +23,10 @@ export class SqliteGroups {
   readonly #delete: Statement;
   readonly #selectOne: Statement;
   readonly #selectAll: Statement;
-  /** What was read since its last change. Each step of a group asks, and only the owner writes. */
+  /**
+   * Caches the offsets, since each change to a group's jobs asks for its offset. Only the bucket's
+   * owner writes them, so an entry is valid until this object changes it.
+   */
   readonly #known = new Map<string, number>();
 
   /** @param epoch The number of the opening: writes do nothing after the bucket is opened again. */

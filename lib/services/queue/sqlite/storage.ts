@@ -1,11 +1,12 @@
 /**
- * The backend "sqlite" of queues: one file for each bucket (partition). Its records survive crashes
- * and power failures.
+ * The backend "sqlite" of queues: one file for each bucket (partition). This file opens a bucket,
+ * for `backend_loading.ts`; `bucket_storage.ts` then reads and writes it.
  *
  * A row has a whole batch and its checksum, so a batch costs one insert, however many records it
  * has. For how a bucket moves to another node, see `claim.ts`.
  *
- * A bucket waits for the disk in `flush`, and with `durability: "always"` in each write; see
+ * A stored record survives a crash of the process. By default it is safe from a power failure only
+ * after `flush`, which waits for the disk. With `durability: "always"` each write waits; see
  * `lib/databases/sqlite/log_sync.ts`. The files must be on a local disk. Locks and shared memory do
  * not work over a network.
  *
@@ -50,6 +51,7 @@ export const openSqliteBucket: Backend = async (opening) => {
   const folder = folderOf(opening.storagePath);
   const stem = absolutePath(`${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}`);
   try {
+    // `afterOthers` tries again for a few seconds while another process is writing to the file.
     return await afterOthers(opening.clock, () => open(stem, opening, maxPages));
   } catch (error) {
     throw explained("open", opening, `${stem}.sqlite`, error);
@@ -79,11 +81,15 @@ async function open(
   try {
     const claimed = claimBucket(files, opening);
     if (maxPages !== undefined) database.exec(`PRAGMA max_page_count = ${maxPages}`);
+    // The last owner may have left commits that have not reached the disk. This syncs them.
     await files.inherit(opening.clock);
+    // SQLite need not wait for the disk in each commit if only `flush` must be durable, or if the
+    // storage can sync the "-wal" file itself (`canSync`).
     const syncsLater = opening.durability === "flush" || files.canSync;
     if (syncsLater) database.exec("PRAGMA synchronous = NORMAL");
     return new SqliteStorage(opening, files, claimed);
   } catch (error) {
+    // A normal close would merge the "-wal" file into the damaged one. `abandon` changes neither.
     if (isPulsingError(error, "storage-corrupt")) files.abandon();
     else files[Symbol.dispose]();
     throw error;

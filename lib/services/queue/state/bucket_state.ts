@@ -1,6 +1,7 @@
 /**
  * Chooses and opens the table in which a queue's bucket (partition) keeps the state of its jobs,
- * such as leases and retries. A bucket without jobs has none.
+ * such as leases and retries. A bucket without jobs has none. The bucket's log (`bucket_log.ts`)
+ * owns this object. A storage is volatile if it loses its records with its node.
  *
  * ```text
  * volatile storage           in memory; handed over with the records
@@ -18,7 +19,10 @@ import { MemoryTable } from "./memory_table.ts";
 /** The metadata that says that a bucket has a state table; its value is the version of the rows. */
 export const HAS_STATE = "$state";
 
-/** Opens and closes the state table. Its methods count as calls to the storage. */
+/**
+ * Opens and closes the state table. Its methods use the bucket's storage, so do not call them while
+ * another call to that storage is pending.
+ */
 export class BucketState {
   /** The rows, unless the storage has a table. */
   readonly memory: MemoryTable = new MemoryTable();

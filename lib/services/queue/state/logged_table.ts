@@ -1,6 +1,7 @@
 /**
  * The key-value table for the state of a queue's jobs, on backends that have only logs: it is in
- * memory, and logs its changes to a second bucket.
+ * memory, and logs its changes to a second bucket (partition) of the same backend.
+ * `bucket_state.ts` opens it, and replays that log.
  *
  * A write is a list of changes as JSON, in one or more batches. The first byte of each batch says
  * whether it is the first and the last one, so a write that was cut off is ignored. When the log
@@ -23,13 +24,17 @@ const LAST = 2;
 /** The largest batch that `BucketOpening.purpose` promises to a backend. */
 const PROMISED_PART_BYTES = 32_768;
 /**
- * For the backends of this package. Each batch costs a commit, and this holds a thousand leases.
+ * The largest batch for the backends of this package. Each batch costs a commit, and one of this
+ * size holds a thousand leases.
  */
 export const LARGE_PART_BYTES = 262_144;
 /** How many bytes of rows a compaction writes at a time. */
 const PAGE_BYTES = 262_144;
 
-/** The group that commits where a replay begins. Backends may delete what all groups committed. */
+/**
+ * The offset at which a replay begins is committed under this name, as if by a consumer group. A
+ * backend may delete what all groups have committed, which here is just what no replay needs.
+ */
 const REPLAY = "replay";
 
 /** Reading one more batch costs about as much as reading these bytes. */

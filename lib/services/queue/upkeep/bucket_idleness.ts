@@ -1,9 +1,12 @@
 /**
  * Tracks who uses a queue's bucket (partition), and since when it and its consumer groups are idle.
- * The retention rules `queueIdleMs` and `groupIdleMs` depend on that.
+ * The retention rules `queueIdleMs` and `groupIdleMs` depend on that. The bucket's actor reports
+ * each use, and `sweeper.ts` asks.
  *
- * The start of an idle time is stored, so that restarts and moves do not begin it again. An owner
- * of a version without jobs does not clear it, so it counts only if the log shows no use since.
+ * The start of an idle time is stored, so that restarts and moves do not begin it again. A node of
+ * an early version, without jobs, does not clear that time when the bucket is used. So a number
+ * that changes with use is stored beside it, and the time counts only if that number is still the
+ * same.
  *
  * @module
  */

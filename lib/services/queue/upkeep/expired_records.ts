@@ -1,6 +1,8 @@
 /**
  * Finds the records of a queue's bucket (partition) that the queue's retention allows to delete.
- * `sweeper.ts` asks at intervals, and deletes them.
+ * `sweeper.ts` asks at intervals, and deletes them. A record may go as soon as one rule allows it:
+ * it is older than `maxAgeMs`, newer records fill `maxBytes`, or all consumer groups have committed
+ * it (`deleteConsumed`).
  *
  * @module
  */
@@ -68,6 +70,10 @@ export class ExpiredRecords {
     return end;
   }
 
+  /**
+   * The time that counts as the put time of a batch whose header has none, since an early version
+   * of this package wrote it: when a sweep first met such a batch.
+   */
   async #firstSeen(offset: number, now: number): Promise<number> {
     const log = this.#log;
     if (offset < await log.committed(UNDATED_END)) return await log.committed(UNDATED_AT);

@@ -1,6 +1,7 @@
 /**
  * Applies the retention of a queue to one of its buckets (partitions), at intervals: deletes
- * expired records, and removes idle consumer groups and queues.
+ * expired records, and removes idle consumer groups and queues. `bucket/served_bucket.ts` starts a
+ * sweeper for each open bucket, and a new one when the retention changes.
  *
  * @module
  */
@@ -39,8 +40,8 @@ export interface SweptBucket {
 }
 
 /**
- * Sweeps until the signal aborts, except while an operator's hold applies to the queue. A retention
- * without rules sets no timer.
+ * Sweeps until the signal aborts, except while an operator has put the queue on hold. A retention
+ * without rules sets no timer, and neither does a system that only inspects a storage.
  */
 export function startSweeper(
   bucket: SweptBucket,

@@ -1,6 +1,7 @@
 /**
  * Renews the job leases that one worker or reader, their holder, has at one bucket (partition) of a
- * queue, and reports to the bucket how each job has ended.
+ * queue, and reports to the bucket how each job has ended. It aborts a job whose lease runs out.
+ * `job_fetcher.ts` adds the jobs that it has fetched.
  *
  * The holder counts a lease from when it sent its request, and the bucket from when it answered. So
  * a holder that is cut off aborts its job before the bucket gives it to another one. For example, a
@@ -43,6 +44,10 @@ const MAX_OUTCOMES = 1_024;
 export class HeldJob {
   readonly leased: LeasedJob;
   readonly bucketId: number;
+  /**
+   * Identifies the lease to the bucket: the job's offset, and the number of the request that took
+   * it.
+   */
   readonly name: LeaseName;
   /** On the holder's monotonic clock. */
   validUntil: number;
@@ -84,8 +89,9 @@ export class HeldJob {
   }
 
   /**
-   * Tells the bucket that a job which must run alone is about to begin, since only then does its
-   * attempt count. Resolves with whether the job may begin.
+   * For a job that must run alone, since it may have killed a worker; see `solo_attempts.ts`. Tells
+   * the bucket that the job is about to begin: only then does its attempt count. Resolves with
+   * whether the job may begin.
    */
   confirm(): Promise<boolean> {
     return this.#leases.confirm(this);
@@ -191,7 +197,10 @@ export class HeldLeases {
     return carry !== undefined;
   }
 
-  /** See {@link HeldJob.settle}. */
+  /**
+   * See {@link HeldJob.settle}. The outcome "unused" costs no attempt: with `delayMs` the job is
+   * postponed, and without it the job is given back.
+   */
   settle(job: HeldJob, outcome: JobOutcome): Promise<boolean> {
     if (!this.#held.has(job)) return Promise.resolve(false);
     if (outcome.kind === "unused" && outcome.delayMs && !this.#canPostpone) {
@@ -343,6 +352,7 @@ export class HeldLeases {
     const intervalMs = holder.leaseMs / RENEWALS;
     // A late timer means that this thread was paused. The bucket may have been paused with it.
     const graceMs = now - dueAt > intervalMs / 2 ? Math.min(GRACE_MS, holder.leaseMs) : 0;
+    // Another thread may have renewed the leases meanwhile; see `lease_keeper.ts`.
     const leftMs = Math.max(graceMs, holder.leaseMs - holder.keptMsAgo(client.name.bucketId));
     for (const job of [...this.#held]) {
       if (job.hasBegun) job.validUntil = Math.max(job.validUntil, now + leftMs);

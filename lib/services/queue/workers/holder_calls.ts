@@ -1,6 +1,8 @@
 /**
  * The calls of one holder (a worker or reader that takes a queue's jobs) to one bucket of the
- * queue. They are repeated until they are answered.
+ * queue. They are repeated until they are answered or the holder ends. So fetching jobs, reporting
+ * their outcomes and asking for rate permits all outlast a move or an outage of the bucket
+ * (partition).
  *
  * @module
  */

@@ -26,7 +26,7 @@ export function valueOf<T>({ bytes }: JobRecord): T {
   return readRecords(bytes, 0, 0)[0] as T; // the user declares what is in the queue
 }
 
-/** The public part of a job. */
+/** Makes the `Job` that users see from a `HeldJob`, the job with its lease. */
 export function jobOf<P extends Job["postpone"]>(job: HeldJob, postpone: P): Job & { postpone: P } {
   const { jobId, bucketId, leased: { attempt, offset, putAt } } = job;
   return {
@@ -42,7 +42,11 @@ export function jobOf<P extends Job["postpone"]>(job: HeldJob, postpone: P): Job
   };
 }
 
-/** @throws {RangeError} The delay is endless or not a number. */
+/**
+ * The outcome of a job that is postponed. "unused" means that the attempt does not count.
+ *
+ * @throws {RangeError} The delay is endless or not a number.
+ */
 export function postponement(delayMs: number): JobOutcome {
   return { kind: "unused", delayMs: Math.max(0, checkArgument("delayMs", delayMs, DELAY)) };
 }

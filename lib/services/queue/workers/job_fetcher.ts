@@ -1,6 +1,7 @@
 /**
  * Fetches jobs from one bucket (partition) of a queue for a holder: a worker or reader that takes
- * jobs. It also watches whether the bucket has any.
+ * jobs. It also watches whether the bucket has any. `job_source.ts` has one fetcher for each
+ * bucket, and chooses which to ask.
  *
  * A holder asks for jobs only when it can begin some. Until then, the bucket only tells it that
  * there are jobs, and leases none.

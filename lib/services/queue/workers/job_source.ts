@@ -1,7 +1,8 @@
 /**
  * Fetches jobs for one worker or reader of a queue's consumer group. It asks the queue's buckets
  * (partitions) in turn, has the leases of the fetched jobs renewed, and gives unfinished jobs back
- * when it closes.
+ * when it closes. `job_worker.ts` and `reader_jobs.ts` use it. It has one `JobFetcher` for each
+ * bucket.
  *
  * A worker stays with one bucket for several requests, so that the outcomes of its jobs can go with
  * its next request there and share a write.
@@ -104,7 +105,10 @@ export class JobSource {
     while (!condition() && !signal.aborted) await this.#changes.wait(signal);
   }
 
-  /** A new channel to bucket 0, which keeps the rate limit. It ends with the holder. */
+  /**
+   * Makes a caller of bucket 0, which enforces the rate limit. It has an id of its own, and ends
+   * with this worker.
+   */
   limiterCalls(): HolderCalls {
     const holder = { ...this.#holder, id: randomId(this.#holder.host.random) };
     return new HolderCalls(this.#handle.bucket(0), holder);
@@ -117,7 +121,8 @@ export class JobSource {
 
   /**
    * Waits for at least one job. The caller must end the lease of each with `settle`. A job that
-   * must run alone (`isReserved`) is returned before it has begun: the caller calls its `begin`.
+   * must run alone (`isReserved`), since it may have killed a worker, is returned before it has
+   * begun: the caller calls its `begin`.
    *
    * @param signal Ends the wait without jobs.
    * @param givesUp Asked whenever no bucket has jobs.
@@ -126,6 +131,7 @@ export class JobSource {
     this.#callers++;
     try {
       for (;;) {
+        // Prefetched jobs (`leases.ahead`) are used up before a bucket is asked again.
         const ahead = this.#buckets.find(({ leases }) => leases.ahead.size > 0)?.leases.ahead;
         if (ahead === undefined) await this.#askRound(limit, signal);
         else this.#arrived.push(...ahead.next(limit));
@@ -175,6 +181,7 @@ export class JobSource {
       });
     }
     if (ended.aborted) return;
+    // This warns if the queue is in memory only by default.
     handle.noteJobs();
     const { queue, definition: { numBuckets = 0 } } = handle;
     this.#kept = await keepLeases(host, { id, queue, numBuckets, leaseMs });

@@ -1,9 +1,10 @@
 /**
  * Prefetched jobs: those that a queue's worker has fetched before it has room for them.
  *
- * Each request for jobs is a commit. If jobs end much faster than that, the worker would spend its
- * time waiting. So it asks for a few milliseconds of work more, and gives back what it cannot
- * begin.
+ * Each request for jobs waits for a write to the queue's storage. If jobs end much faster than
+ * that, the worker would spend its time waiting. So it asks for a few milliseconds of work more,
+ * and gives back what it cannot begin soon. `job_source.ts` asks `Pace` how many that is, and
+ * `held_leases.ts` keeps them in a `JobsAhead`.
  *
  * @module
  */
@@ -36,7 +37,10 @@ export class Pace {
     this.#jobsMs += ms;
   }
 
-  /** How many jobs to ask for beyond the free places. It begins a new measurement. */
+  /**
+   * How many jobs to ask for beyond `room`, the number that the worker can begin now. It begins a
+   * new measurement.
+   */
   ahead(room: number): number {
     const jobs = this.#jobs;
     const meanMs = this.#jobsMs / jobs;
@@ -47,7 +51,10 @@ export class Pace {
   }
 }
 
-/** The jobs of one bucket that wait for a place, in the order of the log. */
+/**
+ * The jobs from one bucket (partition) that wait until the worker has room, in the order of the
+ * log.
+ */
 export class JobsAhead {
   readonly #clock: Clock;
   readonly #onEmpty: () => void;

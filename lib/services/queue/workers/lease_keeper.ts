@@ -1,6 +1,7 @@
 /**
  * Keeps the leases of a queue's jobs alive while a job blocks the event loop, so that no other
- * worker gets those jobs. The holder is the worker or reader that has leased them.
+ * worker gets those jobs. The holder is the worker or reader that has leased them. `job_source.ts`
+ * calls `keepLeases` for each holder.
  *
  * To other nodes a blocked process looks like a frozen one. Only a second thread can tell the two
  * apart:
@@ -88,6 +89,7 @@ class LeaseKeeper {
     await (await thread)?.stop();
   }
 
+  /** Sends a heartbeat with the current holders to the keeper thread, and schedules the next. */
   async #beat(): Promise<void> {
     const holders = [...this.#holders];
     const intervalMs = Math.min(...holders.map(([{ leaseMs }]) => leaseMs)) / BEATS_PER_LEASE;
@@ -110,6 +112,10 @@ class LeaseKeeper {
       .catch(onError);
   }
 
+  /**
+   * What the keeper thread needs to connect to the cluster. `undefined` if it cannot: for example,
+   * there is no other node, or the transport is not one that a name selects.
+   */
   #access(): KeeperAccess | undefined {
     const {
       cluster,

@@ -2,6 +2,9 @@
  * The records that a queue's reader leases one by one, as jobs: the implementation of
  * `reader.take`.
  *
+ * Each record gets `ack`, `retry`, `fail` and `postpone`, which end its lease. A `JobSource`
+ * fetches the records from the queue's buckets (partitions), and renews their leases until then.
+ *
  * @module
  */
 
@@ -59,8 +62,9 @@ export class ReaderJobs<T> implements JobTaker<T> {
     using patience = abortAfter(clock, waitMs, [this.#closed.signal, draining, signal]);
     const givesUp = () => !source.isAwaited && (isOneLook || source.failure !== undefined);
     if (isOneLook) source.assumeJobs();
-    // The buckets enforce the holds that an operator has stored. They do not know this node's
-    // `PULSING_HOLD`, which never ends, so the call waits here until it times out or is aborted.
+    // A hold keeps jobs from starting. The buckets enforce the holds that an operator has stored,
+    // but do not know the one that the environment variable `PULSING_HOLD` sets for this node. That
+    // one never ends, so the call waits here until it times out or is aborted.
     if (this.#host.isHeld && !isOneLook) await source.until(() => false, patience.signal);
     while (!this.#host.isHeld) {
       const jobs = await source.take(limit, patience.signal, givesUp);

@@ -4,6 +4,8 @@
  *
  * When a job kills its process, all jobs beside it lose an attempt, and they return together. If
  * each of them runs its last attempt alone, only the one that is to blame becomes a dead letter.
+ * The queue marks such an attempt when it leases the job, and `job_worker.ts` then runs it through
+ * this file.
  *
  * @module
  */

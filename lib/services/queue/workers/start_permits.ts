@@ -3,7 +3,8 @@
  * number of starts from bucket 0, the first partition of the queue, which counts the starts of the
  * whole consumer group. Afterwards it reports how many jobs began.
  *
- * So a job that waits for the limit has no lease, and loses nothing with the worker.
+ * So a job that waits for the limit has no lease, and loses no attempt if the worker dies.
+ * `job_worker.ts` uses this file; `jobs/start_limiter.ts` is the bucket's side.
  *
  * @module
  */
