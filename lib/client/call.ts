@@ -8,6 +8,7 @@
 import { AbortableSource, ReplyStream } from "../actors/actor/reply_stream.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../base/errors.ts";
 import type { Clock, Timer } from "../base/platform/clock.ts";
+import { isUndecided } from "../base/undecided_errors.ts";
 import { errorOf, tooLarge } from "./error_conversion.ts";
 import type { ClientCallOptions } from "./client_options.ts";
 import type { Connection, Exchange } from "./single_connection.ts";
@@ -222,6 +223,9 @@ export function streamOf(call: Call): ReplyStream<unknown> {
       "Cannot iterate the answer: it is not a stream, await it instead",
       { kind: "unsupported" },
     );
+  }, (error) => {
+    // A gateway that has just started does not know that the method streams.
+    throw isUndecided(error) ? Object.assign(error, { retryable: true }) : error;
   });
   const settled = opening.catch(() => {}); // `pull` reports the error
   const first = async (): Promise<IteratorResult<unknown, undefined>> => {

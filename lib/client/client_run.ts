@@ -7,6 +7,7 @@
 
 import type { ReplyStream } from "../actors/actor/reply_stream.ts";
 import { propertiesOf } from "../base/properties.ts";
+import { isUndecided } from "../base/undecided_errors.ts";
 import type {
   OutputEvent,
   RunFilter,
@@ -16,7 +17,6 @@ import type {
 import { Call, type CallHost } from "./call.ts";
 import { checkCallOptions, type ClientCallOptions } from "./client_options.ts";
 import type { ClientEntities } from "./client_proxy.ts";
-import { isUndecided } from "./error_conversion.ts";
 import { callAgain, isInterruption, Pauses, subscription } from "./subscription.ts";
 
 /** The rows that one call of `list` asks for. */

@@ -16,22 +16,16 @@ import {
   PulsingUnsupportedError,
 } from "../base/errors.ts";
 import { propertiesOf } from "../base/properties.ts";
+import { markUndecided } from "../base/undecided_errors.ts";
 import type { Failure } from "./protocol/frames.ts";
-
-const undecided = /* @__PURE__ */ new WeakSet<object>();
 
 /** Makes the error for what a gateway has reported about an operation that took `elapsedMs`. */
 export function errorOf(failure: Failure, operation: string, elapsedMs = 0): PulsingError {
   const error = classify(failure, operation, elapsedMs);
-  if (failure.isUndecided) undecided.add(error);
+  if (failure.isUndecided) markUndecided(error);
   if (failure.stack) error.stack = failure.stack;
   if (failure.fields) error.cause = Object.assign(new Error(failure.message), failure.fields);
   return Object.assign(error, { retryable: failure.retryable ?? error.retryable });
-}
-
-/** Whether the gateway's check of a stream has failed, without refusing the user. */
-export function isUndecided(error: unknown): boolean {
-  return error instanceof Error && undecided.has(error);
 }
 
 /** An error that the client has found itself, and that may be gone at the next attempt. */

@@ -22,6 +22,7 @@ import { ActorSystem } from "../actors/system/actor_system.ts";
 import { getSystem } from "../actors/system/global.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
 import { randomId, systemRandom } from "../base/platform/random.ts";
+import type { RateLimitedWarnings } from "../base/platform/rate_limited_warnings.ts";
 import {
   badRequest,
   decide,
@@ -190,15 +191,26 @@ export class HttpApp {
     throw new RangeError(`Cannot use the user: its JSON exceeds ${MAX_USER_LENGTH} characters`);
   }
 
-  /** Returns what the client is told about an error, and logs a failure that it is not told. */
-  report(thrown: unknown, system: ActorSystem | undefined, fields?: object): HttpError {
+  /**
+   * Returns what the client is told about an error, and logs a failure that it is not told.
+   *
+   * @param warnings Limits how often the failure is logged.
+   */
+  report(
+    thrown: unknown,
+    system: ActorSystem | undefined,
+    fields?: object,
+    warnings?: RateLimitedWarnings,
+  ): HttpError {
     if (thrown instanceof HttpError && this.#reported.has(thrown)) return thrown;
     const error = toHttpError(thrown);
     this.#reported.add(error);
     const hasClientLeft = thrown instanceof DOMException && thrown.name === "AbortError";
     if (error.status === 500 && error.cause !== undefined && !hasClientLeft && system) {
-      const { logger } = hostOf(system).inRoom("http");
-      logger.warn("the request of a client failed", { ...fields, error: error.cause });
+      const message = "the request of a client failed";
+      const entry = { ...fields, error: error.cause };
+      if (warnings) warnings.warn(message, message, entry);
+      else hostOf(system).inRoom("http").logger.warn(message, entry);
     }
     return this.#options.exposeErrors ? withCauseShown(error) : error;
   }

@@ -42,7 +42,7 @@ export class HttpError extends Error {
   readonly body: ErrorBody;
   /** What the error behind it says to a caller on a node; `undefined` if there is none. */
   retryable: boolean | undefined;
-  /** Whether the check of a stream has failed, so that the user was neither allowed nor refused. */
+  /** Whether the check of a call has failed, so that the user was neither allowed nor refused. */
   isUndecided = false;
   /** Whether the errors inside its `details` keep their own fields. */
   isExposed = false;

@@ -2,8 +2,9 @@
 
 import assert from "node:assert/strict";
 import { systemClock } from "../../lib/base/platform/clock.ts";
+import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { seededRandom } from "../../lib/base/platform/random.ts";
-import { connect } from "../../lib/client/mod.ts";
+import { connect, keepOpen } from "../../lib/client/mod.ts";
 import { Frame, VERSION } from "../../lib/client/protocol/frames.ts";
 import { encode } from "../../lib/client/protocol/values.ts";
 import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
@@ -14,7 +15,7 @@ import { Desk } from "./desk.ts";
 import { NO_HEARTBEAT, openPage, Score, TRANSPORTS, watch } from "./page.ts";
 import { RawConnection } from "./raw_connection.ts";
 import { SERVERS } from "./servers.ts";
-import { startSite } from "./site.ts";
+import { brief, startSite } from "./site.ts";
 
 const EXPOSED = {
   actors: { desk: ["quiet", "add"] },
@@ -63,7 +64,7 @@ for (const transport of TRANSPORTS) {
 
       isDown = true;
       await assert.rejects(quiet.next(), { kind, retryable: true });
-      await assert.rejects(desk.quiet(), { kind, retryable: true });
+      await assert.rejects(desk.quiet().next(), { kind, retryable: true });
       await assert.rejects(desk.add(1, 2), { kind, retryable: false });
       await eventually(() => site.counts.aborted === 1);
       const hasFailedTwice = (method: string) => failed.filter((one) => one === method).length > 1;
@@ -108,6 +109,69 @@ for (const server of SERVERS) {
     assert.match(await response.text(), /"kind":"forbidden"/);
   });
 }
+
+const FIRST_CHECKS = {
+  throws: () => Promise.reject(new Error("no database")),
+  "throws 429": () => Promise.reject(new pul.PulsingBusinessError(429, "later")),
+  "throws 503": () => Promise.reject(new pul.PulsingBusinessError(503, "no database")),
+  hangs: () => new Promise<never>(() => {}),
+};
+
+for (const [how, fail] of Object.entries(FIRST_CHECKS)) {
+  test(`gateway: a stream that it has never served may be opened again if allow ${how}`, async () => {
+    const clock = new ManualClock();
+    let failures = Infinity;
+    const allow = () => {
+      if (failures-- <= 0) return true;
+      if (how === "hangs") queueMicrotask(() => clock.advance(2_000));
+      return fail();
+    };
+    const limits = { ...NO_HEARTBEAT, bodyTimeoutMs: Infinity, callTimeoutMs: 1_000 };
+    await using site = await startSite({ ...EXPOSED, allow, limits }, "node port", { clock });
+    await using cluster = await connect(site.url);
+    const desk = await cluster.resolve("desk");
+    await assert.rejects(desk.quiet().next(), { retryable: true });
+    await assert.rejects(desk.add(1, 2), { retryable: how === "hangs" });
+
+    const statusFor = async (accept: string) =>
+      parseInt(await brief(site.post("quiet", [], { headers: { accept } })));
+    const status = how === "throws 429" ? 429 : 503;
+    assert.equal(await statusFor("text/event-stream"), status);
+    assert.equal(await statusFor("application/x-ndjson"), status);
+    assert.notEqual(await statusFor("*/*"), 503);
+
+    failures = 1;
+    let isOpen = false;
+    const stream = keepOpen(async () => {
+      const opened = await desk.quiet();
+      isOpen = true;
+      return opened;
+    });
+    const reading = stream.next();
+    await Promise.race([reading, eventually(() => isOpen)]);
+    await stream.cancel();
+  });
+}
+
+test("client: keepOpen passes on a refusal by allow", async () => {
+  const allow = () => Promise.reject(new pul.PulsingBusinessError(404, "no such room"));
+  await using site = await startSite({ ...EXPOSED, allow });
+  await using cluster = await connect(site.url);
+  const desk = await cluster.resolve("desk");
+  await assert.rejects(keepOpen(() => desk.quiet()).next(), { code: 404, retryable: false });
+});
+
+test("gateway: an allow that throws is logged once a minute, with a count", async () => {
+  const clock = new ManualClock();
+  const counts: unknown[] = [];
+  const logger: pul.Logger = { ...silentLogger, warn: (_, fields) => counts.push(fields?.unsaid) };
+  const allow = FIRST_CHECKS.throws;
+  await using site = await startSite({ allow }, "node port", { clock, logger });
+  for (const method of ["quiet", "story", "add"]) await brief(site.post(method));
+  await clock.advance(60_000);
+  await brief(site.post("quiet"));
+  assert.deepEqual(counts, [undefined, 2]);
+});
 
 test("client: the pause grows for a subscription that opens and fails again and again", async () => {
   const openedAt: number[] = [];

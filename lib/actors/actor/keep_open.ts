@@ -8,6 +8,7 @@ import { isPulsingError } from "../../base/errors.ts";
 import { abortSignal, callback, checkArgument, checkOptions } from "../../base/options.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
 import { sleep, systemTimers } from "../../base/platform/clock.ts";
+import { isUndecided } from "../../base/undecided_errors.ts";
 import { iteratorOf, ReplyStream, type StreamSource } from "./reply_stream.ts";
 
 /** The pause before a stream is opened again doubles from the first to the longest. */
@@ -31,6 +32,8 @@ export interface KeepOpenOptions {
  * all earlier items, so it can ask for the next index. The pause before that doubles from 100 ms to
  * 5 s, and starts anew after an item. The result ends when a stream ends, and passes on every error
  * that is not a retryable `PulsingError`. Leaving it cancels the open stream, even a quiet one.
+ *
+ * A failure of a gateway's `allow` counts as retryable here, even in a call that `open` awaits.
  *
  * @typeParam T The type of an item.
  * @param open Returns a stream, or a promise of one. What it throws counts as the stream's error.
@@ -125,7 +128,8 @@ class ReopeningSource<T> implements StreamSource<T> {
             yield result.value as T; // the type of the items of `open`
           }
         } catch (error) {
-          if (!isPulsingError(error) || !error.retryable) throw error;
+          // If `open` awaits its call, the client cannot tell that it is read as a stream.
+          if (!isPulsingError(error) || !(error.retryable || isUndecided(error))) throw error;
         } finally {
           this.#iterator = undefined;
         }

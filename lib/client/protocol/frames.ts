@@ -95,7 +95,7 @@ export interface Failure {
   readonly fields?: object;
   /** The error's `retryable`, as a caller on a node would see it. Older gateways leave it out. */
   readonly retryable?: boolean;
-  /** The check of a stream has failed without refusing the user. Older gateways leave it out. */
+  /** The check of a call has failed without refusing the user. Older gateways leave it out. */
   readonly isUndecided?: boolean;
 }
 

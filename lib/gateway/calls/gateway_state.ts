@@ -10,6 +10,7 @@ import type { HttpApp, Identity } from "../../http/http_app.ts";
 import { HttpError, notHandled } from "../../http/http_error.ts";
 import { Quota } from "../../http/quota.ts";
 import { originOf } from "../../base/platform/pending_connections.ts";
+import { RateLimitedWarnings } from "../../base/platform/rate_limited_warnings.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { hostOf, type ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { Rule, Target } from "../exposure.ts";
@@ -47,6 +48,8 @@ export class GatewayState {
   readonly store: StreamStore;
   /** The schemas and `allow` callbacks that still run for cancelled calls. */
   readonly abandoned: AbandonedChecks;
+  /** Logs failed checks. An outage fails the check of every stream, and of each retry. */
+  readonly checkWarnings: RateLimitedWarnings;
   readonly quotas: Readonly<Record<"calls" | "streams" | "resumable" | "connections", Quota>>;
   /** The methods that have returned a stream. A gateway does not know the classes of its actors. */
   readonly streaming: Set<Rule> = new Set();
@@ -69,6 +72,7 @@ export class GatewayState {
     this.destinations = new Destinations(system, settings);
     this.store = new StreamStore(settings, this.resources);
     this.abandoned = new AbandonedChecks(limits, this.resources);
+    this.checkWarnings = new RateLimitedWarnings(this.resources.clock, this.resources.logger);
     this.quotas = {
       calls: Quota.of(limits, "maxCalls"),
       streams: Quota.of(limits, "maxStreams"),
@@ -104,12 +108,12 @@ export class GatewayState {
   }
 
   /** What the client is told about an error. */
-  report(error: unknown, target?: Target): HttpError {
+  report(error: unknown, target?: Target, warnings?: RateLimitedWarnings): HttpError {
     const fields = target && { [target.kind]: target.name, method: target.method };
     if (target && error instanceof HttpError) this.#logUnserved(target, error.cause);
     // Following a state changes nothing, so the client can repeat it on another gateway.
     const isLeaving = target?.method === "$changes" && isPulsingError(error, "shutdown");
-    return this.#app.report(isLeaving ? notHandled(error) : error, this.#system, fields);
+    return this.#app.report(isLeaving ? notHandled(error) : error, this.#system, fields, warnings);
   }
 
   /** @throws {HttpError} 503: the system is shutting down. */

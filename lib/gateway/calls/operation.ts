@@ -154,6 +154,7 @@ export class Operation<T extends Encoded> implements Work {
       },
       onFailed: (error) => {
         const failure = this.#failedCheck(error);
+        if (failure.isUndecided) failure.retryable = true;
         onRefused(failure);
         if (failure.status === 403) this.cancel();
         else this.detach(); // a resumable stream can go on with a fresh token
@@ -193,8 +194,7 @@ export class Operation<T extends Encoded> implements Work {
       throw badRequest(`expected a list of at most ${MAX_ARGUMENTS} arguments, such as ["a", 1]`);
     }
     const args = await this.#checked(() => argumentsFor(target, given));
-    if (this.#streamReleases.length > 0) await this.#authorizeStream(args);
-    else await this.#checked(() => this.#authorize(args));
+    await this.#authorizeFirst(args);
     await request.ready;
     if (target.kind === "workflow" && target.method === "result") this.#waitForRun(args);
     const result = await this.#send(args);
@@ -212,13 +212,11 @@ export class Operation<T extends Encoded> implements Work {
   #admit(): void {
     const { quotas, streaming, settings: { limits } } = this.#gatewayState;
     const { caller: { clientKey }, target, lastItemId } = this.#request;
-    const { kind, rule, method } = target;
+    const { rule } = target;
     this.#gatewayState.begin(this);
     this.#gatewayState.abandoned.admit(clientKey);
     this.#releaseCall = quotas.calls.take(clientKey);
-    const willStream = rule.isResumable || streaming.has(rule) || method === CHANGES ||
-      (kind === "topic" && method === "read") || followsRun(target);
-    if (willStream && lastItemId === undefined) {
+    if ((isDeclaredStream(target) || streaming.has(rule)) && lastItemId === undefined) {
       this.#streamReleases.push(quotas.streams.take(clientKey));
       if (rule.isResumable) this.#streamReleases.push(quotas.resumable.take("all clients"));
     }
@@ -230,8 +228,10 @@ export class Operation<T extends Encoded> implements Work {
     this.#call.deadline = timeoutMs === Infinity ? 0 : this.#start + timeoutMs;
     if (timeoutMs === Infinity) return;
     const { clock } = this.#gatewayState.resources;
-    const onTimeout = () =>
-      this.abort(new PulsingTimeoutError(this.#request.target.method, timeoutMs));
+    const onTimeout = () => {
+      const error = new PulsingTimeoutError(this.#request.target.method, timeoutMs);
+      this.abort(error, this.#check && this.#failedCheck(error));
+    };
     const leftMs = Math.max(0, this.#call.deadline - clock.now());
     this.#timer = clock.setTimer(onTimeout, leftMs + GRACE_MS);
   }
@@ -255,8 +255,8 @@ export class Operation<T extends Encoded> implements Work {
     }
   }
 
-  /** A stream that a failed check has ended may be opened again while the check still fails. */
-  async #authorizeStream(args: unknown[]): Promise<void> {
+  /** The check before a call is sent or a stream is resumed. */
+  async #authorizeFirst(args: unknown[]): Promise<void> {
     try {
       await this.#checked(() => this.#authorize(args));
     } catch (error) {
@@ -266,11 +266,17 @@ export class Operation<T extends Encoded> implements Work {
     }
   }
 
-  /** A check that was rate-limited or has failed says nothing about the user's rights. */
+  /**
+   * A check that was rate-limited or has failed says nothing about the user's rights. A stream may
+   * then be opened again. For most methods, only the client knows whether it expects a stream.
+   */
   #failedCheck(error: unknown): HttpError {
-    const failure = this.#gatewayState.report(error, this.#request.target);
-    if (failure.status !== 429 && failure.status < 500) return failure;
-    return Object.assign(failure, { retryable: true, isUndecided: true });
+    const { target } = this.#request;
+    const failure = this.#gatewayState.report(error, target, this.#gatewayState.checkWarnings);
+    const status = Number(failure.body.code ?? failure.status);
+    failure.isUndecided = status === 429 || (status >= 500 && status < 600);
+    if (failure.isUndecided && isDeclaredStream(target)) failure.retryable = true;
+    return failure;
   }
 
   async #authorize(args: unknown[], caller: Caller = this.#request.caller): Promise<void> {
@@ -334,7 +340,7 @@ export class Operation<T extends Encoded> implements Work {
     const [, streamId, seen] = /^(\w+):(\d+)$/.exec(lastItemId) ?? [];
     if (streamId === undefined) throw expired();
     const find = () => this.#gatewayState.store.find(streamId, { userKey, target, encode });
-    await this.#authorizeStream(find().args);
+    await this.#authorizeFirst(find().args);
     this.checkWanted();
     const { stream, args } = find(); // the stream may have expired meanwhile
     this.#items = stream.attach(Number(seen));
@@ -389,6 +395,13 @@ export class Operation<T extends Encoded> implements Work {
     this.#request.onSent?.();
     this.#gatewayState.end(this);
   }
+}
+
+/** Whether the gateway knows before the first call that the target answers with a stream. */
+function isDeclaredStream(target: Target): boolean {
+  const { kind, rule, method } = target;
+  return rule.isResumable || method === CHANGES || (kind === "topic" && method === "read") ||
+    followsRun(target);
 }
 
 /**
