@@ -89,8 +89,6 @@ const DEFAULT_EXPORT = `import { placeOrder, start } from "./shop.ts";
 await start().catch((error) => console.log(error.kind));
 export default { fetch: placeOrder };`;
 
-const ANY_ORIGIN = 'adapter(), csrf: { trustedOrigins: ["*"] }';
-
 const TEST_MODULES = { Node: "vitest", Bun: "bun:test", Deno: "node:test" };
 
 /** The time that a wrong recipe gets to cut off a request or a step. A right one needs none. */
@@ -144,8 +142,6 @@ function checkProduction(recipe: Recipe, runtime: Runtime): void {
     const app = await App.create(project, recipe, runtime);
     await addStreams(app, recipe);
     if (recipe === EXPRESS) await app.edit('post("/orders"', 'all("/*path"', "server.mjs");
-    // SvelteKit refuses the posts of a gateway's client that is no page, since they have no origin.
-    if (recipe === SVELTEKIT) await app.edit("adapter()", ANY_ORIGIN, "vite.config.ts");
     if (recipe === NEXT || recipe === SVELTEKIT) await app.build();
     assert.ok(!existsSync(join(project.path, "data")), "the build has started a system");
     await assertFinishesStep(app);
