@@ -204,7 +204,7 @@ export function memory(network: MemoryNetwork): Transport {
   };
 }
 
-/** Bytes, or buffers that were handed over. */
+/** Bytes, or buffers that `Connection.hand` has moved to the other side without a copy. */
 type Piece = Uint8Array | readonly ArrayBuffer[];
 
 class MemoryConnection implements Connection {

@@ -5,6 +5,10 @@
  * PacketConnection ─► PostgresTransport ─► Exchanges ─► PacketTable ─► PostgreSQL
  * ```
  *
+ * A `PacketConnection` turns a byte stream into packets, which are rows of the table. `Exchanges`
+ * is a loop of database requests, called exchanges, each of which inserts the outgoing packets and
+ * takes the incoming ones. This file listens, dials, and routes packets between the two.
+ *
  * Each transport is one host of a small network, and takes the packets that are addressed to its
  * name. Its ports exist only in its memory. A host that is gone answers nothing, like a machine
  * that is switched off.
@@ -63,12 +67,16 @@ export class PostgresTransport implements Transport, AsyncDisposable {
   readonly #dials = new Map<PacketConnection, (reason: unknown) => void>();
   /**
    * The connections with packets to send, in the order in which they may send, and whether those
-   * are urgent.
+   * are urgent. Urgent packets start an exchange at once, and their recipient is notified.
    */
   readonly #due = new Map<PacketConnection, boolean>();
+  /** The `reset` packets to send. Each tells a peer that this end of a connection is gone. */
   readonly #resets = new Map<string, Packet>();
   #lastLink = 0;
-  /** For the next exchange. It starts low after a failure, whose cause may be a slow line. */
+  /**
+   * The most bytes that the next exchange sends. It starts low after a failure, whose cause may be
+   * a slow line, and doubles with each success.
+   */
   #mostBytes = MAX_BYTES;
 
   constructor(node: Pick<PostgresNode, "clock" | "logger">, host: string, open: OpenTable) {
@@ -88,6 +96,10 @@ export class PostgresTransport implements Transport, AsyncDisposable {
     };
   }
 
+  /**
+   * A clock that stands still while the database does not answer, so that an outage does not make
+   * nodes suspect each other.
+   */
   get clock(): Clock {
     return this.#exchanges.clock;
   }
@@ -168,6 +180,10 @@ export class PostgresTransport implements Transport, AsyncDisposable {
     if (!isPeerGone) this.#reset(connection);
   }
 
+  /**
+   * Queues a `reset`. `link` is this end's number for the connection, and the peer knows it by the
+   * negative of that number.
+   */
   #reset({ peer, link }: Pick<Packet, "peer" | "link">): void {
     // The highest number puts it behind the other packets of the same exchange.
     const seq = Number.MAX_SAFE_INTEGER;

@@ -1,5 +1,7 @@
 /**
- * Gives the system its ways to other nodes and threads, which `lib/` may not import.
+ * Registers with the actor system the code through which it reaches other nodes and threads: the
+ * TCP, WebSocket and PostgreSQL transports, the discovery of nodes, and the launcher of worker
+ * threads. The system may not import these itself.
  *
  * Importing this module does that. `mod.ts` imports it, and so does the thread that renews the
  * leases of jobs, which needs nothing else of `mod.ts`. `lib/wiring.ts` does the same for what is

@@ -35,6 +35,10 @@ const TIMEOUT_MS = 3_000;
 
 /** The HTML of a location at one time. */
 export interface Content {
+  /**
+   * Changes with each rendering. A browser sends the one that it has, and gets no HTML if it is
+   * current.
+   */
   readonly version: string;
   readonly text: Promise<string>;
 }
@@ -48,12 +52,18 @@ interface Entry {
 
 /** What all contents of a page depend on. */
 export interface ContentCacheOptions {
+  /** Whether the page may call actors. */
   readonly canCall: boolean;
+  /** Whether the page has the buttons that change jobs, calls, runs and holds (`steering.ts`). */
   readonly canSteer: boolean;
+  /** Returns why there is no contact with the cluster, if there is none. */
   readonly failure: (() => Error | undefined) | undefined;
 }
 
-/** Renders a location again only when its snapshot has changed. */
+/**
+ * Renders a location again only when its poller has a new snapshot, which is the sum of the nodes'
+ * latest reports, or when the failure to reach the cluster has changed.
+ */
 export class ContentCache {
   readonly #system: ActorSystem;
   readonly #options: ContentCacheOptions;
@@ -64,6 +74,11 @@ export class ContentCache {
     this.#options = options;
   }
 
+  /**
+   * Returns the HTML of a location, for `dashboard.ts`. With `"paced"` the poller asks the nodes at
+   * its own interval. `"fresh"` is for the refresh button, and asks unless the reports are very
+   * young.
+   */
   async of(location: ViewLocation, age: "fresh" | "paced"): Promise<Content> {
     const entry = this.#entryOf(location);
     const { poller } = entry;

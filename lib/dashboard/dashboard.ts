@@ -3,7 +3,8 @@
  *
  * It has one path, so it works wherever it is mounted. `GET` answers with an empty shell. Its
  * script asks for the content each second, with `?known=<version>`, and gets HTML or 204. `POST`
- * calls an actor, and `POST ?steer` does what a button says.
+ * calls an actor (`manual_call.ts`), and `POST ?steer` does what a button says, such as retrying a
+ * job (`steering.ts`).
  *
  * @module
  */
@@ -67,12 +68,16 @@ export function dashboard<User>(options: DashboardOptions<User>): Dashboard {
 
 /** What only a page on its own port has. */
 export interface OwnPortPage {
-  /** Why the system, which is a visitor, has no contact with the cluster. */
+  /**
+   * Why the system has no contact with the cluster. It is for `pulsing dashboard`, whose system
+   * looks at a cluster without being a member.
+   */
   readonly failure?: (() => Error | undefined) | undefined;
   /** Switches the buttons on. They and calls then need a token for which this is `true`. */
   readonly isToken?: (given: string) => boolean;
 }
 
+/** Makes the app, for {@link dashboard} and for `own_port.ts`. */
 export function pageApp(
   options: Partial<DashboardOptions>,
   { failure, isToken }: OwnPortPage = {},

@@ -54,9 +54,9 @@ export interface ServeDashboardOptions<User = unknown> extends Partial<Dashboard
    */
   readonly port?: number;
   /**
-   * Gives the page its buttons, which call actors and control calls, runs, holds and failed jobs.
-   * They need the token in the server's `url`. If `allow` is set, it still decides about calls of
-   * actors.
+   * Gives the page its buttons, which call actors and control running calls, workflow runs, failed
+   * jobs, and holds (an operator's pauses of work). They need the token in the server's `url`. If
+   * `allow` is set, it still decides about calls of actors.
    *
    * @default false
    */

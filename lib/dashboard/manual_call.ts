@@ -2,6 +2,9 @@
  * Handles the call of an actor that a viewer makes by hand in the dashboard. The response has one
  * JSON line for each value, or for the error.
  *
+ * `dashboard.ts` passes the request here. The call is made only if the option `allow` returns
+ * `true` for it.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * `serveDashboard`: serves the dashboard, the live web page about a cluster, on a port of its own,
  * for the browsers of this machine only.
  *
+ * The command `pulsing dashboard` and the variable `PULSING_DASHBOARD` use the same server. With
+ * `allowCalls`, the URL has a random token, without which a viewer can look but change nothing.
+ *
  * @module
  */
 

@@ -1,10 +1,10 @@
 /**
  * Carries out what the buttons of the dashboard ask for: retrying or removing failed jobs,
  * cancelling running calls, cancelling or retrying workflow runs, sending them events, and holding
- * or resuming work.
+ * (pausing) or resuming work. `dashboard.ts` passes the commands here.
  *
- * The buttons need the dashboard's option `allowCalls`. A program's `allow` function was written to
- * decide about calls of actors, so it must not come to permit anything else.
+ * The buttons need the dashboard's option `allowCalls`. The option `allow` does not switch them on:
+ * a program has written that function to decide about calls of actors only.
  *
  * @module
  */
@@ -135,7 +135,11 @@ async function changeRun(system: ActorSystem, command: RunCommand): Promise<stri
   return `Cancelled run "${id}".${paused ? ` ${CANCEL_IS_KEPT}` : ""}`;
 }
 
-/** A run keeps an event that it does not wait for, so a second click would answer a later wait. */
+/**
+ * Sends an event to a run, but only while the run waits for it. A run keeps other events, so a
+ * second click would answer a later wait. An event may be the approval of an agent's tool call;
+ * `problemOfDecision` checks its value then.
+ */
 async function sendEvent(system: ActorSystem, command: EventCommand): Promise<string> {
   const { id, event, value } = command;
   const problem = problemOfDecision(event, value);

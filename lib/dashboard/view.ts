@@ -13,14 +13,20 @@ import type { ViewLocation } from "./view_location.ts";
 
 /** What a view is rendered from. */
 export interface Scene {
+  /** The view and what is selected in it, from the URL. */
   readonly location: ViewLocation;
+  /**
+   * The nodes' latest reports, added up. They contain what {@link View.pollerOptions} has asked
+   * for.
+   */
   readonly snapshot: Snapshot;
+  /** The totals of earlier snapshots, for charts, and the time between two polls. */
   readonly poller: Pick<ClusterPoller, "history" | "intervalMs">;
   /** Why there is no contact with the cluster. */
   readonly failure: string | undefined;
   /** Whether the page has the option `allow`. */
   readonly canCall: boolean;
-  /** Whether the page has buttons that change jobs and calls. */
+  /** Whether the page has the buttons that change jobs, calls, runs and holds (`steering.ts`). */
   readonly canSteer: boolean;
   /** For what reports do not contain, such as the state of an entity. */
   readonly system: ActorSystem;

@@ -14,7 +14,10 @@ import { parseKey, shownKey } from "../operations/queries/entity_queries.ts";
 
 const MAX_TEXT = 1_024;
 
-/** The label of a run, unless its id was shortened. */
+/**
+ * Matches the name under which reports list a workflow run's actor: a prefix, the workflow, and the
+ * run's id in brackets. It does not match if the id was shortened with `…`.
+ */
 const RUN_LABEL = new RegExp(`^${WORKFLOW_PREFIX}([^(]+)\\(([^…]+)\\)$`);
 
 /** The views that have a tab. */
@@ -38,7 +41,10 @@ export interface ViewLocation {
   readonly key: string;
   /** What the ids of the listed runs begin with. */
   readonly prefix: string;
-  /** The state of the listed runs, or `"all"` for a list that is not folded. */
+  /**
+   * The state of the listed runs. For running calls and alerts, `"all"` lists each one, where
+   * similar ones are otherwise grouped or left out.
+   */
   readonly state: string;
   /** The step of a run whose values are shown whole. */
   readonly step: string;

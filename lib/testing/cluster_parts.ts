@@ -2,6 +2,8 @@
  * Builds, starts and ends the parts of a `TestCluster`, the simulated cluster for tests: its
  * virtual clock, network and nodes, its faults, and the history of what has happened.
  *
+ * `TestCluster` is a facade over these parts, and `simulate` reaches them with `partsOf`.
+ *
  * @module
  */
 
@@ -61,6 +63,8 @@ export class ClusterParts {
       mode: options.time ?? "calls",
       hangMs: options.hangMs ?? HANG_MS,
       where: () => `at ${clock.now()} ms of seed ${seed}`,
+      // Timers and arrivals run as code of the node whose event loop takes them, so that they get
+      // its clock and random numbers (`code_owner.ts`), whoever is waiting for time to pass.
       enter: (loop) => outsideScopes(() => runAs(() => this.nodes.ownerInTurn, loop)),
     });
     const stage = new Stage(clock, time, options);

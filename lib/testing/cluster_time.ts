@@ -61,6 +61,7 @@ export class ClusterTime implements TimeControl {
   readonly where: () => string;
   readonly hangMs: number;
   mode: TimeMode;
+  /** The calls of the test that are pending; see `machine/pending_test_calls.ts`. */
   demand: Demand | undefined = undefined;
   /** Called after each timer, once all that follows from it has run. Must not throw. */
   onStep: (() => void) | undefined = undefined;
@@ -210,6 +211,7 @@ export class ClusterTime implements TimeControl {
     return this.mode === "auto" || (this.mode === "calls" && Boolean(this.demand?.size));
   }
 
+  /** Starts the countdown to a hang again, because the test has done something. */
   #renew(): void {
     this.#skipsUntilMs = 0;
     this.#isStalled = false;
@@ -251,6 +253,11 @@ export class ClusterTime implements TimeControl {
     });
   }
 
+  /**
+   * Called when time has passed by itself until `#hangsAtMs`. If a call of the test is pending and
+   * a workflow sleeps, skips ahead and tries again after `STRIDE_MS`, in which the nodes run the
+   * timer (`time/stored_timers.ts`). Otherwise stops time and reports the hang.
+   */
   #hang(): void {
     if (this.demand?.size && this.skipAhead()) this.#skipsUntilMs = this.now() + this.hangMs;
     if (this.now() < this.#skipsUntilMs) {

@@ -19,12 +19,15 @@ import type { Stage } from "./stage.ts";
 import type { ShownActor } from "./trace/change_tracker.ts";
 import type { Place } from "./trace/trace.ts";
 
-/** What simulated code needs of the run that it is part of. */
+/**
+ * What simulated code needs of its run: one execution of a scenario of `simulate`, with one seed.
+ */
 export interface RunHooks {
   /** Whether the console discards what the code prints. */
   readonly isMuted: boolean;
   /** Fails the run, even if the code under test catches the error. */
   readonly fail: (error: unknown) => void;
+  /** Notes whether a case that the test wants to reach has occurred; see `series/sometimes.ts`. */
   readonly sometimes: (name: string, condition: unknown) => void;
 }
 
@@ -52,6 +55,7 @@ export interface Owner extends Place {
   readonly run: RunHooks | undefined;
   /** The actor that the code belongs to. */
   readonly cell?: ActorCell | undefined;
+  /** The same actor, with the fields that reports compare; see `trace/change_tracker.ts`. */
   readonly actor?: ShownActor | undefined;
 }
 
@@ -66,7 +70,8 @@ const actors = new WeakMap<object, Owner>();
 export function currentOwner(): Owner | undefined {
   const source = scope.get();
   const owner = typeof source === "function" ? source() : source;
-  // Hooks and generators of an actor run in the scope of whoever has caused them.
+  // Hooks and generators of an actor run in the async scope of whoever has caused them. So the
+  // actor whose message is being handled counts, if it differs from the one in the scope.
   const cell = currentEnvelope()?.cell;
   return cell === undefined || cell === owner?.cell ? owner : actors.get(cell);
 }

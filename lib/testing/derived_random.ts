@@ -2,15 +2,19 @@
  * Gives each part of a `TestCluster`, such as a node or the network, its own random numbers. All
  * are derived from the cluster's seed, so a run can be repeated.
  *
- * All faults of a `chaos` are drawn before the first one begins. That is why shrinking can remove
- * some faults without changing the others.
+ * This also lets `simulate` shrink a failed run, that is, repeat it with fewer faults and workload
+ * steps. Each step has its own source, and all faults of a `chaos` are drawn before the first one
+ * begins. So leaving some out does not change the others.
  *
  * @module
  */
 
 import { type Random, seededRandom } from "../base/platform/random.ts";
 
-/** The first number of each part that is not the system of a node. Those have their index. */
+/**
+ * The first number of `part` in {@link derivedRandom}, for each kind of part. They are negative
+ * because the actor system of a node uses the node's index there.
+ */
 export const PART = {
   network: -1,
   traces: -3,

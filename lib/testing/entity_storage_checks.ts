@@ -99,6 +99,8 @@ export const entityStorageChecks: Readonly<Record<string, EntityStorageCheck>> =
     await expectDue(one, 10, []);
   },
 
+  // A fence changes the revision of a key without changing its record, so that a node which has
+  // read the key before can no longer write it.
   async "a fence refuses the next write, and keeps the record"(one, other) {
     if (other.fence === undefined) return;
     await other.fence("a");

@@ -6,7 +6,7 @@
  *   The same seed always gives the same run.
  * - {@link simulate} runs one scenario with many seeds and random faults. It shrinks a failure,
  *   tells what happened, and draws a timeline.
- * - {@link ProcessCluster} runs each node in a real process, on Deno or Bun, in real time.
+ * - {@link ProcessCluster} runs each node in a real process, on Deno, Bun or Node, in real time.
  * - {@link TestProbe} is an actor that records its messages. It works in all systems.
  * - {@link History} records the events of a run. {@link atMostOnce}, {@link orderPerPair},
  *   {@link streamPrefix}, {@link linearizable}, {@link convergence} and {@link noResurrection} look

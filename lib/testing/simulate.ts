@@ -2,6 +2,8 @@
  * `simulate`: deterministic simulation testing. It runs a scenario, the user's test of a simulated
  * cluster, once for each of many seeds, and explains the first failure.
  *
+ * `series/seed_run.ts` makes one run, and `series/explanation.ts` the report of a failure.
+ *
  * @module
  */
 
@@ -104,7 +106,10 @@ class Series {
   readonly #scenario: Scenario;
   readonly #startMs = realClock.now();
   readonly #tally = new Tally();
-  /** The failed seeds, by the signature of their failure. */
+  /**
+   * The failed seeds, by the signature of their failure: the name of the broken check, or the
+   * error's message without its numbers (`series/verdict.ts`).
+   */
   readonly #failures = new Map<string, { readonly message: string; readonly seeds: number[] }>();
   readonly #divergences: string[] = [];
   #explanation: Explanation | undefined = undefined;
@@ -130,6 +135,7 @@ class Series {
     const alike = this.#failures.get(signature) ?? { message, seeds: [] };
     this.#failures.set(signature, alike);
     alike.seeds.push(plan.seed);
+    // Runs the seed again with a recording, for the report and to see whether it is repeatable.
     const second = await this.#play(new SeedRun({ ...plan, purpose: "recording", twin: first }));
     const divergence = divergenceOf(first, second);
     if (divergence !== undefined) this.#divergences.push(divergence);

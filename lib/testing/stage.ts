@@ -27,6 +27,9 @@ export interface TrailEntry {
 /** The parts of a cluster that tests do not see. */
 export class Stage {
   readonly clock: ManualClock;
+  /**
+   * When the durable timers of entities and workflows are due, so that the clock can jump there.
+   */
   readonly storedTimers: StoredTimers;
   readonly time: ClusterTime;
   readonly calls: PendingTestCalls;
@@ -37,14 +40,17 @@ export class Stage {
   readonly fetch: TestClusterOptions["fetch"];
   /** The ids and paths of the actors behind queues and topics. Their calls are not shown. */
   readonly runtimeActors: Set<string> = new Set();
-  /** Kept without recording too, to compare two runs of a seed. */
+  /**
+   * The messages that actors have handled. They are kept even if the run is not recorded, so that
+   * `series/divergence.ts` can compare two runs of a seed.
+   */
   readonly trail: TrailEntry[] = [];
   /** For each kind of work that is not simulated, a sentence about its first use. */
   readonly realWork: Map<string, string> = new Map();
   /** How many messages the user's actors have handled. */
   handled = 0;
   isDisposed = false;
-  /** `undefined` outside of `simulate`. */
+  /** Lets simulated code fail the current run of `simulate`; `undefined` outside of `simulate`. */
   run: RunHooks | undefined = undefined;
 
   constructor(clock: ManualClock, time: ClusterTime, options: TestClusterOptions) {

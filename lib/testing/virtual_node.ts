@@ -52,7 +52,10 @@ export interface NodeContext {
 export class VirtualNode implements ClusterNode {
   readonly index: number;
   readonly address: string;
-  /** The simulated machine that the node runs on. */
+  /**
+   * The node's place in the simulated network, with its listeners and connections. It stays the
+   * same after a restart.
+   */
   readonly host: VirtualHost;
   readonly disk: VirtualDisk;
   /** The system that has joined last. Unlike `system`, it stays while the next one starts. */
@@ -103,7 +106,10 @@ export class VirtualNode implements ClusterNode {
     return this.#clock;
   }
 
-  /** The process of the node; each start makes a new one. */
+  /**
+   * The simulated process of the node; each start makes a new one. Code that runs as its `owner`
+   * gets the node's clock and random numbers (`code_owner.ts`).
+   */
   get machine(): VirtualMachine | undefined {
     return this.#machine;
   }

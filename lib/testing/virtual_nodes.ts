@@ -69,7 +69,10 @@ export class VirtualNodes {
     return this.#nodes;
   }
 
-  /** The owner of code that a timer of the runtime, or something from the network, has started. */
+  /**
+   * The node whose timer or incoming message is being handled, as the `Owner` that gives the
+   * running code its clock and random numbers (`code_owner.ts`).
+   */
   get ownerInTurn(): Owner | undefined {
     return this.#inTurn?.machine?.owner;
   }
@@ -184,11 +187,13 @@ export class VirtualNodes {
   }
 
   /**
-   * The seeds of a node: those in the options, or else up to three running nodes.
+   * The addresses through which a node joins: those in the options, or else up to three running
+   * nodes. These seeds have nothing to do with the seed of the random numbers.
    *
    * At its first start a node gets only nodes with a lower index. Otherwise two nodes that start at
-   * the same time could join each other, and none of the others. A visitor gets all members, also
-   * those that are down, so that it finds them after their restart.
+   * the same time could join each other, and none of the others. A visitor, which uses the cluster
+   * without being a member, gets all members, also those that are down, so that it finds them after
+   * their restart.
    */
   #seedsOf(node: VirtualNode, { isVisitor }: AddNodeOptions): readonly string[] {
     const { seeds, meetingPoint } = this.#options.common;

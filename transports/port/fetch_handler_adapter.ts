@@ -1,6 +1,10 @@
 /**
  * Adapts a `fetch`-style handler, which takes a `Request` and returns a `Response`, to the
- * `node:http` server on the port of a node. It serves the node's own routes, such as `/health`.
+ * `node:http` server on the port of a node. It serves the node's own routes, such as `/health`,
+ * with whole bodies and one request for each connection.
+ *
+ * The user's HTTP application is served by `web_application.ts`, which shares two helpers from
+ * here: `toRequest`, and `answerOnSocket` for a WebSocket that is refused.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
- * The HTTP connections on the port of a node: from browsers, health checks, and nodes over
- * WebSocket.
+ * Hands the HTTP connections on the port of a node to its HTTP server (`web_server.ts`), which it
+ * loads for the first one. They come from browsers, health checks, and nodes over WebSocket.
+ * `incoming_sockets.ts` has recognised them by their first bytes.
  *
  * @module
  */
@@ -20,10 +21,14 @@ export interface HttpSocket {
   /** Called when the head of a request has arrived: the time limit for it ends. */
   onIdentified(): void;
   /**
-   * Called when the socket is accepted for a node or the application: it is not pending any more.
+   * Called when the socket is accepted for a node or for the user's HTTP application. It then no
+   * longer counts toward the listener's limit of pending connections.
    */
   onAccepted(): void;
-  /** Takes the content of a WebSocket that begins with TLS. */
+  /**
+   * Takes the content of a WebSocket that begins with TLS. A node behind a proxy runs its own TLS
+   * inside the WebSocket; see `websockets/websocket_tunnel.ts`.
+   */
   onTunnel(tunnel: Duplex): void;
 }
 

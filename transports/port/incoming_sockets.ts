@@ -2,6 +2,9 @@
  * Sorts the new connections on the port of a node by their first bytes: another node, TLS or HTTP.
  * Each then goes to the code that serves its protocol.
  *
+ * `listener.ts` passes each accepted socket here. After a TLS handshake the decrypted bytes are
+ * sorted again. A connection that is not identified within `handshakeTimeoutMs` is closed.
+ *
  * @module
  */
 
@@ -27,12 +30,18 @@ const ACCESS_DENIED = Uint8Array.of(0x15, 3, 3, 0, 2, 2, 49);
 /** A new connection. */
 interface IncomingSocket {
   readonly socket: Duplex;
-  /** Whether it is the content of a WebSocket, where only nodes are served. */
+  /**
+   * Whether it is a tunnel: the content of a WebSocket, in which a node behind a proxy runs its own
+   * TLS (`websockets/websocket_tunnel.ts`). Only nodes are served there, no HTTP.
+   */
   readonly isTunnel: boolean;
   readonly remoteAddress: string;
   /** To be called when it is known what the connection is. */
   onIdentified(): void;
-  /** To be called when it is accepted as a node's. */
+  /**
+   * To be called when it is accepted for a node or for the user's HTTP application. It then no
+   * longer counts toward the listener's limit of pending connections.
+   */
   onAccepted(): void;
 }
 
@@ -101,6 +110,10 @@ export class IncomingSockets {
     });
   }
 
+  /**
+   * Sorts a connection again after its TLS handshake. `trust` is the result of checking the other
+   * side's certificate; a connection is passed on with it even if that check has failed.
+   */
   #onSecured(incoming: IncomingSocket, { socket, trust, isNode }: Secured): void {
     const onClose = () => {
       // A node that does not trust this one closes without giving a reason. If this node does not

@@ -17,7 +17,10 @@ export type Protocol = "pulsing" | "tls" | "http";
 /** The first byte of a TLS connection: a handshake record. */
 const TLS_HANDSHAKE = 0x16;
 
-/** Detects the protocol; `undefined` while the bytes are only a part of the magic. */
+/**
+ * Detects the protocol; `undefined` while the bytes are only a part of `MAGIC`, the four bytes that
+ * a dialling node sends first.
+ */
 export function protocolOf(bytes: Uint8Array): Protocol | undefined {
   const length = Math.min(bytes.length, MAGIC.length);
   for (let index = 0; index < length; index++) {

@@ -37,6 +37,10 @@ interface OpenConnection {
 /** Serves an application. Its connections have their own bound, so they cannot crowd out nodes. */
 export class WebApplication {
   readonly #application: HttpApplication;
+  /**
+   * Limits the open connections. At the limit, a new one closes the oldest of the address that has
+   * the most.
+   */
   readonly #bound: PendingConnections;
   readonly #connections = new Map<Duplex, OpenConnection>();
   #upgrades: Promise<UpgradeServer> | undefined = undefined;

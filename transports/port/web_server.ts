@@ -1,6 +1,10 @@
 /**
  * Serves HTTP and WebSocket with `node:http`, on sockets that the listener of a node has accepted.
  *
+ * It routes each request. Paths that the user's HTTP application serves go to `web_application.ts`.
+ * Other requests for a WebSocket are taken for those of nodes (`websocket_server.ts`), and the rest
+ * go to the node's own routes, such as `/health`.
+ *
  * @module
  */
 

@@ -1,6 +1,10 @@
 /**
  * Accepts nodes over WebSocket, on the HTTP server of a node.
  *
+ * `web_server.ts` passes the upgrade requests here. The first bytes in a WebSocket must be the
+ * magic, the four bytes with which every node begins, or TLS, which a node behind a proxy runs
+ * inside the WebSocket. Any other WebSocket is closed, and browsers are refused.
+ *
  * @module
  */
 

@@ -3,6 +3,10 @@
  * to the database, which inserts this host's outgoing packets and takes its incoming ones. Only one
  * exchange runs at a time.
  *
+ * The next one begins when there is something urgent to send, when PostgreSQL notifies this host of
+ * packets, or after a pause. The loop also stops the transport's clock during an outage of the
+ * database; see `Exchanges.clock`.
+ *
  * @module
  */
 
@@ -84,7 +88,11 @@ export class Exchanges {
     this.#endPause();
   }
 
-  /** See `Transport.catchUp`. */
+  /**
+   * If the last successful exchange began long ago, as after a suspension of the process, returns a
+   * promise for the next one. Other nodes may have ended their connections meanwhile, and a message
+   * should wait until that is known. See `Transport.catchUp`.
+   */
   catchUp(): Promise<void> | undefined {
     if (this.#real.now() - this.#caughtUpAt < BEHIND_MS) return undefined;
     this.#caughtUp ??= Promise.withResolvers();
@@ -137,6 +145,10 @@ export class Exchanges {
     return now < this.#graceUntil ? Math.min(pauseMs, Math.ceil(this.#graceUntil - now)) : pauseMs;
   }
 
+  /**
+   * Restarts the clock after a successful exchange. After an outage it stays stopped for as long
+   * again as the outage took, up to `GRACE_MS`, while the other nodes reconnect.
+   */
   #noteAnswer(now: number): void {
     if (this.#failedAt !== undefined) {
       this.#graceUntil = now + Math.min(now - this.#failedAt, GRACE_MS);

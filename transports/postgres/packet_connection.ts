@@ -4,8 +4,8 @@
  *
  * The packets `open`, `data` and `end` are _segments_. Their `seq` counts from 0, and the sender
  * keeps them until they are acknowledged. The `ack` of every packet is the number of segments that
- * the sender's owner has been given. So a paused end acknowledges nothing, and the window stops its
- * peer.
+ * its sender has passed on to its handler, the code that reads the connection. So a paused end
+ * acknowledges nothing, and its peer stops sending once `WINDOW_BYTES` are unacknowledged.
  *
  * | kind    | meaning                                                                       |
  * | ------- | ----------------------------------------------------------------------------- |
@@ -32,10 +32,11 @@ const LEAST_SEGMENT_BYTES = 4_096;
 const HIGH_WATER_BYTES = 2 ** 20;
 /**
  * How long a segment waits for its acknowledgement before a `probe`. Most acknowledgements ride on
- * the next exchange of both sides.
+ * the next exchange of both sides, the database request in which a host sends and takes its packets
+ * (`exchanges.ts`).
  */
 const PROBE_MS = 3_000;
-/** How long the owner of a closed end waits for the peer, once everything is in the table. */
+/** How long `onClose` of a closed end waits for the peer, once everything is in the table. */
 const CLOSE_MS = 1_000;
 /** How long an end that is closed waits for a peer that takes nothing. */
 const LINGER_MS = 30_000;
@@ -65,7 +66,7 @@ export class PacketConnection implements Connection {
   readonly #unsent = new UnsentBytes();
   /** The segments from the number `#acked` on. */
   readonly #unacked: Segment[] = [];
-  /** The segments that have come in order, and that the owner has not got. */
+  /** The segments that have come in order, and that the handler has not got. */
   readonly #arrived: Segment[] = [];
   #handler: ConnectionHandler | undefined = undefined;
   #highWaterBytes = HIGH_WATER_BYTES;

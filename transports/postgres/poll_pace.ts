@@ -6,15 +6,19 @@ const LONGEST_MS = 100;
 const WEIGHT = 0.25;
 
 /**
- * Polls twice for each packet that recent traffic lets it expect. The few packets of an idle
- * cluster therefore cause no faster polls.
+ * Polls twice within the usual time between two packets, but pauses at least 1 ms and at most 100
+ * ms. For example, packets every 20 ms lead to a poll every 10 ms. The few packets of an idle
+ * cluster cause no faster polls.
  */
 export class PollPace {
   #trafficAt = -Infinity;
   /** The mean time between two exchanges that had traffic. */
   #meanMs = 2 * LONGEST_MS;
 
-  /** Called for each exchange that has sent or taken a segment. */
+  /**
+   * Called by `exchanges.ts` for each exchange (one request to the database) that has sent or taken
+   * data or the opening of a connection.
+   */
   noteTraffic(now: number): void {
     const pauseMs = Math.min(now - this.#trafficAt, 4 * LONGEST_MS);
     this.#meanMs += WEIGHT * (pauseMs - this.#meanMs);

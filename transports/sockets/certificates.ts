@@ -1,5 +1,10 @@
 /**
- * Makes the certificates of nodes. Loaded only when a node has a passphrase.
+ * Makes the TLS certificates of nodes. Loaded only when a node has a passphrase.
+ *
+ * The seed below is 32 bytes derived from the passphrase. So nodes with the same passphrase make
+ * the same certificate authority, and trust each other without exchanging anything. Older releases
+ * count line breaks at the end of a passphrase as part of it. For such a passphrase they have
+ * another authority, whose seed is in `formerSeeds`.
  *
  * ```text
  * authority  self-signed, "CN=Pulsing cluster"; its Ed25519 key is made from the seed, so that each

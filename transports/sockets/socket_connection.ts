@@ -30,7 +30,10 @@ export interface SocketEnd {
   readonly remoteAddress: string;
   /** How far its certificate is trusted; absent when the socket is not encrypted. */
   readonly trust?: Trust | undefined;
-  /** The stream within which the socket speaks TLS, if that is not a socket itself. */
+  /**
+   * Set if the socket is TLS inside a WebSocket: the stream on which that TLS runs; see
+   * `websockets/websocket_tunnel.ts`.
+   */
   readonly tunnel?: Duplex | undefined;
 }
 
@@ -41,7 +44,10 @@ export class SocketConnection implements Connection {
   readonly #socket: Duplex;
   /** Set on Bun, whose TLS writes to a tunnel however full that is. */
   readonly #tunnel: Duplex | undefined;
-  /** Whether bytes may go past the stream; see `stream_bypass.ts`. */
+  /**
+   * Whether reads and writes may skip the socket's stream, which is faster but relies on
+   * undocumented behaviour of the runtime; see `stream_bypass.ts`.
+   */
   readonly #mayBypass = isTestedRuntime();
   #handler: ConnectionHandler | undefined = undefined;
   /** Set while writes bypass the stream, which then holds no bytes to write. */

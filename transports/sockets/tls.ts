@@ -152,7 +152,8 @@ function trustOf(socket: TLSSocket, { formerKeyIds = [] }: Credentials): Trust {
   const { valid_from: from, valid_to: to, raw } = socket.getPeerCertificate() ?? {}; // maybe {}
   if (from === undefined || to === undefined) return "no-certificate";
   if (socket.authorized === true) {
-    // The certificate names its authority by the key identifier.
+    // `formerKeyIds` identify the certificate authorities of nodes of older releases
+    // (`certificates.ts`). A certificate names its authority by such an identifier.
     const isFormer = formerKeyIds.some((id) => toHex(new Uint8Array(raw)).includes(toHex(id)));
     return isFormer ? "trusted-former" : "trusted";
   }

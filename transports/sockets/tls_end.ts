@@ -3,12 +3,18 @@
  * bytes and then the end that it has held back. It drops that end if reading stops in between, so
  * the reader would never learn that the other side has closed.
  *
+ * The TCP and WebSocket transports apply it to their TLS sockets.
+ *
  * @module
  */
 
 import { type Duplex, Readable } from "node:stream";
 
-/** Makes a TLS socket on Deno stop reading a microtask late, if it is passing on a piece. */
+/**
+ * Keeps a TLS socket on Deno from losing its end. If the socket is paused or becomes full while it
+ * passes on some bytes, it stops reading only a microtask later, so that an end behind those bytes
+ * still gets through.
+ */
 export function keepTlsEnd(socket: Duplex): void {
   if (!("Deno" in globalThis)) return;
   const push = socket.push.bind(socket);

@@ -1,5 +1,6 @@
 /**
  * Short byte arrays as strings, one character for each byte, to post them to another thread.
+ * `message_port.ts` sends its short messages in this way.
  *
  * Both runtimes post a short string faster than a buffer: in 65 to 90 % of the time, up to about
  * 350 bytes on Deno and 800 on Bun.

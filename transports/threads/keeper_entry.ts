@@ -2,9 +2,9 @@
  * Starts and runs the lease keeper, the thread that renews the leases of a node's queue jobs while
  * the node's own thread is blocked; see `lib/services/queue/workers/lease_keeper.ts`.
  *
- * The thread only counts the node's missed heartbeats. It loads the rest of the library when it
- * must act. If the whole process is frozen, it does not count either, and the leases end as they
- * should.
+ * The thread only counts the node's missed heartbeats. After two, it loads the rest of the library,
+ * connects to the cluster itself, and renews the leases in the node's place (`standIn`). If the
+ * whole process is frozen, it does not count either, and the leases end as they should.
  *
  * @module
  */
@@ -66,6 +66,10 @@ class Keeper {
   #last: Heartbeat = { intervalMs: 0, access: undefined, holders: [] };
   #silence: ReturnType<typeof setTimeout> | undefined = undefined;
   #blockedAt = 0;
+  /**
+   * Aborts when the lease keeper is to stop renewing: the node has run again for a while, or stops
+   * it.
+   */
   #relieved = new AbortController();
   #standingIn: Promise<void> | undefined = undefined;
 

@@ -1,5 +1,6 @@
 /**
- * A connection between two threads of one process, on a `MessagePort`.
+ * A connection between two threads of one process, on a `MessagePort`. It links a node with its
+ * worker threads, and those with each other.
  *
  * ```text
  * message = bytes

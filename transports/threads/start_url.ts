@@ -1,5 +1,7 @@
 /**
- * What a thread is started from, depending on how this package was installed.
+ * Chooses the URL and the environment with which `new Worker` starts a worker thread or the thread
+ * that renews job leases. The URL depends on how this package was installed: as sources, from JSR
+ * or from npm.
  *
  * @module
  */
@@ -18,8 +20,9 @@ const BUNDLED = 'this package is part of a bundle, mark "@pulsing/core" as exter
  * The URL for `new Worker` that runs the entry module.
  *
  * @param entry Its `import.meta.url`, which CommonJS bundles do not have.
- * @param greeting Posted by a thread that begins to listen late, once it does. Deno drops the
- * messages that reach such a thread before, so this must stand for the answer to them.
+ * @param greeting A message that the thread posts once it listens, if it starts through `loaderOf`
+ * and therefore listens late. Deno drops the messages that reach it before, so the caller takes the
+ * greeting as the answer to them.
  * @throws The module is no longer a separate file. The message continues "Cannot start worker: ".
  */
 export function startUrl(entry: string | undefined, greeting?: string): URL {

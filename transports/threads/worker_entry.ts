@@ -1,12 +1,15 @@
 /**
- * The first module that a worker thread runs: it loads the worker's system.
+ * The first module that a worker thread runs: it loads the worker's system. It also answers the
+ * probes with which the node checks that the thread is not blocked, and takes the channels to other
+ * workers.
  *
  * It listens for messages at once and awaits nothing at its top level. On Deno, a message to a
  * thread that does not listen yet may be lost; on Bun, a thread receives nothing while a top level
  * awaits.
  *
- * The launcher imports this module too, only for its URL. That makes the code of workers visible to
- * caches and compilers, and the URL is right whatever they have renamed the file to.
+ * The launcher, `worker_launch.ts`, imports this module too, only for its URL. That makes the code
+ * of workers visible to caches and compilers, and the URL is right whatever they have renamed the
+ * file to.
  *
  * @module
  */

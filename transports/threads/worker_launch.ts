@@ -1,5 +1,7 @@
 /**
- * Starts worker threads with `node:worker_threads`, on all runtimes.
+ * Starts worker threads with `node:worker_threads`, on all runtimes, and connects them with the
+ * node and with each other. It implements `WorkerLauncher`, which also starts the thread that
+ * renews job leases (`keeper_entry.ts`).
  *
  * The threads and their ports do not keep the process alive. While a call to a worker is pending, a
  * timer of the worker pool does.
@@ -72,6 +74,9 @@ class Thread implements WorkerThread {
     worker.unref();
   }
 
+  /**
+   * Calls back when the thread's event loop turns, which it does not while the thread is blocked.
+   */
   probe(onAnswer: () => void): void {
     this.#answers.push(onAnswer);
     this.#worker.postMessage("probe");
@@ -87,6 +92,7 @@ class Thread implements WorkerThread {
   }
 }
 
+/** Opens a direct channel between two worker threads. */
 function join(one: LaunchedThread, other: LaunchedThread): void {
   const { port1, port2 } = new MessageChannel();
   // Both were launched here.

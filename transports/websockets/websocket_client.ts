@@ -1,6 +1,11 @@
 /**
  * Connects to other nodes over WebSocket.
  *
+ * The WebSocket transport dials with it, and so does the TCP transport if an address is a URL. With
+ * a passphrase there are two ways. To `host:port`, the node's own TLS comes first, and the
+ * WebSocket runs inside it. A `ws://` or `wss://` URL leads through a proxy, so there the node's
+ * TLS runs inside the WebSocket (`websocket_tunnel.ts`).
+ *
  * @module
  */
 
@@ -29,8 +34,8 @@ export async function dialWebSocket(
   if (isNodeUrl(address)) return await dialTunnel(ws, address, credentials, signal);
   const dialled = await dialSocket(address, options);
   if (isTrusted(dialled.trust)) return await upgrade(ws, address, signal, dialled);
-  // A side that is not trusted gets no request. The node closes the connection because of its
-  // `trust`.
+  // A side whose certificate is not trusted gets no request. The node sees that in the connection's
+  // `trust`, and closes it.
   return new SocketConnection(dialled.socket, { remoteAddress: address, trust: dialled.trust });
 }
 

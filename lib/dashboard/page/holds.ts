@@ -19,6 +19,7 @@ import type { Scene } from "../view.ts";
 import { markup, type Part } from "./html.ts";
 import { button, type Column, toned } from "./parts.ts";
 
+/** Shown in place of the stored holds while the restore of a backup still runs, or was killed. */
 const RESTORE_BANNER = markup`<p class="alert bad hold">
   <span><b>${UNFINISHED_RESTORE.title}: ${UNFINISHED_RESTORE.subject}.</b> ${UNFINISHED_RESTORE.text}</span></p>`;
 

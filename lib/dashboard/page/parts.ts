@@ -57,6 +57,7 @@ export function figure<Row>(
   return { title, kind: `number ${kind}`, cell };
 }
 
+/** Wraps a text in a tone: CSS classes of `style.ts`, such as `warn` or `pill bad`. */
 export function toned(tone: string, text: Part): Part {
   return tone === "" ? text : markup`<span class="${tone}">${text}</span>`;
 }
@@ -84,12 +85,18 @@ export function verbatim(text: string, maxLength: number = MAX_TEXT_LENGTH): Htm
   }</pre>`;
 }
 
-/** @param question Asks the viewer to confirm an action that cannot be undone. */
+/**
+ * A button whose `command` the page's script posts to the server, where `steering.ts` carries it
+ * out.
+ *
+ * @param question Asks the viewer to confirm an action that cannot be undone.
+ */
 export function button(text: string, command: SteeringCommand, question?: string): Html {
   return markup`<button data-action="steer" data-order="${JSON.stringify(command)}"
     data-question="${question}" class="${question !== undefined && "danger"}">${text}</button>`;
 }
 
+/** A link to a location: a view with what is selected in it (`view_location.ts`). */
 export function link(location: Partial<ViewLocation>, text: Part): Html {
   return markup`<a href="${linkTo(location)}">${text}</a>`;
 }

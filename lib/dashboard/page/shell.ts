@@ -16,7 +16,9 @@ stroke-linecap="round" stroke-linejoin="round"/></svg>`;
 
 /**
  * @param nonce Lets the style and the script pass the content security policy.
- * @param token Whether `?token=` is the token for changes. In a program's app it is the program's.
+ * @param token `"in-url"` if the script is to take `?token=` from the URL, as the token that allows
+ * changes. With `"none"` it leaves that parameter alone, since it may belong to the program in
+ * which the dashboard is mounted.
  */
 export function shell(nonce: string, token: "in-url" | "none"): string {
   return `<!doctype html>

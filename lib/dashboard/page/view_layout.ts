@@ -1,6 +1,6 @@
 /**
- * The frame around every view of the dashboard: the tabs, the health of the cluster's members, the
- * banners of an operator's holds, and the age of the figures.
+ * The frame around every view of the dashboard: the tabs, the health of the cluster's members, a
+ * banner for each hold (work that an operator has paused), and the age of the figures.
  *
  * @module
  */
@@ -13,6 +13,11 @@ import { holdBanner } from "./holds.ts";
 import { type Html, markup } from "./html.ts";
 import { link, toned } from "./parts.ts";
 
+/**
+ * Puts the frame around a rendered view, for `content_cache.ts`. The `snapshot` is the nodes'
+ * latest reports, added up (`operations/queries/snapshot.ts`), and `gapIn` says why its sums may be
+ * too low.
+ */
 export function frame(scene: Scene, content: Html): Html {
   const { location, snapshot, poller, failure } = scene;
   const current = location.view === "actor" ? "actors" : location.view;

@@ -2,6 +2,10 @@
  * The dashboard's view of one actor: its instances, a form to call it, and its calls followed over
  * the nodes.
  *
+ * While the view is open, the nodes record a sample of the actor's calls, and the calls that those
+ * lead to (`snapshot.followed`). Each such tree is drawn as a waterfall of waiting and handling
+ * times.
+ *
  * @module
  */
 
@@ -34,6 +38,8 @@ export const actor: View = {
   }),
   render(scene) {
     const { location: { name }, snapshot } = scene;
+    // `name` is a label: the path of a named actor, an entity's class with its key, or an actor's
+    // id. Several actors can have the same path.
     const instances = snapshot.actors.filter((one) =>
       labelOf(one) === name || one.actorId === name
     );

@@ -27,6 +27,8 @@ export const actors: View = {
   }),
   render({ location, snapshot }) {
     const node = snapshot.nodes.find(({ nodeId }) => nodeId === location.node);
+    // `snapshot.actors` has only the first rows. The nodes also report how many actors match in
+    // all.
     const matched = location.node ? node?.report?.matched ?? 0 : snapshot.totals.actors;
     const shown = snapshot.actors.length;
     const title = [
@@ -45,7 +47,11 @@ export const actors: View = {
   },
 };
 
-/** @param location If it is given, the titles are links that sort. */
+/**
+ * The columns of a table of actors, also for the overview and the view of one actor.
+ *
+ * @param location If it is given, the titles are links that sort.
+ */
 export function actorColumns(location?: ViewLocation): readonly Column<ActorRow>[] {
   const title = (text: string, sort: ActorSort) =>
     location

@@ -2,6 +2,8 @@
  * The top of the dashboard's overview: what is wrong in the cluster, with a link to the view that
  * shows each problem.
  *
+ * `operations/queries/alerts.ts` finds the problems, called alerts, in the nodes' reports.
+ *
  * @module
  */
 
@@ -16,7 +18,10 @@ import type { Scene } from "../view.ts";
 /** The most alerts of one kind that are shown, so that the others stay on the screen. */
 const SHOWN_OF_A_KIND = 2;
 
-/** The list of alerts, or `false` if there are none and everything was checked. */
+/**
+ * The list of alerts, or `false` if there are none and everything was checked. `uncheckedIn` says
+ * where a problem may have been missed because a report was cut.
+ */
 export function attention({ snapshot, system, location }: Scene): Part {
   const alerts = alertsIn(snapshot, hostOf(system).clock.wallTime());
   const unchecked = uncheckedIn(snapshot);
@@ -36,6 +41,10 @@ export function attention({ snapshot, system, location }: Scene): Part {
   ]);
 }
 
+/**
+ * The view for an alert's `lead`, which says where to find out more: the log, a queue, an actor or
+ * runs.
+ */
 function locationOfLead(lead: Alert["lead"]): Partial<ViewLocation> {
   if (lead.kind === "log") return { view: "log" };
   if (lead.kind === "jobs") return { view: "queues", name: lead.queue, key: lead.group };

@@ -2,6 +2,9 @@
  * The dashboard's view of what is running in the cluster: calls, streams, queue jobs and workflow
  * steps, the oldest first.
  *
+ * By default the list is folded: of a node's calls with the same actor and method, only the oldest
+ * is listed, and `alike` is their number. `state=all` in the URL lists each one.
+ *
  * @module
  */
 
@@ -27,6 +30,8 @@ export const calls: View = {
     const isFolded = location.state !== "all";
     const rest = runningCount > running.length &&
       `These are the oldest ${running.length} of ${count(runningCount)}. Search for the others.`;
+    // Names the nodes that answer but list no calls. With those, or with nodes that have not
+    // reported (`gapIn`), an empty table must not claim that nothing runs.
     const gap = runningGap(snapshot);
     const none = location.name ? "Nothing that runs matches." : "Nothing is running.";
     return card("Running now, the oldest first", [

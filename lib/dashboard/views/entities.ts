@@ -1,6 +1,10 @@
 /**
  * The dashboard's view of entities (durable actors): a list by class, and what is stored for one.
  *
+ * An entity is awake while it is in a node's memory, and asleep while it is only stored. Its
+ * collections are its stored lists and maps, which are shown a page at a time. In the URL, `name`
+ * is the class, `key` the entity, and `items` the collection that is paged.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * The dashboard's list of the failed jobs of one consumer group of a queue, the newest first, each
  * with its record and its stack.
  *
+ * `queues.ts` shows it when the URL has a queue as `name` and a group as `key`. The queue's API
+ * calls these jobs dead letters. With `allowCalls`, buttons retry or remove them.
+ *
  * @module
  */
 
@@ -32,7 +35,8 @@ export async function failedJobs(scene: Scene): Promise<Html> {
     toned("dim", " / "),
     `Failed jobs of ${queue}`,
   ];
-  // Opening a mistyped name would leave an empty bucket behind.
+  // Listing opens the queue. For a mistyped name, that would leave an empty bucket (a partition of
+  // a queue) behind.
   if (!mayHaveQueue(snapshot, queue)) return card(title, empty("No node has this queue open."));
   const total = groupRows(snapshot.queues)
     .find((row) => row.queue.name === queue && row.group?.name === group)?.group?.failed;
@@ -50,7 +54,9 @@ export async function failedJobs(scene: Scene): Promise<Html> {
   return card(title, body, [markup`<span>group ${group}</span>`, hasJobs && buttons]);
 }
 
-/** @param total As the reports have it, which can be late or incomplete. */
+/**
+ * @param total The number of failed jobs in the nodes' reports, which can be late or incomplete.
+ */
 function jobList(scene: Scene, next: readonly DeadJob<unknown>[], total = 0): Part {
   const { location } = scene;
   const jobs = next.slice(0, PAGE_JOBS);
@@ -92,6 +98,7 @@ async function nextJobs({ system, location }: Scene): Promise<DeadJob<unknown>[]
   });
 }
 
+/** Reads from the URL's `after` which job was the last one on the page before. */
 function lastSeen({ after, key: group }: ViewLocation): DeadJobPlace | undefined {
   const [failedAt = NaN, bucketId = NaN, offset = NaN] = after.split(".").map(Number);
   return Number.isFinite(failedAt + bucketId + offset)

@@ -2,6 +2,9 @@
  * Draws the dashboard's map of the cluster: its members on a circle, with the network links between
  * them.
  *
+ * The overview shows it. A link is drawn as busy while calls are pending on it, and as congested if
+ * its node reports it so. The number in a node is `report.matched`, which here counts its actors.
+ *
  * @module
  */
 

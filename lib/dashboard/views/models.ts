@@ -2,6 +2,10 @@
  * The dashboard's view of the routers that serve the OpenAI API: the models of each, with its queue
  * of requests and the state, load and speed of each model server.
  *
+ * A router passes each request on to one of the servers that have the model. A server has a number
+ * of slots, the requests that it works on at once. It is "set aside" after a failure, and is then
+ * tried last.
+ *
  * @module
  */
 

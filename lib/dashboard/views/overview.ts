@@ -71,6 +71,7 @@ const LABELS: Column<NodeRow> = {
 };
 
 export const overview: View = {
+  // `ALERT_QUERY` asks the nodes for what `attention.ts` needs to find problems.
   pollerOptions: () => ({ query: { ...ALERT_QUERY, links: true } }),
   render(scene) {
     const { nodes, actors, warnings } = scene.snapshot;
@@ -79,6 +80,7 @@ export const overview: View = {
     ) => alike.slice(0, 1));
     const hasLabels = nodes.some(({ labels }) => labels !== undefined);
     const columns = hasLabels ? [...NODE_COLUMNS, LABELS] : NODE_COLUMNS;
+    // `holdControl` is the button with which an operator holds (pauses) all work of the cluster.
     const members = [
       linkMap(nodes),
       card(
@@ -101,6 +103,7 @@ export const overview: View = {
   },
 };
 
+/** The four totals at the top, each with a chart of its values in the earlier polls. */
 function tiles({ snapshot: { totals, nodes }, poller: { history } }: Scene): readonly Html[] {
   const { callsPerSecond, errorsPerSecond, failedJobs } = totals;
   const measured = nodes.flatMap(({ report }) => report?.total ?? []);

@@ -2,6 +2,9 @@
  * The dashboard's view of queues, with the lag and the failed jobs of each consumer group, and of
  * topics.
  *
+ * A group's lag is the number of records that it has not finished. Buckets are the partitions of a
+ * queue. If the URL selects a group, the view shows its failed jobs instead (`failed_jobs.ts`).
+ *
  * @module
  */
 

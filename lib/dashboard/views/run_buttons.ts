@@ -2,6 +2,9 @@
  * The dashboard's buttons for one workflow run. They retry or cancel the run, or send it an event
  * or an approval that it waits for.
  *
+ * `run_card.ts` and `run_timeline.ts` place them, and `steering.ts` carries out their commands. In
+ * the location, `name` is the workflow and `key` the run's id.
+ *
  * @module
  */
 
@@ -14,6 +17,11 @@ import { button } from "../page/parts.ts";
 import type { SteeringCommand } from "../steering.ts";
 import type { Scene } from "../view.ts";
 
+/**
+ * The buttons for a run that has failed, or is paused because its code does not fit its recorded
+ * steps. A forced retry discards recorded steps, so it asks first; `forcedRetry` names the finished
+ * ones that would run again.
+ */
 export function retryButtons({ location }: Scene, { state, paused, forcedRetry }: Outline): Html[] {
   if (state !== "failed" && !paused) return [];
   const run = { workflow: location.name, id: location.key };
@@ -29,8 +37,9 @@ export function retryButtons({ location }: Scene, { state, paused, forcedRetry }
 }
 
 /**
- * The button that retries a run from a step. It forces the retry only if its confirmation has named
- * the finished steps that would run again.
+ * The button that retries a run from a step. `retryFrom` names the finished steps that would run
+ * again. If there are any, the confirmation lists them, and the retry is forced. A repair
+ * (`isRepair`) runs only one failed item of a loop again, and keeps the work on the others.
  */
 export function retryFromButton({ location }: Scene, step: InspectedStep): Part {
   const { step: from, retryFrom } = step;
@@ -64,7 +73,11 @@ export function cancelButtons({ location }: Scene, { cancelledAt, endedAt }: Run
   return [button("Force cancel", { kind: "cancelRun", ...run, force: true }, question)];
 }
 
-/** What answers an open wait. An approval has its buttons only where its whole input is shown. */
+/**
+ * The controls that answer a wait which is still open: a form for each event that it waits for. If
+ * the wait is for the approval of a tool call, `step.request` is the step that has asked. It gets
+ * "Approve" and "Deny", but only if the call's input was read and so is shown whole.
+ */
 export function stepAction(scene: Scene, status: RunStatus, step: InspectedStep): Part {
   const { location, canSteer } = scene;
   if (!canSteer || !isOpenWait(status, step)) return false;

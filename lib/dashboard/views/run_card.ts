@@ -2,6 +2,10 @@
  * The dashboard's card for one workflow run: its state and buttons, its arguments and result, the
  * model tokens that it has used, and a page of the timeline of its steps.
  *
+ * It first reads the run's outline, which lists all steps without their values, and then the values
+ * of the steps on the page (`inspectRun`). In the URL, `name` is the workflow and `key` the run's
+ * id. With a `step`, the card shows the whole values of that step instead.
+ *
  * @module
  */
 
@@ -64,6 +68,7 @@ export async function runCard(scene: Scene): Promise<Html> {
     canSteer && [retryButtons(scene, outline), cancelButtons(scene, outline)],
     time(outline.startedAt ?? NaN),
     markup`<span>${timeTaken(outline, hostOf(system).clock.wallTime())}</span>`,
+    // A run begins a new round with each `continueWith`. Its steps are those of the latest one.
     outline.round !== undefined && markup`<span>Round ${outline.round}</span>`,
     statePill(outline),
   ];
@@ -76,6 +81,7 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
   const { error, paused, stepCount } = outline;
   const chosen = Number.parseInt(location.after);
   const from = Math.max(0, chosen < stepCount ? chosen : stepCount - PAGE_STEPS);
+  // The child runs that this run has started, and theirs.
   const tree = await readTree(system, outline, { timeoutMs });
   const steps = outline.steps.slice(from, from + PAGE_STEPS);
   const shown = { outline: { ...outline, steps: tree.steps }, steps, retries: scene.canSteer };
@@ -85,6 +91,7 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
   const blocked = blockedElsewhere(status, tree).map((one) =>
     link({ ...location, after: String(tree.steps.indexOf(one)) }, stepLabel(one))
   );
+  // Says why a running run starts no step, if an operator has held (paused) its workflow.
   const held = outline.state === "running" && holdOfRuns(location.name, knownHolds(scene.snapshot));
   const pages = stepCount > PAGE_STEPS && pageLinks(location, from, stepCount);
   return [
@@ -100,6 +107,7 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
     stepCount > 0 ? timeline(status, { scene, tree, now }) : empty("No step has begun."),
     pages,
     note(pendingCancelOf(status, now)),
+    // Events that were sent to the run and that no wait has taken, as with a misspelt name.
     note(untakenIn(status)),
   ];
 }

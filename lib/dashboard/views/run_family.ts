@@ -2,6 +2,9 @@
  * Shows in the dashboard how a workflow run is related to others: its parent, and the runs below
  * its children, each as a link.
  *
+ * A child is a run that another run has started. `operations/queries/run_tree.ts` reads them as a
+ * `RunTree`, in which each run is a `Branch`. `run_card.ts` and `run_timeline.ts` show these lines.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * The dashboard's list of the runs of one workflow: their numbers by state, and one page of them,
  * the newest first.
  *
+ * The storage's index of runs supplies both. If it has none, only the first runs by id are read,
+ * and a note says so.
+ *
  * @module
  */
 
@@ -71,7 +74,10 @@ export function statePill(run: Stateful): Part {
   return toned(`pill ${RUN_TONES[state]}`, state);
 }
 
-/** Paused runs are among the waiting ones, and the index has no number for them. */
+/**
+ * The links that filter by state, with the number of runs. A paused run, one that cannot go on with
+ * the deployed code, is stored as waiting, so the index has no number for those.
+ */
 function stateLinks(location: ViewLocation, counts: RunCounts | undefined): Html[] {
   return (["", ...RUN_STATES, "paused"] as const).map((state) => {
     const runs = state === "paused"

@@ -2,6 +2,11 @@
  * Shows the texts and values of a workflow run or of a step in the dashboard: collapsed in the
  * run's timeline, or whole on pages of their own.
  *
+ * `operations/queries/run_texts.ts` selects them, each as a `RunText`. Its `kind` decides the form:
+ * `"speech"` is what a model or a user has written, and `"data"` an input or a result. A
+ * `"request"` is an input that waits for approval. It is never cut, so that the viewer sees all
+ * that they approve.
+ *
  * @module
  */
 
@@ -58,6 +63,7 @@ function folded(
   id: string,
   own: Partial<ViewLocation>,
 ): Html {
+  // The value was too large to be read for the timeline.
   if (unreadBytes) return link(own, `Show all ${bytes(unreadBytes)}`);
   const block = (text: string, style = "state") => {
     const rest = text.length > INLINE_LENGTH &&

@@ -1,6 +1,7 @@
 /**
- * The dashboard's timeline of a workflow run: its steps as a conversation, beside one axis of time
- * with a bar for each attempt.
+ * The dashboard's timeline of a workflow run: a row for each step, sleep, wait or child run, with
+ * its texts, such as a model's answer. Beside them is one axis of time, with a bar for each
+ * attempt. `run_card.ts` shows it.
  *
  * @module
  */
@@ -44,9 +45,13 @@ export function timeline(
 ): Html {
   const axis = axisOf(status.steps, now);
   const texts = textsOfSteps(status);
+  // The steps that have asked for the approval of a tool call. Such a step is done once it has
+  // asked, so only the row of the wait for the answer is shown.
   const requests = new Set(status.steps.map(({ request }) => request?.step));
   const rows = status.steps.map((step, at) => {
     if (requests.has(step.step) && step.state === "done") return false; // it would look approved
+    // `branch` is the child run, if the step is one. `outlook` says what an open step is waiting
+    // for.
     const branch = branchAt(tree, step.step);
     const outlook = outlookOf(status, step, now);
     const content = [

@@ -1,4 +1,11 @@
-/** The dashboard's view of workflows: their runs by state, and the timeline of one run. */
+/**
+ * The dashboard's view of workflows: their runs by state, and the timeline of one run.
+ *
+ * It lists the workflows, and below them the runs of one (`run_list.ts`). If the URL has a workflow
+ * as `name` and a run's id as `key`, it shows that run instead (`run_card.ts`).
+ *
+ * @module
+ */
 
 import {
   nextRunText,
@@ -38,6 +45,7 @@ export const workflows: View = {
     const columns = [
       ...COLUMNS,
       ...hasSchedule ? [NEXT_RUN] : [],
+      // The column in which an operator holds (pauses) the runs of a workflow.
       ...holdColumns<WorkflowRow>(scene, ({ name }) => ({ workflow: name })),
     ];
     const none = unreadable.length > 0 ? "" : "No node hosts a workflow.";

@@ -2,7 +2,9 @@
  * `SqliteVolume`: the SQLite databases of a test cluster.
  *
  * The backend "sqlite" needs files that all nodes reach, so the databases belong to the cluster.
- * Each node writes to them through its own disk, with that disk's faults.
+ * Each node writes to them through its own disk, with that disk's faults (`virtual_disk.ts`): a
+ * full disk refuses writes, a slow one blocks the node, and a crash can lose the last commit if
+ * that did not wait for the disk.
  *
  * @module
  */
@@ -20,7 +22,10 @@ export class SqliteVolume {
   readonly #databases = new Map<string, UndoableDatabase>();
   readonly #locks = new Map<string, { readonly holder: NodeClock }>();
 
-  /** The storage of one process. Its locks end with its clock. */
+  /**
+   * Returns the databases and locks as one process of a node sees them, for `VirtualMachine`.
+   * Killing the node kills its `clock`, which frees its locks and fails its connections.
+   */
   mount(disk: VirtualDisk, clock: NodeClock): SimulatedStorage {
     return {
       openDatabase: <D extends SqliteDatabase>(path: string, create: () => D) => {
@@ -109,6 +114,9 @@ class Connection implements SqliteDatabase {
     return result;
   }
 
+  /**
+   * Applies the disk's delay to a commit, and tells the disk how a crash would undo that commit.
+   */
   #committed(): void {
     this.#hasWritten = false;
     const isDurable = this.#isSynchronous;

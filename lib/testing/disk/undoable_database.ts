@@ -2,7 +2,8 @@
  * `UndoableDatabase`: one SQLite database in memory, which can lose its last transaction.
  *
  * A `TestCluster` uses it in place of a file, to simulate a crash before a commit has reached the
- * disk.
+ * disk; see `sqlite_volume.ts`. To lose the transaction, it makes an empty database and runs all
+ * earlier commands again.
  *
  * @module
  */
@@ -58,7 +59,8 @@ export class UndoableDatabase {
   /**
    * Marks the transaction that has just ended as the last write.
    *
-   * @returns Undoes it, and returns `true`, unless another write has followed.
+   * @returns A function that undoes the transaction and returns `true`. If another write has
+   * followed, it does nothing and returns `false`.
    */
   markWrite(): () => boolean {
     const start = this.#transactionStart;

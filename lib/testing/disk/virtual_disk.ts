@@ -170,7 +170,11 @@ export class VirtualDisk implements NodeDisk {
     });
   }
 
-  /** Waits on the caller's clock, so the operation of a node that is killed never takes place. */
+  /**
+   * Waits for the time that an operation takes. It uses the clock of the calling code (its owner;
+   * see `code_owner.ts`), so the operation of a node that is killed never takes place. If the test
+   * itself waits, `calls.watch` lets simulated time pass meanwhile.
+   */
   #wait(): Promise<void> {
     const { clock, calls, isDisposed } = this.#stage;
     if (isDisposed) return Promise.resolve();

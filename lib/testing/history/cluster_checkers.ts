@@ -3,6 +3,8 @@
  * `History` of a `TestCluster` for nodes that disagree, or for ended members and actors that
  * reappear.
  *
+ * `view_recorder.ts` records what each node sees.
+ *
  * @module
  */
 
@@ -25,7 +27,8 @@ interface View {
  * Checks that at the end of the history all running nodes agree.
  *
  * They must see the same names and the same members alive: all nodes that run, and none that has
- * ended. Frozen nodes and visitors are not checked, and it does not matter how others see them.
+ * ended. Frozen nodes and visitors (nodes that use the cluster without being members) are not
+ * checked, and it does not matter how others see them.
  *
  * @param history The entries of {@link TestCluster.history}.
  * @returns A description of each violation, with the entries that show it; empty if all is well.
@@ -60,6 +63,8 @@ export function convergence(history: readonly HistoryEntry[]): readonly string[]
 
 /**
  * Checks that members and named actors which have ended do not reappear.
+ *
+ * A member's incarnation is a number that it raises to refute a report that it is suspect or dead.
  *
  * - A node that has seen a member `dead` or `left` may see it `alive` or `suspect` later only with
  *   a higher incarnation. The exception is a member that still runs, and that the node had

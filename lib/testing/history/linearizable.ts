@@ -1,6 +1,7 @@
 /**
- * Checks the `History` of a test for linearizability: of a register, or of a map as one register
- * per key.
+ * Checks the `History` of a test for linearizability: whether each operation can have taken effect
+ * at one moment between its call and its answer. The operations are on a register, or on a map as
+ * one register per key.
  *
  * It walks through the history with all states that the register may be in. When an operation
  * returns, it tries the orders of pending operations that end with this one. If no state is left,
@@ -125,7 +126,8 @@ function statesAfter(
 ): State[] | undefined {
   const seen = new Map<object, Set<string>>();
   const found: State[] = [];
-  // A write without an answer matters only if the next operation looks at the value.
+  // A write without an answer matters only if the next operation looks at the value. So such an
+  // operation sets `mustLook`, which keeps the search from trying a plain write right after it.
   const open = states.map((state) => ({ ...state, mustLook: false }));
   for (const { holder, done, mustLook } of open) {
     if (done & wanted) found.push({ holder, done: done ^ wanted });

@@ -30,18 +30,25 @@ interface Message {
   readonly target: ActorTarget;
   readonly method: string | undefined;
   readonly payload: unknown;
-  /** Whether it is passed on by a target that follows a name. That target has recorded it. */
+  /**
+   * Whether the message is forwarded: a reference by name passes it on to the target of the actor
+   * that has the name. The first target has recorded it already.
+   */
   readonly isPassedOn: boolean;
 }
 
 /** Set while a target sends, during which it may pass the message on to another target. */
 let sending: Message | undefined;
 
-/** Where the messages in mailboxes come from. */
+/**
+ * Which process has sent each message in a mailbox, and when. `trace/recorder.ts` uses that to pair
+ * the arrival of a call with its sending.
+ */
 const departures = new WeakMap<Envelope, Departure | undefined>();
 
 /** Watches what is sent through a target, the object to which an actor reference leads. */
 export function wrapTarget(machine: VirtualMachine, target: ActorTarget): void {
+  // Calls to the runtime's own actors, such as those behind queues, are left out of reports.
   const isHidden = () =>
     target.path === SYSTEM_ACTOR_PATH ||
     machine.stage.runtimeActors.has(target.path ?? target.actorId);
@@ -107,6 +114,10 @@ function departureOf({ clock }: VirtualMachine, envelope: Envelope): Departure |
   return envelope instanceof InboundCall ? clock.reading : { sender: clock, atMs: clock.now() };
 }
 
+/**
+ * Sends a message, and records it. If the test is the caller, `machine.perform` lets simulated time
+ * pass until the answer comes, and fails the call if the node is killed.
+ */
 function send<T>(machine: VirtualMachine, message: Message, begin: () => Promise<T>): Promise<T> {
   const { kind, target, method, payload, isPassedOn } = message;
   const { recorder } = machine.stage;
@@ -153,6 +164,11 @@ function guardStream(machine: VirtualMachine, what: () => string, outcome: Outco
   });
 }
 
+/**
+ * Lets an actor handle a message as code of its node, and records the call. `recorder.changes` is
+ * told when the call's code runs, so that it can credit changed fields to this call
+ * (`trace/change_tracker.ts`).
+ */
 function handle(
   { stage, isKilled }: VirtualMachine,
   owner: Owner,

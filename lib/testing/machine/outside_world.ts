@@ -1,9 +1,11 @@
 /**
  * Watches the simulated nodes of a `TestCluster` for real I/O, which a seed cannot repeat. It
- * refuses sockets, but only warns when a node uses real files or threads.
+ * refuses sockets, but only warns when a node uses real files or threads. `fetch` goes to the
+ * cluster's option `fetch`, a stand-in, if there is one. `globals.ts` installs these checks.
  *
  * The test's own code is not restricted. Each replaced function tells the two apart by the `Owner`
- * of the code that calls it.
+ * of the code that calls it, which says whether that code belongs to a node or to the test
+ * (`code_owner.ts`).
  *
  * @module
  */
@@ -96,6 +98,10 @@ function refuse(object: object | undefined, name: string, what: string): void {
   });
 }
 
+/**
+ * Makes the error for a use of the real network. Within `simulate` it also fails the run, even if
+ * the code catches the error.
+ */
 function misuse(owner: Owner, what: string, advice: string): Error {
   const place = placeOf(owner);
   const error = new PulsingRuntimeError(

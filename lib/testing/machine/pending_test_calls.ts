@@ -1,9 +1,11 @@
 /**
  * `PendingTestCalls`: the calls that a test has made through the nodes of its `TestCluster`, until
- * they settle.
+ * they settle. `ClusterTime` lets simulated time pass while there are any, and lists them if the
+ * test hangs.
  *
  * A killed node runs no more code, so it cannot fail the calls that it had begun. But the test
- * lives on, and a workload that awaited such a call would stand still unnoticed.
+ * lives on, and a workload that awaited such a call would stand still unnoticed. So this class
+ * rejects those calls, with the kind `"node-lost"`.
  *
  * @module
  */

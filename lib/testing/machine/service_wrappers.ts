@@ -115,7 +115,10 @@ function facadeOf(handle: object): object {
   });
 }
 
-/** A `for await` loop over a reader is part of its node's application: it ends with the node. */
+/**
+ * Watches the `for await` loops over a reader. Unlike other waits of the test, such a loop does not
+ * fail when the node is killed: it counts as part of the node's application, and stops with it.
+ */
 function wrapLoops(
   machine: VirtualMachine,
   channel: Channel,
@@ -152,7 +155,10 @@ function wrapEnds(machine: VirtualMachine, object: object, names: readonly Prope
   });
 }
 
-/** Makes a callback for messages run as code of the node. Other values stay as they are. */
+/**
+ * Makes a callback for messages run as code of the node, that is, with the node's clock and random
+ * numbers (`code_owner.ts`). Values other than functions stay as they are.
+ */
 function asReceiver(machine: VirtualMachine, channel: Channel, callback: unknown): unknown {
   if (typeof callback !== "function") return callback;
   const { recorder } = machine.stage;

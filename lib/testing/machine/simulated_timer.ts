@@ -2,6 +2,9 @@
  * `SimulatedTimer`: what `setTimeout`, `setInterval` and `setImmediate` return in code that runs on
  * the simulated clock of a `TestCluster`.
  *
+ * `timers.ts` makes them. The callback runs for the same `Owner`, the simulated node or scenario,
+ * as the code that has set the timer.
+ *
  * @module
  */
 
@@ -41,6 +44,8 @@ export class SimulatedTimer implements Disposable {
     };
     this.#set = () => clock.setTimer(fire, kind === "setImmediate" ? 0 : usualDelay(delayMs));
     this.#timer = this.#set();
+    // The test may now wait for this timer, so time has to start passing if the cluster's mode
+    // allows it.
     if (owner.side === "test") owner.stage?.time.wake();
   }
 

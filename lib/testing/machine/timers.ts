@@ -1,6 +1,9 @@
 /**
  * Makes the timers of code that runs in a `TestCluster` use the simulated clock: the global timers,
- * and those of `node:timers`.
+ * those of `node:timers` and `node:timers/promises`, `Bun.sleep` and `AbortSignal.timeout`.
+ *
+ * `globals.ts` installs the replacements. Each uses the clock of the simulated node or scenario
+ * that the calling code belongs to (`currentOwner`). Other code keeps the real timers.
  *
  * @module
  */

@@ -67,7 +67,7 @@ export class VirtualMachine implements SimulatedMachine {
     return this.#isKilled;
   }
 
-  /** Who uses this node at the moment. */
+  /** Who uses this node at the moment, for the trace: an actor, a workload step or the test. */
   get caller(): Place {
     const { who = "test", call } = currentOwner() ?? {};
     return { lane: this.lane, who, call };
@@ -82,6 +82,9 @@ export class VirtualMachine implements SimulatedMachine {
     return wrapService(this, kind, service);
   }
 
+  /**
+   * Notes when an entity's next durable timer is due, so that a test can skip the time until then.
+   */
   noteTimer(entity: string, dueAt: number | undefined): void {
     this.stage.storedTimers.note(entity, dueAt);
   }
@@ -105,7 +108,10 @@ export class VirtualMachine implements SimulatedMachine {
     return result instanceof Promise ? this.stage.calls.guard(this, what(), result) as R : result;
   }
 
-  /** Returns a logger that also adds its entries to the trace, if there is one. */
+  /**
+   * Returns a logger that also adds its entries to the trace, the recording from which reports are
+   * made, if there is one.
+   */
   traced(logger: Logger): Logger {
     const { trace } = this.stage;
     if (trace === undefined) return logger;
@@ -119,7 +125,10 @@ export class VirtualMachine implements SimulatedMachine {
     return { debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
   }
 
-  /** Begins what an actor may wait for. A recording credits what follows to the code that waits. */
+  /**
+   * Begins an operation that an actor may await. If the run is recorded, tells the `ChangeTracker`
+   * when the wait begins and ends, so that it credits changed fields to the call that has waited.
+   */
   awaited<R>(begin: () => R): R {
     const changes = this.stage.recorder?.changes;
     const owner = changes && currentOwner();

@@ -3,7 +3,10 @@
  * a `TestCluster`.
  *
  * Control frames carry the messages of the cluster protocol, such as gossip and probes. Other
- * frames, such as calls, always arrive once, as they do over TCP.
+ * frames, such as calls, always arrive once, as they do over TCP. Each `Pipe`, one direction of a
+ * connection, passes its bytes through here.
+ *
+ * A frame begins with its length and its kind; see `lib/actors/wire/frame.ts`.
  *
  * @module
  */
@@ -43,7 +46,10 @@ export class FrameFaults {
   /** The beginning of a control frame that is not complete. */
   #held: Uint8Array = NOTHING;
 
-  /** @param isDialler Whether this side opened the connection: its first bytes are the magic. */
+  /**
+   * @param isDialler Whether this side opened the connection: it then sends `MAGIC`, four bytes
+   * that identify the protocol, before its first frame.
+   */
   constructor(isDialler: boolean) {
     this.#left = isDialler ? MAGIC.length : 0;
   }

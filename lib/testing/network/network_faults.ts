@@ -2,6 +2,9 @@
  * The faults that a test causes in the simulated network of its `TestCluster`: the implementation
  * of `cut`, `partition`, `delay`, `loss` and the like.
  *
+ * Each fault is set on routes. A `Route` is one direction between two hosts, so cutting 0 -> 1
+ * leaves 1 -> 0 working.
+ *
  * @module
  */
 

@@ -160,9 +160,13 @@ export class Pipe {
   }
 
   /**
-   * Draws the arrival time of a write. Writes of one moment share a delay: how a link batches its
-   * frames depends on the order of microtasks, so an interceptor that only observes would otherwise
-   * change the run.
+   * Draws the arrival time of a write.
+   *
+   * Writes of one moment share a delay. How many writes a node makes of its frames depends on the
+   * order of microtasks, which even an interceptor that only observes can change. With one draw for
+   * each write, that would change the whole run.
+   *
+   * @param isRepeated Whether a loss delays these bytes, as it does all but control frames.
    */
   #draw(isRepeated: boolean): number {
     const now = this.#clock.now();

@@ -2,6 +2,10 @@
  * `Route`: the path from one host to another one in the simulated network of a `TestCluster`, with
  * its latency and its faults.
  *
+ * `VirtualNetwork` makes the routes, and each `Pipe` (one direction of a connection) draws its
+ * delays from one. Only control frames, the messages of the cluster protocol such as gossip, can be
+ * lost or duplicated. For other bytes a loss means a delay, as with TCP.
+ *
  * @module
  */
 
@@ -84,7 +88,10 @@ export class Route implements RouteConditions {
     this.#open();
   }
 
-  /** Blocks the route until {@link Route.unclog}. */
+  /**
+   * Blocks the route until {@link Route.unclog}. It differs from a cut only in that `heal` leaves
+   * it.
+   */
   clog(): void {
     this.#isClogged = true;
   }

@@ -2,6 +2,10 @@
  * `VirtualConnection`: one end of a connection in the simulated network of a `TestCluster`. A node
  * uses it in place of a TCP socket.
  *
+ * It writes to one `Pipe` and reads from another; the pipes apply the network's delays and faults.
+ * Its handler is called through the node's `NodeClock`, which holds callbacks back while the test
+ * has frozen (paused) the node.
+ *
  * @module
  */
 
@@ -123,6 +127,7 @@ export class VirtualConnection implements Connection {
       const segment = this.#incoming.take();
       if (segment === undefined) return;
       if (segment.bytes === undefined) return this.#end(segment.error);
+      // Tells the recorder of calls who has written these bytes, and when (`trace/recorder.ts`).
       this.#clock.reading = { sender: this.#peer, atMs: segment.sentAtMs ?? 0 };
       if (!this.#isClosed) this.#handler.onBytes(segment.bytes);
       this.#clock.reading = undefined;

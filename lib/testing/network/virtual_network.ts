@@ -4,7 +4,11 @@
  * Connections behave like those of TCP: bytes arrive in order, and none are lost, because TCP sends
  * lost data again. So a loss only causes a delay, and after a cut everything arrives. A connection
  * is reset only when the process on one side is gone. The other side learns that through the
- * network, so a cut delays it too. Only control frames can really be lost, see `FrameFaults`.
+ * network, so a cut delays it too. Only control frames, the messages of the cluster protocol such
+ * as gossip, can really be lost; see `FrameFaults`.
+ *
+ * Each node gets its `Transport` from here. A `Route` is one direction between two hosts, with its
+ * delays and faults, and a `Pipe` is one direction of a connection on it.
  *
  * @module
  */
@@ -112,7 +116,8 @@ export class VirtualNetwork {
     }
     let route = routes.get(to);
     if (route === undefined) {
-      // With a source for each route, a fault that shrinking removes leaves other routes as they were.
+      // Each route has its own random numbers. So when `simulate` repeats a failed run without one
+      // of its faults, the other routes draw the same numbers as before.
       const random = seededRandom(this.#seed ^ (from.number << 16) ^ to.number);
       route = Object.assign(new Route(this.#clock, random), this.#conditions);
       routes.set(to, route);

@@ -31,7 +31,7 @@ export type MakeProcess = (
 const ANSWER_TIMEOUT_MS = 2_000;
 
 /**
- * A cluster whose nodes run in separate processes, on Deno or Bun, in real time.
+ * A cluster whose nodes run in separate processes, on Deno, Bun or Node, in real time.
  *
  * All processes run the same script, which must call {@link joinTestCluster}. The process of the
  * test is a node too: {@link ProcessCluster.system}. The other nodes join through it.
@@ -282,7 +282,7 @@ export class ProcessCluster implements AsyncDisposable {
   async #isFormed(): Promise<boolean> {
     const running = this.#nodes.filter((node) => node.state === "running");
     const ids = running.map((node) => node.nodeId);
-    // Without an address, the test's own node is a visitor and not a member.
+    // Without an address, the test's own node uses the cluster without being a member.
     if (this.system.addr !== undefined) ids.push(this.system.nodeId);
     const isComplete = (members: readonly Member[]) =>
       ids.every((id) => members.some(({ nodeId, status }) => nodeId === id && status === "alive"));

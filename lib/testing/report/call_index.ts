@@ -80,7 +80,10 @@ export class CallIndex {
     return this.treeOf(call).flatMap((one) => this.ownEffectsOf(one));
   }
 
-  /** The effects of the call itself, without changes in memory that a crash has undone. */
+  /**
+   * The effects of the call itself, without changes in memory that a crash has undone. The event in
+   * which an actor starts again lists those in `start.undone` (`trace/trace.ts`).
+   */
   ownEffectsOf(call: TracedCall): Effect[] {
     const { begun, finished } = call;
     const restart = finished === undefined && begun !== undefined
@@ -134,7 +137,9 @@ export function nameOf({ who, lane }: Place): string {
   return who === "" ? lane : `${who} on ${lane}`;
 }
 
-/** Whether code is that of the scenario or of one of its steps. */
+/**
+ * Whether code is the test's own: that of the scenario, or of a step of its workload (`run.steps`).
+ */
 export function isOfTest({ who }: Place): boolean {
   return /^(?:test|step \d+)$/.test(who);
 }

@@ -21,7 +21,8 @@ const MAX_PER_KIND = 2;
 const RECENT_MS = 1_000;
 
 /**
- * Finds the clues of a run that has ended at `endMs`.
+ * Finds the clues of a run that has ended at `endMs`. Of each kind, it keeps the first two that
+ * name an actor, topic or queue whose data can have reached the failed check (`relevance.ts`).
  *
  * @param whole The run before it was shrunk to the faults and steps that the failure needs.
  */
@@ -48,7 +49,10 @@ export function cluesOf(
   return found.length > 0 ? found : chosen(overlappingCalls(run));
 }
 
-/** Finds actors that restarted with other fields than they had before. */
+/**
+ * Finds actors that restarted with other fields than they had before. In an event, `who` is the
+ * actor, `lane` its node, and `cause` the call whose handler was running (`trace/trace.ts`).
+ */
 function* lostState(run: CallIndex): Generator<Clue> {
   for (const event of run.events) {
     const changes = changesText(event.start?.lost);

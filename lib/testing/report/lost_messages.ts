@@ -16,7 +16,8 @@ import { seconds } from "./text_formatting.ts";
 /**
  * Finds calls and records that were sent but never received, and never sent again.
  *
- * A recording does not show what is in a mailbox or a queue, so only a failed call counts as lost.
+ * A recording does not show what is in a mailbox or a queue. So a clue says "lost" only of a call
+ * that has failed, and of the others that they were never handled or delivered.
  *
  * @param old The events that are too old for their messages to be still under way.
  */

@@ -35,6 +35,10 @@ export function nodeNames(history: History | undefined): (text: string) => strin
   return (text) => text.replaceAll(/(?:node )?([\da-f]{32})/g, (all, id) => names.get(id) ?? all);
 }
 
+/**
+ * Makes an event of each change in the status that one node sees for another, such as "believes
+ * that node-1 is dead". Its `lane` is the node that believes it.
+ */
 function beliefsOf({ entries }: History): TraceEvent[] {
   const statuses = new Map<string, string>();
   const processes = new Map<string, string>();
@@ -51,6 +55,7 @@ function beliefsOf({ entries }: History): TraceEvent[] {
   });
 }
 
+/** `node-1`, from the address `node-1:7000` or from `node-1.2`, the node's name after a restart. */
 function hostOf(nameOrAddress: string): string {
   return nameOrAddress.replace(/[.:]\d+$/, "");
 }

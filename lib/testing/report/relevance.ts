@@ -29,7 +29,10 @@ export class Relevance {
   /** The first calls of the chains that matter. */
   readonly #keptRoots = new Set<TracedCall>();
 
-  /** @param whole The run before it was shrunk, which shows more of who talks to whom. */
+  /**
+   * @param whole The run before it was shrunk to the faults and steps that the failure needs. It
+   * shows more of who talks to whom.
+   */
   constructor(run: CallIndex, whole: CallIndex) {
     this.#reads = readingMethods([run, whole]);
     const names = lastLookedAt(run);
@@ -48,7 +51,11 @@ export class Relevance {
     return this.#names?.has(name) ?? true;
   }
 
-  /** False for start-up, for polling, and for the work of other actors. */
+  /**
+   * Whether the report shows an event: not if it is part of the start-up, of polling, or of the
+   * work of actors that have no part in the failure. `trace/trace.ts` describes the fields of
+   * events.
+   */
   keeps(event: TraceEvent): boolean {
     const { kind, who, start, post, call = event.cause } = event;
     if (kind === "fault" || kind === "check" || (kind === "log" && event.isBad)) return true;
@@ -58,6 +65,11 @@ export class Relevance {
     return who === "" || isOfTest(event) || this.has(who);
   }
 
+  /**
+   * Whether a call keeps its whole chain in the report. It does if a relevant actor has sent it, or
+   * if it goes to one. A call of a method that only reads counts in the second case only if the
+   * test has begun the chain.
+   */
   #matters(call: TracedCall, root: TracedCall): boolean {
     if (call.sent !== undefined && this.#names?.has(call.sent.who)) return true;
     const isAsked = root.sent !== undefined && isOfTest(root.sent);

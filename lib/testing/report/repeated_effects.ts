@@ -104,6 +104,7 @@ function redelivery(run: CallIndex, ...sends: readonly TraceEvent[]): Reason | u
   return { text, events: [first, second] };
 }
 
+/** Explains equal calls from two nodes, and says if one of them took the other for dead. */
 function sameRole(run: CallIndex, one: TraceEvent, other: TraceEvent): Reason {
   const suspicions = [suspicionOf(run, one, other.lane), suspicionOf(run, other, one.lane)].flat();
   const sentences = suspicions.map(({ atMs, lane, text }) =>

@@ -36,8 +36,10 @@ interface Line {
 }
 
 /**
- * @param evidence Events that must not be left out.
- * @param relevance Chooses among the others.
+ * @param evidence The events that show a likely cause of the failure (`clues.ts`). They are never
+ * folded, and have priority when the summary is cut.
+ * @param relevance Chooses among the others, by whether their data can have reached the failed
+ * check.
  */
 export function storyOf(
   events: readonly TraceEvent[],
@@ -60,7 +62,10 @@ export function storyOf(
   return [...shortened(folded(relevant, evidence), evidence), ...(others > 0 ? [note] : [])];
 }
 
-/** Whether the line in which a call finishes shows a change at about the right time. */
+/**
+ * Whether a change of an actor's fields needs no line of its own, because the call that has made it
+ * finishes right afterwards, and the line of that call lists the change.
+ */
 function isInFinish(event: TraceEvent): boolean {
   const { changes, cause } = event;
   const isListed = changes?.every(({ field }) =>
@@ -110,6 +115,7 @@ function isPrompt(from: TraceEvent | undefined, to: TraceEvent | undefined): boo
   return from !== undefined && to !== undefined && to.atMs - from.atMs <= PROMPT_MS;
 }
 
+/** Merges lines that repeat an earlier one and change nothing. After a fault it starts afresh. */
 function folded(lines: readonly Line[], evidence: ReadonlySet<unknown>): Line[] {
   const firsts = new Map<string, Line>();
   return lines.filter((line, index) => {
@@ -126,6 +132,10 @@ function folded(lines: readonly Line[], evidence: ReadonlySet<unknown>): Line[] 
   });
 }
 
+/**
+ * Chooses the lines to keep: the last ones, and then those nearest to a fault or to evidence.
+ * Errors, changes and workload steps count as eight times nearer.
+ */
 function mostTelling(lines: readonly Line[], evidence: ReadonlySet<unknown>): Set<Line> {
   const isAnchor = ({ event }: Line) => event.kind === "fault" || evidence.has(event);
   const distances = lines.map(() => Infinity);

@@ -17,7 +17,9 @@ export interface Timeline {
   readonly nodes: number;
   readonly events: readonly TraceEvent[];
   readonly failure?: string;
+  /** Sentences about likely causes of the failure; see `clues.ts`. */
   readonly clues?: readonly string[];
+  /** The faults and workload steps of the run, one line each. */
   readonly schedule?: readonly string[];
 }
 

@@ -3,6 +3,10 @@
  * before they had sent their messages. The report of a failed `simulate` lists them as clues to the
  * cause.
  *
+ * What a handler would have sent is inferred from other calls of its method. For example, if most
+ * calls of `pay` write a file and then call `ship`, one that has only written the file before its
+ * node crashed has probably lost that message.
+ *
  * @module
  */
 
@@ -28,8 +32,8 @@ interface Output {
 }
 
 /**
- * For each method, the messages that most of its calls send. Each stands for its kind, and is the
- * one that was sent longest after its call had ended.
+ * For each method, the messages that most of its calls send. Of equal messages, the one that was
+ * sent longest after its call had ended is kept: a crash within that time may have prevented it.
  */
 type Habits = ReadonlyMap<string, readonly Output[]>;
 

@@ -20,7 +20,8 @@ export function divergenceOf(one: SeedRun, other: SeedRun): string | undefined {
   const second = linesOf(other);
   const index = first.findIndex((line, at) => line !== second[at]);
   if (index === -1) return undefined; // both end with their outcome, so neither is a prefix
-  // A rejection may be reported a few events late, so one of the runs may have gone on for longer.
+  // The runtime may report an unhandled rejection a few events late, so one of two equal runs may
+  // have gone on for longer. `DISPOSED` is the note with which a cluster's shutdown begins.
   const isAtEnd = [first, second].some((lines) =>
     index === lines.length - 1 || lines[index]?.endsWith(DISPOSED)
   );

@@ -41,6 +41,7 @@ const REAL_WAITS =
 export interface FailedSeed {
   readonly options: SimulateOptions & { readonly name: string };
   readonly scenario: Scenario;
+  /** The run that has failed first. It was not recorded, unless the scenario asked for that. */
   readonly first: SeedRun;
   /** The second run, which was recorded. */
   readonly second: SeedRun;
@@ -115,8 +116,8 @@ async function smallestRun(failed: FailedSeed): Promise<{ run: SeedRun; shrunk?:
   const fails = async (only: Schedule) => failsAlike(await play(only, "shrinking"));
   const shrunk = await shrink({ faults, steps }, fails, hasTime);
   if (shrunk.runs === 0) return { run: second };
-  // A recording hides unhandled rejections, so it takes them from its twin: the same run without
-  // a recording.
+  // The recorder attaches handlers to promises, so a recorded run has no unhandled rejections. It
+  // takes over the rejection of its twin, the same run without a recording.
   const twin = first.hasUnhandledRejection ? await play(shrunk.schedule, "shrinking") : undefined;
   const run = await play(shrunk.schedule, "recording", twin);
   return failsAlike(run) ? { run, shrunk } : { run: second };

@@ -62,6 +62,10 @@ export async function causeFault(fault: PlannedFault, scene: FaultScene): Promis
   }
 }
 
+/**
+ * Waits up to `forMs` for the node's next write to disk, and then kills the node. The write is
+ * torn: unless it was synced, all or a part of it is lost. The node restarts when `forMs` is over.
+ */
 async function crashAtWrite(node: VirtualNode, forMs: number, scene: FaultScene): Promise<boolean> {
   const { clock } = scene;
   const endMs = clock.now() + forMs;

@@ -1,8 +1,9 @@
 /**
  * Draws the random faults, such as crashes and partitions, for `chaos` in a scenario of `simulate`.
  *
- * All are drawn before the first one begins. So shrinking a failed run can leave out any of them
- * without changing the others.
+ * All are drawn before the first one begins. So `simulate` can repeat a failed run without some of
+ * them, to find those that the failure needs, and the others stay the same. `fault_effects.ts`
+ * causes the faults.
  *
  * @module
  */

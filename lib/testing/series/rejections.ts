@@ -1,7 +1,8 @@
 /**
  * Makes a run of `simulate` fail if a promise in it rejects and nobody handles that.
  *
- * `bun test` calls no listener: it fails the test itself.
+ * `SeedRun` watches for the length of each run. Under `bun test` this has no effect, because Bun
+ * calls no listener and fails the test itself.
  *
  * @module
  */
@@ -36,7 +37,8 @@ export function watchRejections(run: RunHooks): AsyncDisposable {
 
 function onRejection(reason: unknown): void {
   if (process.listenerCount("unhandledRejection") > 1) return; // the program handles them itself
-  // Bun does not tell whose code has rejected.
+  // Fails the run that the rejecting code belongs to. Bun does not tell whose code that is, so
+  // there all current runs fail.
   const run = currentOwner()?.run;
   for (const one of run && running.has(run) ? [run] : running) {
     one.fail(new UnhandledRejection(reason));

@@ -2,6 +2,10 @@
  * `SeedRun`: runs a scenario of `simulate` once, with one seed and one schedule. The schedule says
  * which of the seed's faults and workload steps take place.
  *
+ * It implements the `run` object that the scenario gets (`scenario_api.ts`). `simulate` makes one
+ * for each seed, and more for a failed seed: to record it, and to shrink it, which means trying
+ * smaller schedules to find a small one that still fails.
+ *
  * @module
  */
 
@@ -115,7 +119,10 @@ export class SeedRun {
     return this;
   }
 
-  /** Repeats the twin's unhandled rejection. A recording watches promises, which handles theirs. */
+  /**
+   * Fails a recorded run at the point where its twin, the same run without a recording, had an
+   * unhandled rejection. The recorder attaches handlers to promises, so this run would not see it.
+   */
   #repeatRejection(timeStep: number): void {
     const { twin } = this.plan;
     if (twin?.hasUnhandledRejection && timeStep > twin.#timeSteps) {
@@ -217,6 +224,10 @@ export class SeedRun {
     await time.run(Promise.all([...ends, sleep(clock, forMs)]), { withinMs: forMs + time.hangMs });
   }
 
+  /**
+   * Makes the run wait for some work and fail with its error, even if the scenario does not await
+   * it.
+   */
   #keep(work: Promise<void>): Promise<void> {
     this.#work.push(work.catch(this.#hooks.fail));
     return work;
@@ -237,7 +248,9 @@ export class SeedRun {
       const system = () => scene?.parts.nodes.systemNear(preferred);
       const stage = scene?.parts.stage;
       const clock = scene?.clock;
-      // A scenario that names its systems itself may use the real global one beside them.
+      // Isolated code gets a simulated node from `getSystem()` even while a real global system
+      // runs. A scenario without `onStart` names its systems itself, and may use the real one
+      // beside them.
       const isIsolated = who !== "test" || scene?.parts.options.onStart !== undefined;
       const place = { side: "test", lane: "test", who, isIsolated } as const;
       return { ...place, stage, clock, random, system, run: this.#hooks };

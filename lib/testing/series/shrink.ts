@@ -2,6 +2,9 @@
  * Shrinks a failed run of `simulate` by delta debugging: finds a small schedule, a subset of the
  * run's faults and workload steps, that still fails in the same way.
  *
+ * `explanation.ts` calls it, and supplies the function that runs a schedule. Faults and steps are
+ * known here only by their numbers.
+ *
  * @module
  */
 

@@ -8,7 +8,10 @@
 import { counted } from "../report/text_formatting.ts";
 import type { SeedRun } from "./seed_run.ts";
 
-/** What a series has done. Runs that repeat or shrink a failed seed do not count. */
+/**
+ * What a series, all runs of one call of `simulate`, has done. Runs that repeat or shrink a failed
+ * seed do not count.
+ */
 export interface SimulationSummary {
   /** How many seeds have run. */
   readonly seeds: number;

@@ -25,7 +25,10 @@ export interface Failure {
 
 /** Keeps the first failure of a run. */
 export class Verdict {
-  /** For each name of `sometimes`, whether it was true. */
+  /**
+   * For each case that the scenario wants to reach in some seed (`sometimes.ts`), whether this run
+   * has reached it.
+   */
   readonly reached: Map<string, boolean> = new Map();
   /** The internals of the test cluster that was started last. Checks are noted in its trace. */
   stage: Stage | undefined = undefined;
@@ -60,6 +63,9 @@ export class Verdict {
     this.#failed.resolve();
   }
 
+  /**
+   * Adds an invariant. `SeedRun` has {@link Verdict.inspect} check it after each simulated event.
+   */
   always(name: string, holds: () => unknown): void {
     checkArgument(name, holds, callback);
     this.#invariants.push([name, holds]);

@@ -21,9 +21,15 @@ type Work = () => void;
  * turn of the event loop, so its promise callbacks run before the next one.
  */
 export class NodeClock implements Clock {
-  /** What `machineOf` returns for this clock. */
+  /**
+   * The node's simulated process. Parts of the runtime find it with `machineOf(clock)`, to register
+   * with the simulation.
+   */
   machine: SimulatedMachine | undefined = undefined;
-  /** While the node reads bytes from the network: who has written them, and when. */
+  /**
+   * While the node reads bytes from the network: who has written them, and when. The recorder of
+   * calls uses that to pair a message's arrival with its sending.
+   */
   reading: { readonly sender: NodeClock; readonly atMs: number } | undefined = undefined;
   readonly #clock: Clock;
   readonly #onTurn: () => void;

@@ -24,7 +24,10 @@ export const realClock: Clock = {
   },
 };
 
-/** Calls an original timer function of the runtime. On Deno, even those ask the simulation. */
+/**
+ * Calls an original timer function of the runtime. On Deno, even those go through a hook that
+ * `machine/timers.ts` has installed, which asks {@link wantsRealTimers}.
+ */
 export function withRealTimers<R>(call: () => R): R {
   isReal = true;
   try {

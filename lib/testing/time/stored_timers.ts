@@ -3,7 +3,9 @@
  * due.
  *
  * The simulated clock can then jump from one to the next, so that a long time passes without
- * simulating all of it.
+ * simulating all of it. Only the wall clock jumps, and it stops shortly before the timer, so that
+ * the nodes find the timer in the usual way. `TestCluster.skip` uses this, and so does
+ * `ClusterTime` before it reports a test as hanging.
  *
  * @module
  */
@@ -44,8 +46,9 @@ export class StoredTimers {
   }
 
   /**
-   * Jumps to the next timer if a run has one that is far away, and tells whether it did. A schedule
-   * does not count: it never ends, so a call that hangs would never be reported.
+   * Jumps to the next timer if a workflow run has one that is far away, and tells whether it did.
+   * The timer of a workflow's `schedule` does not count: it recurs for ever, so a call that hangs
+   * would never be reported.
    */
   jumpForWorkflow(): boolean {
     const now = this.#clock.wallTime();

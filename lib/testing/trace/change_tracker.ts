@@ -77,10 +77,13 @@ export class ChangeTracker {
   }
 
   /**
-   * Some code is about to run, at once or through a chain of promises.
+   * Credits the changes of the next microtasks to code that is about to run, at once or through a
+   * chain of promises.
    *
-   * Microtasks run in the order in which they were queued. So each step here comes right before the
-   * next step of that chain, also if the chains of several calls advance side by side.
+   * It starts a chain of its own, which makes `author` the actor's current author in each
+   * microtask. Microtasks run in the order in which they were queued. So each step here comes right
+   * before the next step of that code's chain, also if the chains of several calls advance side by
+   * side.
    */
   resuming(author: Author | undefined): void {
     const actor = author?.actor;
