@@ -1,5 +1,7 @@
 /**
- * The hooks through which calls are measured and traced.
+ * The hooks through which a node's work is measured and traced: calls to actors, messages of queues
+ * and topics, requests of clients, workflows, and requests for AI models. The code that does the
+ * work calls them, and `system/telemetry/thread_observer.ts` implements them.
  *
  * A node has no observer until something asks for metrics or traces. Without one, each hook costs a
  * single check of a field. An observer never changes the order or the outcome of calls.
@@ -13,7 +15,10 @@ import type { Envelope } from "./calls/envelope.ts";
 import type { OnRefused } from "./calls/refusal.ts";
 import type { ActorCell } from "./cell/actor_cell.ts";
 
-/** The actor that a message is for. The `actorId` of a sleeping entity is empty. */
+/**
+ * The actor that a message is for. The `actorId` is empty for an entity (an actor with stored
+ * state) that has no running instance.
+ */
 export type Callee = Pick<
   ActorCell,
   "node" | "nodeId" | "className" | "label" | "path" | "actorId"
@@ -43,7 +48,7 @@ export interface CallObserver {
   begin(work: MessagingWork | RequestWork | StepWork): ObservedWork;
   /** Counts a run of a workflow that has started or ended, or the tokens that it has used. */
   countRun(run: RunChange | TokenUsage): void;
-  /** Counts a request to a router that has ended. */
+  /** Counts a finished request to a router, the server that spreads requests over AI models. */
   countModelRequest(request: ModelRequest): void;
   /** Counts a call that was not sent, because no node had an actor for it. */
   countUnreached(): void;

@@ -156,6 +156,7 @@ export function contextOf(cell: HandlingActor, envelope: Envelope): CellContext 
 }
 
 class MessageContext implements CellContext {
+  /** The runtime's side of the actor, which outlasts restarts: its id, mailbox and state. */
   readonly #cell: ActorCell;
   readonly #envelope: Envelope;
 
@@ -229,6 +230,7 @@ class MessageContext implements CellContext {
   // The overloads of the interface give the result type for each kind of actor.
   // deno-lint-ignore no-explicit-any -- a promise of both results satisfies neither overload
   spawn(actor: unknown, options?: object): Promise<any> {
+    // Records whether the handler awaits the spawn, for the detection of call cycles.
     return observeWait(async () => {
       this.#checkNotEnded();
       return await this.#cell.node.spawnChild(this.#cell, actor, options);
@@ -238,6 +240,7 @@ class MessageContext implements CellContext {
   watch(actor: object): void {
     this.#checkNotEnded();
     const target = targetOf(actor);
+    // A target that follows a name has the name's current actor as its `instance`.
     this.#cell.lifecycle.watches.watch(target.instance ?? target);
   }
 
@@ -276,6 +279,7 @@ class MessageContext implements CellContext {
     this.#entity.delete();
   }
 
+  /** The part of the context that only actors with a key and stored state have. */
   get #entity(): EntityScope {
     const { entity } = this.#cell;
     if (entity !== undefined) return entity;

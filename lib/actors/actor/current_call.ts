@@ -182,8 +182,8 @@ export class Sender {
   }
 
   /**
-   * Sends the call on behalf of its sender. The call has already passed the output gate of an
-   * entity.
+   * Sends the call on behalf of its sender. If that is an entity, the call has already waited for
+   * its changes to be stored, so it skips the output gate (see {@link currentGate}).
    */
   run<R>(send: () => R): R {
     return this.resume(() => withoutGate(send));
@@ -220,8 +220,8 @@ export function withoutGate<R>(send: () => R): R {
 }
 
 /**
- * The base class of targets that deliver messages. It passes an entity's messages through its
- * {@link OutputGate}.
+ * The base class of targets, the objects behind actor references that deliver their messages. It
+ * passes an entity's messages through its {@link OutputGate}.
  */
 export abstract class GatedTarget implements ActorOperations {
   ask(

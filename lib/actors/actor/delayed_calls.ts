@@ -1,4 +1,10 @@
-/** Calls that an actor makes to itself after a delay. */
+/**
+ * Calls that an actor makes to itself after a delay, with `context().delayed(ms)`.
+ *
+ * The timers are only in memory, and a stop or a restart of the actor cancels them.
+ *
+ * @module
+ */
 
 import type { Timer } from "../../base/platform/clock.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
@@ -59,6 +65,7 @@ export class DelayedTimers {
     checkArgument("delayMs", delayMs, duration);
     const timers = this.#timers;
     if (timers.size >= node.limits.delayedCalls) throw tooManyTimers(actor);
+    // The call is later sent in the async context of the code that has set the timer.
     const sender = captureSender(node);
     const timer = node.clock.setTimer(() => {
       timers.delete(timer);

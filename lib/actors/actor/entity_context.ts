@@ -134,14 +134,17 @@ export interface OutputGate {
   tell(target: ActorOperations, ...call: Parameters<ActorOperations["tell"]>): Promise<void>;
 }
 
-/** What the cell of an entity has beyond other cells. */
+/** What the runtime's side of an entity (its `ActorCell`) has beyond that of other actors. */
 export interface EntityScope extends EntityContext {
   /** A reference to the entity's key, which stays valid after this instance has ended. */
   readonly self: ActorRef;
   readonly gate: OutputGate;
   /** Logs a warning about the entity, at most once a minute for each message and class. */
   warn(message: string, fields?: LogFields): void;
-  /** Replaces the engine's error about a frozen state with one that says what to do. */
+  /**
+   * Replaces the JavaScript engine's error about a write to the entity's frozen state with one that
+   * says what to do.
+   */
   explain(error: unknown): unknown;
   /** Makes a stored list or map; `undefined` once the constructor has returned. */
   makeCollection(kind: "list" | "map"): object | undefined;

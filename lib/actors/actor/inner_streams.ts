@@ -1,6 +1,7 @@
 /**
  * Releases the streams inside an answer that is not sent, because its caller is gone or a gateway
- * refuses it. Nobody will read them, and each may hold a request or a file open.
+ * (the HTTP server for outside clients) refuses to pass it on. Nobody will read them, and each may
+ * hold a request or a file open.
  *
  * @module
  */

@@ -1,4 +1,11 @@
-/** The bounded queue of messages that wait for one actor. */
+/**
+ * The bounded queue of messages that wait for one actor.
+ *
+ * The actor's `ActorCell` adds and removes the messages, and applies the overflow rule when `push`
+ * finds no place.
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";

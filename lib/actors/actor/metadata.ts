@@ -47,7 +47,7 @@ export function isMetadata(value: unknown): value is Metadata {
 }
 
 /**
- * Tries a `metadata` with parameters as the hook.
+ * Calls a `metadata` method that declares parameters, in case it is meant as the hook.
  *
  * At run time the hook `metadata(prefix?)` looks the same as the ordinary method `metadata(id)`.
  * So a failure only means that the actor has no metadata.

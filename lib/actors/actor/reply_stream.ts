@@ -2,6 +2,10 @@
  * Streamed answers: `ReplyStream` is what a caller reads when an actor's method yields items
  * instead of returning one value. Also decides which return values count as streams.
  *
+ * A `ReplyStream` only reads. Its items come from a `StreamSource`: a generator in this thread
+ * (`cell/local_stream.ts`), a connection to another node or thread, or one of the small adapters at
+ * the end of this file.
+ *
  * @module
  */
 

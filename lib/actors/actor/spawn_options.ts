@@ -1,4 +1,11 @@
-/** The options of `spawn`, and how they are checked. */
+/**
+ * The options of `spawn`, and how they are checked.
+ *
+ * `cellOptionsOf` merges them with the options of the actor's class, over which they take
+ * precedence. The result configures the actor's `ActorCell`, which has its mailbox and state.
+ *
+ * @module
+ */
 
 import { type ActorId, isIdText, type NodeId, pathOfName } from "../../base/address.ts";
 import {

@@ -150,6 +150,7 @@ class ItemQueue<T> implements StreamSink<T> {
   #items: T[] = [];
   #writes: WaitingWrite<T>[] = [];
   #reads: WaitingRead<T>[] = [];
+  /** `"ended"`: the writer is done, but items may still wait. `"left"`: the reader is gone. */
   #state: "open" | "ended" | "left" = "open";
   #failure: { readonly error: unknown } | undefined = undefined;
   #onEnd: (() => void)[] = [];

@@ -16,6 +16,9 @@
  * does not. And it handles every message: it decodes small values two to three times as fast as
  * that library, and encodes about as fast (`bench/codec_bench.ts`).
  *
+ * Connections between nodes and threads use it, and so do clients and the services that store
+ * values.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * What the encoder and the decoder of messages share: the MessagePack extension types, the kinds of
  * buffers, and the hooks with which their callers convert actor references and streams.
  *
+ * A message is encoded as one array of bytes, its body. Large buffers may be sent beside the body
+ * instead of inside it, which saves a copy.
+ *
  * @module
  */
 
@@ -57,9 +60,12 @@ export interface CodecHooks {
    * {@link NODE_BUFFER}. Absent for bytes that are stored, which older nodes may read.
    */
   readonly hasValueForms?: boolean;
-  /** Whether an object is refused if {@link CodecHooks.detach} returns `undefined` for it. */
+  /**
+   * Whether an instance of a class is refused, instead of arriving as a plain object. It applies
+   * only if {@link CodecHooks.detach} returns `undefined` for the instance.
+   */
   readonly refusesInstances?: boolean;
-  /** Whether errors are sent with the places in their stacks; absent: without. */
+  /** Whether errors are sent with the frames of their stacks; absent: without. */
   readonly sendsStacks?: boolean;
   /** How errors are encoded. Absent: with their standard fields only, as in storage. */
   readonly errors?: ErrorRules | undefined;
@@ -108,9 +114,9 @@ export const Ext = {
   stream: 11,
   /** A buffer beside the body: the number of its view, its index, its length. */
   outOfBand: 12,
-  /** A `Message`. */
+  /** A `Message`, which has a type name and a content (`typed_message.ts`). */
   message: 13,
-  /** A `ZeroCopyDescriptor`. */
+  /** A `ZeroCopyDescriptor`: buffers with their layout, such as a tensor (`zero_copy.ts`). */
   zeroCopy: 14,
   /** A stream that arrives as a specific type: its id and its {@link StreamForm}. */
   formedStream: 15,

@@ -31,13 +31,18 @@ import { fromFields, type ZeroCopyDescriptor } from "./zero_copy.ts";
  */
 export class Decoder {
   readonly #limits: CodecLimits;
+  /** Makes the actor references and streams in a value, and may refuse parts of it. */
   readonly #hooks: CodecHooks | undefined;
   readonly #reader = new ByteReader();
+  /** Large buffers that were sent beside the encoded bytes (the body), "out of band". */
   #buffers: readonly Uint8Array[] = NO_BUFFERS;
-  /** The objects of this value by their numbers. */
+  /**
+   * The objects of this value, numbered in the order in which they begin. An object that occurs
+   * again is sent as its number (`Ext.back`), which keeps shared references and cycles.
+   */
   #seen: unknown[] = [undefined];
   #objects = 0;
-  /** How many out-of-band buffers are in use. */
+  /** How many of `#buffers` the value has used so far. */
   #claimed = 0;
   #depth = 0;
 
@@ -294,7 +299,10 @@ export class Decoder {
     return set;
   }
 
-  /** Reads a list of items, and makes an object of them that needs all of them at once. */
+  /**
+   * Reads an object that can be made only when all its parts are known, such as a `RegExp`. Its
+   * number is reserved first, since the encoder has numbered it before its parts.
+   */
   #fromItems(make: (items: unknown[]) => unknown): unknown {
     const number = this.#objects;
     this.#remember(undefined);

@@ -8,7 +8,10 @@
 /** All items of an iterator: a list, or a generator if they are too many for one message. */
 type Items = unknown[] | Generator<unknown>;
 
-/** The items taken from each iterator. They are kept because a refused message is encoded again. */
+/**
+ * The items taken from each iterator. They are kept because a message that one actor has not
+ * accepted may be encoded again for another.
+ */
 const taken = new WeakMap<object, Items>();
 
 /**
@@ -22,7 +25,11 @@ export function itemsOf(iterator: IteratorObject<unknown>, most: number): Items 
   return items;
 }
 
-/** Whether encoding has emptied an iterator in a message, so that only a copy has its items. */
+/**
+ * Whether encoding has emptied an iterator in a message. Such a message cannot be passed by
+ * reference to an actor of this thread any more. It has to be copied through the codec, which still
+ * knows the items.
+ */
 export function hasEmptiedIterator(message: unknown): boolean {
   const found = new Set<object>();
   const add = (value: unknown) => {

@@ -79,8 +79,15 @@ export class Encoder {
   #isOutOfBand = false;
   /** The length from which buffers are sent beside the body. */
   readonly #outOfBandFrom: number;
+  /**
+   * Which buffers are sent beside the body, and whether classes may describe theirs
+   * (`zero_copy.ts`).
+   */
   readonly #rules: ZeroCopyRules;
-  /** The objects of this value by their numbers, while they are few. */
+  /**
+   * The objects of this value, numbered in the order in which they were met, while they are few. An
+   * object that occurs again is written as its number, which keeps shared references and cycles.
+   */
   readonly #seen: (object | undefined)[] = [];
   /**
    * The number of objects in `#seen`. With `push` and `pop`, V8 would reallocate its storage for
@@ -307,6 +314,7 @@ export class Encoder {
     throw this.#refuse(what, "send a generator, which arrives as a stream");
   }
 
+  /** Writes a `Message` of `typed_message.ts`: a type name with bytes, a value or a stream. */
   #message(message: Message): void {
     const id = message.isStream ? this.#hooks?.keepStreamMessage?.(message) : undefined;
     if (id !== undefined) return writeFloatExt(this.#writer, Ext.stream, id);

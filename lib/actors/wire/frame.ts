@@ -7,6 +7,10 @@
  * frame      = length:u32be kind:u8 payload        length: of kind and payload
  * ```
  *
+ * The file lists the kinds of frames, and has the reader that splits a connection's bytes into
+ * them. `actors/link/` gives the frames their meaning. A link is a connection between two nodes or
+ * threads, and its dialler is the side that has opened it.
+ *
  * @module
  */
 
@@ -45,7 +49,7 @@ export const FrameKind = {
   unknown: 0x07,
   /** Proves in the handshake that this side knows the passphrase. */
   confirm: 0x08,
-  /** Gives a name a number for this link. */
+  /** Gives a name a number, which later frames of this link send in its place. */
   intern: 0x10,
   /** A call with one answer. */
   ask: 0x11,
@@ -125,9 +129,9 @@ export interface FrameSink {
 /**
  * Splits the bytes of a connection into frames.
  *
- * A frame that arrives in one piece is passed on without a copy, and so are the parts of a chunk.
- * Any other frame is put together in an array of its length, which is checked against the limit
- * first.
+ * A frame that arrives in one piece is passed on without a copy. So are the parts of a `chunk`
+ * frame, which carries a piece of a large message (see `link/bulk/sender.ts`). Any other frame is
+ * put together in an array of its length, which is checked against the limit first.
  */
 export class FrameReader {
   /** The longest frame that is accepted; raised after the handshake. */

@@ -2,6 +2,9 @@
  * Checks and converts the address of a node that is reached over WebSocket, behind an HTTP proxy:
  * `ws://host/path` or `wss://host/path` instead of `host:port`.
  *
+ * Older nodes accept only `host:port`, so nodes tell each other of a URL in that form: `ws://a/b`
+ * is sent as `ws%3A%2F%2Fa%2Fb:0`.
+ *
  * @module
  */
 
@@ -43,8 +46,8 @@ export function upgradeUrlOf(address: string): string {
 /**
  * The form in which an address is sent to other nodes, which is always `host:port`.
  *
- * Older nodes drop members and references with any other address. They cannot dial this form, but
- * they pass it on, and use the links that its node has dialled.
+ * Older nodes drop members and references with any other address. They cannot connect to this form.
+ * But they pass it on, and can use a connection that the node behind the URL has opened to them.
  */
 export function toWireAddress(address: string): string {
   return isNodeUrl(address) ? `${encodeURIComponent(address.toWellFormed())}:0` : address;

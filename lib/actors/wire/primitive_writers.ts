@@ -179,7 +179,7 @@ export function writeBuffer(writer: ByteWriter, kind: number, source: Uint8Array
   writer.append(source);
 }
 
-/** Writes what the body has in place of a buffer that is sent beside it. */
+/** Writes the placeholder for a large buffer that is sent beside the encoded bytes, not in them. */
 export function writeOutOfBand(
   writer: ByteWriter,
   kind: number,
@@ -200,7 +200,8 @@ export function writeOutOfBand(
 /**
  * Writes a number or a short text, and returns whether the value is one.
  *
- * These cannot fail, so the tokens of a stream need none of the state of an encoder.
+ * Writing these cannot fail, so the encoder skips its setup for them. That speeds up streams of
+ * many small items, such as the tokens of a model.
  */
 export function writeIfSmall(writer: ByteWriter, value: unknown): boolean {
   if (typeof value === "number") writeNumber(writer, value);

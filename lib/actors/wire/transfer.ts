@@ -1,8 +1,9 @@
 /**
  * `transfer()`: the sender of a message gives away buffers, so that they need not be copied.
  *
- * It moves the memory to new buffers, which only the message has, and remembers them. The link asks
- * for each buffer that it sends whether it is one of those.
+ * It moves the memory to new buffers, which only the message has, and remembers them. The code that
+ * sends large messages to other nodes and threads (`link/bulk/sender.ts`) asks here whether a
+ * buffer is one of those.
  *
  * @module
  */

@@ -2,9 +2,9 @@
  * Converts errors to plain records that can be sent, and back.
  *
  * A caller gets an error of the same class with the same message, kind, code, details and cause.
- * The class comes from a fixed table, so a peer cannot choose any other class, and further fields
- * replace nothing that an error has. Stacks are sent only between threads and where an option says
- * so, because they show file names.
+ * The class comes from a fixed table, so a peer cannot choose any other class, and a custom field
+ * that a peer sends cannot overwrite a property that the error has. Stacks are sent only between
+ * threads and where an option says so, because they show file names.
  *
  * @module
  */
@@ -125,8 +125,9 @@ export function toErrorRecord(
 /**
  * Whether an error has a stack of its own that may point to a bug in the user's code.
  *
- * On Deno, the first read of a stack takes up to 0.2 ms. So refusals, which are not bugs and can be
- * numerous, are sent without a stack.
+ * On Deno, the first read of a stack takes up to 0.2 ms. So a `PulsingRuntimeError` (such as a full
+ * mailbox) and a `PulsingBusinessError`, which are not bugs and can be numerous, are sent without a
+ * stack.
  */
 export function hasOwnStack(error: Error): boolean {
   const type = errorClassName(error);
@@ -138,7 +139,10 @@ function isWrapper(error: Error): boolean {
   return errorClassName(error) === "PulsingActorError" && error.cause instanceof Error;
 }
 
-/** Makes the error that a caller gets for a record that has arrived; never throws. */
+/**
+ * Makes the error that the caller of a failed call gets for a record that has arrived; never
+ * throws. An error that is no `PulsingError` becomes the cause of a `PulsingActorError`.
+ */
 export function fromErrorRecord(record: unknown, rules?: ErrorRules): PulsingError {
   return asActorError(fromErrorValue(record, rules));
 }

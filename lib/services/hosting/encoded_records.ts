@@ -2,8 +2,8 @@
  * A list of encoded values in one array of bytes, each with its length before it.
  *
  * The values of queues and topics are encoded once, where they are written, and decoded only where
- * they are read. This is faster than a `Message` for each value, which has its own encoder and 16
- * KiB of memory.
+ * they are read. This is faster than wrapping each value in a `Message`
+ * (`actors/wire/typed_message.ts`), which has its own encoder and 16 KiB of memory.
  *
  * @module
  */
@@ -19,7 +19,10 @@ const LENGTH_BYTES = 4;
 const encoder: Encoder = new Encoder(DEFAULT_LIMITS);
 const decoder: Decoder = new Decoder(DEFAULT_LIMITS);
 
-/** Encodes values after a head, which the caller writes at the end. */
+/**
+ * Encodes values one after the other. It leaves room before them for a head, which the caller fills
+ * in after {@link RecordWriter.take}.
+ */
 export class RecordWriter {
   readonly #headBytes: number;
   readonly #writer = new ByteWriter();

@@ -1,9 +1,11 @@
 /**
- * Places and finds the actors that belong to a key, such as the bucket of a queue and the broker of
- * a topic.
+ * Places and finds the actors that belong to a key, such as a bucket (one partition) of a queue and
+ * the broker of a topic.
  *
- * All members agree on the node that owns a key. The actor is spawned there when it is first
- * needed. When the key gets another owner, callers look for the actor there.
+ * Each node computes the owner of a key from the members that it knows (`rendezvous.ts`), so nodes
+ * may disagree for a while after a change. The actor is spawned there when it is first needed. When
+ * the key gets another owner, callers look for the actor there. `onOwnersChange` tells them when
+ * that may have happened.
  *
  * @module
  */
@@ -34,11 +36,15 @@ export interface KeyedActor<C extends ActorClass> {
   readonly cls: C;
   /** The arguments of the constructor. */
   readonly args: ConstructorParameters<C>;
-  /** Makes the name known to all nodes after all. */
+  /** Whether the name is announced to all nodes. By default it is not. */
   readonly isPublic?: boolean;
 }
 
-/** The nodes that can own keys, as far as this node knows. Suspect nodes keep their keys. */
+/**
+ * The nodes that can own keys, as far as this node knows. These are the members that listen at an
+ * address. Those that are only suspected of being dead keep their keys. If there are none, this
+ * node owns all keys, unless it is a visitor: a node that uses the cluster without being a member.
+ */
 export function possibleOwners(host: ServiceHost): readonly NodeId[] {
   const listening = host.members().filter((member) => isReachable(member) && member.addr !== "");
   const isAlone = listening.length === 0 && !host.cluster.isVisitor;
@@ -49,8 +55,9 @@ export function possibleOwners(host: ServiceHost): readonly NodeId[] {
  * All other nodes that can own keys. A node asks them before it acts as an owner.
  *
  * They come in groups. A node that has just joined knows few others, and learns of the rest while
- * it asks the first ones. Each group has the nodes that have become known since the group before.
- * A group that begins late is the last one, so that a stream of joining nodes cannot prolong this.
+ * it asks the first ones. Each group has the nodes that have become known since the group before. A
+ * group that begins after {@link LAST_GROUP_MS} is the last one, so that a stream of joining nodes
+ * cannot prolong this.
  */
 export function* otherOwners(host: ServiceHost): Generator<readonly NodeId[], void> {
   const asked = new Set([host.nodeId]);
@@ -161,6 +168,7 @@ export async function findAt(
   return found instanceof ActorRef ? found.target : undefined;
 }
 
+/** The system actor of a node, `system/core`, which finds and spawns actors there for others. */
 async function coreOf(host: ServiceHost, nodeId: NodeId): Promise<ActorProxy<SystemActor>> {
   return (await host.system.resolve("system/core", { nodeId })).asType(SystemActor);
 }

@@ -1,6 +1,7 @@
 /**
- * Detects that this node cannot reach a storage although other nodes can. The node then gives up
- * its entities or queue buckets, so that the others take them over.
+ * Detects that this node cannot reach a storage although other nodes can. The callers,
+ * `entity/host/entity_host.ts` and `queue/bucket/queue_outages.ts`, then give up the node's
+ * entities or queue partitions, so that the others take them over.
  *
  * If no node can reach the storage, each keeps what it has: moving it would help nobody.
  *
@@ -9,15 +10,16 @@
 
 import { type Clock, sleep } from "../../base/platform/clock.ts";
 
-/** How long each side has for one probe. */
+/** How long this node, and then the others, have for one probe of the storage. */
 const PROBE_MS = 1_500;
 /** How many probes must agree. After a common outage, some nodes are back sooner than others. */
 const PROBES = 3;
 
 /** Requests that succeed if the storage answers. */
 export interface StorageProbes {
+  /** Makes one request from this node. It may return a promise. */
   here(): unknown;
-  /** Makes one on each other node. */
+  /** Makes one request from each other node. */
   elsewhere(
     options: { readonly timeoutMs: number; readonly signal: AbortSignal },
   ): Promise<unknown>[];

@@ -1,6 +1,9 @@
 /**
  * Warns that entities or jobs are kept only in memory because nobody has chosen a storage for them.
  *
+ * An entity's host and a queue's handle call it. Entities are actors with stored state, and jobs
+ * are the work items of queues.
+ *
  * @module
  */
 
@@ -16,7 +19,11 @@ export class MemoryWarning {
     this.#host = host;
   }
 
-  /** Simulated nodes, as in a `TestCluster`, stay silent: nothing of them outlives the test. */
+  /**
+   * Warns about an entity class or a queue. `room` is the part of the runtime under which the
+   * warning is logged. Simulated nodes, as in a `TestCluster`, stay silent: nothing of them
+   * outlives the test.
+   */
   warn(room: "entity" | "queue", name: string): void {
     if (this.#warned.has(room) || this.#host.clock !== systemClock) return;
     this.#warned.add(room);

@@ -1,6 +1,6 @@
 /**
  * Rendezvous hashing: nodes that know the same members agree on the owner of each key. Queues and
- * topics use it to place their buckets and brokers.
+ * topics use it to place the actors that serve them (see `key_owners.ts`).
  *
  * When a node joins or leaves, only the keys that it gets or had change their owner.
  *

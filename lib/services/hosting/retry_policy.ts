@@ -2,6 +2,9 @@
  * How the jobs of queues and the steps of workflows are retried: the options, their defaults, and
  * the delay after a failure.
  *
+ * The delay doubles with each attempt, by default from a second on, and is up to a quarter longer
+ * at random. The user's `retryAfter` may choose another delay, or `"never"`.
+ *
  * @module
  */
 

@@ -37,5 +37,9 @@ export function runInBackground<R>(work: () => Promise<R>): Promise<R> {
 
 export { outsideCalls };
 
-/** Puts and publications are sent in the background, so they must pass an entity's gate first. */
+/**
+ * An entity's outgoing messages must wait until its changes are stored, which its output gate
+ * ensures (see `current_call.ts`). Background work cannot tell which entity a message came from. So
+ * the writers of queues and topics pass the gate before they hand a message to the background.
+ */
 export { currentGate } from "../../actors/actor/current_call.ts";

@@ -2,7 +2,8 @@
  * Tells whether the running code is a part of some work, such as the body of a loop over a queue.
  *
  * Code that waits for the end of that work needs this check: inside the work, it would wait for
- * itself.
+ * itself. For example, a shutdown waits for the running callbacks of a topic's readers, but not for
+ * a callback that has itself called the shutdown.
  *
  * @module
  */
@@ -20,10 +21,10 @@ export interface ScopedWork {
 interface WorkScope {
   readonly work: ScopedWork;
   /**
-   * The call that the work belongs to, if any.
+   * The call to an actor during which the work has begun, if any.
    *
-   * Calls that arrive later can have the scope without being part of the work: on Bun, the events
-   * of a socket have the scope in which it was opened.
+   * Code counts as a part of the work only within that same call. Other calls can inherit the scope
+   * by accident: on Bun, the events of a socket have the scope in which it was opened.
    */
   readonly envelope: Envelope | undefined;
   /** The work around this one. */

@@ -1,5 +1,6 @@
 /**
- * What the broker of a topic and its sessions send each other.
+ * What the broker of a topic and its sessions send each other. The broker is the actor that
+ * distributes the topic's messages, and a session is a node's connection to it.
  *
  * Each node has one session for each topic that it uses, for all its writers and readers:
  *
@@ -101,7 +102,10 @@ export interface BatchResult {
 export interface PublishReply {
   /** The results of the first batches. The others were not accepted, since no reader has room. */
   readonly results: readonly BatchResult[];
-  /** The position up to which the session need not keep its messages. */
+  /**
+   * The position up to which the session need not keep its messages. It keeps the later ones to
+   * send them again if the broker is lost.
+   */
   readonly settled: number;
   /** How many sessions have readers. */
   readonly listeners: number;
@@ -115,7 +119,10 @@ export interface Outcome {
   readonly failedSubscribers: readonly string[];
 }
 
-/** Why a reader was evicted. */
+/**
+ * Why the broker has removed a reader: it had no room for several messages in a row, it failed to
+ * handle several in a row, or its node cannot accept a delivery, such as one that is too large.
+ */
 export type EvictionCause = "no-room" | "failures" | "refused";
 
 /** A reader that was evicted. */
@@ -161,8 +168,8 @@ export interface MissedBatch {
 
 /** What the readers of a session have handled. */
 export interface Progress {
-  /** The position up to which the readers have handled everything, without failures to report. */
+  /** The position up to which all readers but those in `others` have handled everything. */
   readonly handled: number;
-  /** The readers for which that is not true. */
+  /** The readers that are behind that position, have failures to report, or were stopped. */
   readonly others: readonly ReaderProgress[];
 }

@@ -1,4 +1,11 @@
-/** Lets a user read a topic with a `for await` loop: the async iterator of a topic's reader. */
+/**
+ * Lets a user read a topic with a `for await` loop: the async iterator of a topic's reader.
+ *
+ * `reader.ts` makes one for each loop, and gives it each message with `put`. A message counts as
+ * handled when the loop asks for the next one, or ends.
+ *
+ * @module
+ */
 
 /** Where the messages of a loop come from. */
 export interface MessageSource {

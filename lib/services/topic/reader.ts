@@ -2,7 +2,9 @@
  * The reader of a topic that users get from `system.topic`.
  *
  * It passes each message to the user's callbacks and `for await` loops. The messages come from the
- * node's session, its one connection to the topic's broker.
+ * node's session, its one connection to the topic's broker, the actor that distributes them. The
+ * reader handles one message at a time. The broker evicts a reader that misses or fails several in
+ * a row.
  *
  * @module
  */
@@ -123,6 +125,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
     await this.#stop(false);
   }
 
+  /** `isDone`: the reader finishes its current message, which then counts as handled. */
   async #stop(isDone: boolean): Promise<void> {
     const running = this.#running;
     this.#running = undefined;
@@ -153,7 +156,9 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   }
 
   /**
-   * Passes a message to all callbacks. Not async, so that synchronous callbacks cost no promise.
+   * Passes a message to all callbacks and loops, and returns whether one has failed. The reader's
+   * `Inbox`, which queues its messages, calls this. Not async, so that synchronous callbacks cost
+   * no promise.
    */
   handle(message: unknown): boolean | Promise<boolean> {
     if (this.#handling !== undefined) return this.#handling.then(() => this.handle(message));
@@ -181,9 +186,13 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
     this.#missed += count;
   }
 
+  /**
+   * Called when the reader gets no more messages: it was evicted, or (no `cause`) the node ends.
+   */
   ended(cause: EvictionCause | undefined): void {
     const { signal } = this.#parts;
-    // A reader with a signal serves a caller, who must not take a shutdown for the topic's end.
+    // At a shutdown a loop normally just ends. But a reader with a signal serves some caller, who
+    // must not think that the topic has ended. So its loops throw.
     const isCutShort = signal !== undefined && this.#running !== undefined;
     this.#running = undefined;
     signal?.removeEventListener("abort", this.#onAbort);

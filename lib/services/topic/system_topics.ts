@@ -105,6 +105,7 @@ class SystemTopics implements Topics {
     return session;
   }
 
+  /** Bounds the number of sessions. If none is idle, the limit is exceeded instead. */
   #endOldestIdle(): void {
     for (const session of this.#sessions.values()) {
       if (session.isIdle) return session.retire();

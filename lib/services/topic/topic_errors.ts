@@ -1,4 +1,11 @@
-/** The errors of publish/subscribe topics, such as a broker that has moved or stopped. */
+/**
+ * The errors of publish/subscribe topics, such as a broker that has moved or stopped.
+ *
+ * The broker is the actor that distributes a topic's messages, and a session is one node's
+ * connection to it (see `broker_protocol.ts`).
+ *
+ * @module
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import {
@@ -8,7 +15,7 @@ import {
   PulsingRuntimeError,
 } from "../../base/errors.ts";
 
-/** Errors of messages that no link of this node will ever accept. */
+/** The errors for a message that can never be sent: it is too large, or cannot be encoded. */
 const REFUSALS: ReadonlySet<ErrorKind> = new Set<ErrorKind>(["limit-exceeded", "not-encodable"]);
 
 /** Another node owns the topic. */

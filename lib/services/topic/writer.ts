@@ -1,7 +1,8 @@
 /**
  * The writer of a topic that users get from `system.topic`.
  *
- * It publishes through the node's session, its one connection to the topic's broker.
+ * It publishes through the node's session, its one connection to the topic's broker, the actor that
+ * distributes the messages. `close` waits for the messages that are still being published.
  *
  * @module
  */
@@ -30,7 +31,10 @@ const NO_OPTIONS: PublishOptions = Object.freeze({});
 export interface WriterParts {
   readonly topic: string;
   readonly writerId: string;
-  /** Whether the user has chosen the id: then a reader may have the same one. */
+  /**
+   * Whether the user has chosen the id. Only then is it sent, since a reader may have the same id,
+   * and does not get this writer's messages.
+   */
   readonly isNamed: boolean;
   readonly host: ServiceHost;
   /** Returns the session of this node for the topic. */
@@ -65,11 +69,14 @@ export class Writer<T> implements TopicWriter<T> {
       service: "topic",
       name: this.topic,
     });
+    // If an entity (an actor with stored state) publishes, its gate holds the message back until
+    // its changes are stored.
     const gate = currentGate();
     const sent = gate?.pass(message, (copy) => this.#publish(copy, options)) ??
       this.#publish(message, options);
     const published = work === undefined ? sent : work.endWith(sent);
-    // Nobody needs to handle the rejection, as with a tell. `#publish` has done so for its promise.
+    // As with a tell, nobody needs to handle the rejection of a fire-and-forget message. `#publish`
+    // has marked its own promise as handled, but a gate or a span makes a new one.
     if (isTold(options) && (gate ?? work) !== undefined) published.catch(() => {});
     return published;
   }
@@ -116,6 +123,7 @@ export class Writer<T> implements TopicWriter<T> {
   }
 }
 
+/** Whether the publisher waits only for the broker, not for readers. */
 function isTold(options: PublishOptions | undefined): boolean {
   return (options?.mode ?? "fire-and-forget") === "fire-and-forget";
 }

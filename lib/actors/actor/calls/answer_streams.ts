@@ -1,9 +1,10 @@
 /**
- * Remembers the streams inside an answer that has come over a link, such as `tokens` in
- * `{ sources, tokens }`, so that the signal of the call can end them.
+ * Remembers the streams inside an answer that has come over a link (a connection to another node or
+ * thread), such as `tokens` in `{ sources, tokens }`, so that the signal of the call can end them.
  *
- * The link knows the streams, and `call_options.ts` knows the signal. Between them, only the answer
- * itself passes through pools, entities and the cells of actors in workers.
+ * The link knows the streams, and `call_options.ts` knows the signal. The code between the two,
+ * such as a pool of actors, passes on nothing but the answer. So the streams are kept in a table
+ * here, with the answer as their key.
  *
  * @module
  */

@@ -8,6 +8,8 @@
  *
  * The check walks back from each message to the one whose handler sent it (`Envelope.from`). It
  * also follows the handlers that wait for an actor's start or stop instead of an answer.
+ * `ActorCell` runs the check when an ask arrives, and `ActorLifecycle` when a handler begins to
+ * wait for a stop.
  *
  * @module
  */
@@ -46,6 +48,7 @@ export function* waitingActors(
   let last = message;
   for (let one = message; one !== undefined && !one.isDone; one = one.from) {
     last = one;
+    // `cell` is the actor that handles the message. A sequential one takes no other meanwhile.
     const { cell } = one;
     if (cell?.isSequential || includesAll && cell !== undefined) {
       yield { actorId: cell.actorId, label: cell.label, serial: one.serial };
@@ -58,6 +61,7 @@ export function* waitingActors(
     }
     if (!one.wantsReply) return;
   }
+  // A message from another node or thread brings along the actors that wait for it there.
   if (last?.isDone === false) yield* last.remoteWaitingActors;
 }
 
@@ -77,7 +81,9 @@ export interface SequentialActor {
  *
  * An ask that the handler does not await is not a cycle. Such a handler returns soon, so the check
  * runs in a later turn of the event loop. A handler that keeps working for longer looks like one
- * that waits, unless it is known whether the last ask, spawn or stop in the cycle is awaited.
+ * that waits. To tell the two apart, the check is put off until the ask is awaited, where its
+ * promise can report that. Likewise, a spawn or a stop counts only once it is awaited (see
+ * `await_detection.ts`).
  */
 export function breakCycle(ask: Envelope, actor: SequentialActor): void {
   const waiting = (follows: (wait: Wait) => boolean) =>

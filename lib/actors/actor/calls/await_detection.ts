@@ -1,5 +1,6 @@
 /**
- * Detects whether a message handler awaits the promise of a spawn or a stop that it has begun.
+ * Detects whether a message handler awaits the promise of an ask, a spawn or a stop that it has
+ * begun. The handler gets an `ObservedPromise`, which notices when its `then` is called.
  *
  * The detection of call cycles in `ask_cycle.ts` needs this: a handler that does not await the
  * promise cannot deadlock on it.
@@ -66,7 +67,11 @@ export function isAwaited({ promise }: Wait): boolean {
   return promise === undefined || promise.isAwaited;
 }
 
-/** Returns a stand-in for a message, for asks that its handler makes but does not await. */
+/**
+ * Returns a stand-in for a message, as the sender of asks that its handler makes but does not
+ * await. The stand-in has the message's trace, deadline and cancellation. But it counts as a
+ * `tell`, at which the search for a call cycle ends.
+ */
 export function unawaited(from: Envelope): Envelope {
   const message = new Envelope(undefined, undefined);
   message.cell = from.cell;

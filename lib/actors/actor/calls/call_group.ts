@@ -1,6 +1,7 @@
 /**
  * Lets calls to actors listen to their abort signal. A call group is a signal that cancels many
- * calls with a single listener, as a pool's `$map` needs for its items.
+ * calls with a single listener, as `$map` of an actor pool needs, which makes one call for each
+ * item (`pool/pool_map.ts`).
  *
  * @module
  */

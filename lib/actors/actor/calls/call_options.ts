@@ -2,6 +2,9 @@
  * The options of a call to an actor, such as its timeout and abort signal, and the code that
  * enforces them while the caller waits for the answer.
  *
+ * A call also inherits the limits of the message whose handler makes it. For example, if A asks B
+ * with a timeout of 1 s and B's handler asks C, that second ask is cancelled when A's time is up.
+ *
  * @module
  */
 
@@ -200,7 +203,10 @@ function earlier(one: number, other: number): number {
   return one === 0 || other === 0 ? one + other : Math.min(one, other);
 }
 
-/** Lets the call's signal, and a caller of the handler that gives up, end the answer's streams. */
+/**
+ * Makes the streams of an answer end when the call's signal aborts. They also end when `outer`, the
+ * message whose handler has made the call, is cancelled.
+ */
 function bindStreams(
   value: unknown,
   signal: AbortSignal | undefined,

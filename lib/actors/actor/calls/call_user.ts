@@ -1,6 +1,6 @@
 /**
- * Passes the user whom a gateway has identified along a chain of calls between actors. Actors read
- * it as `context().user`.
+ * Passes the user whom a gateway (the HTTP server through which outside clients call actors) has
+ * identified along a chain of calls between actors. Actors read it as `context().user`.
  *
  * The user is JSON text. Between threads and nodes it travels as a reserved header, so a call
  * without a user has no extra bytes, and nodes that know nothing of users can read a call with one.
@@ -16,7 +16,10 @@ import type { CallHeaders } from "./envelope.ts";
  */
 export const USER_HEADER = ":user";
 
-/** Marks a call that comes straight from a client. Such a call cannot read an attribute. */
+/**
+ * Marks a call that comes straight from a client. Such a call can reach the methods of an actor,
+ * but cannot read its fields (`cell/actor_body.ts`).
+ */
 export const GATEWAY_HEADER = "pulsing-gateway";
 
 /**

@@ -56,7 +56,10 @@ let lastSerial = 0;
  */
 export type CallHeaders = Readonly<Record<string, string>>;
 
-/** What a message knows of the actor that handles it. `ActorCell` implements it. */
+/**
+ * What a message knows of the actor that handles it. `ActorCell`, which has an actor's id, mailbox
+ * and state, implements it.
+ */
 export interface HandlingActor {
   readonly actorId: ActorId;
   readonly nodeId: NodeId;
@@ -88,9 +91,10 @@ export interface ObservedCall {
 /**
  * One message to one actor.
  *
- * This class is a `tell`, which has no answer. One subclass answers a promise in this thread,
- * another one answers a caller on another node. The actor treats them alike: it calls
- * {@link Envelope.succeed} or {@link Envelope.fail} exactly once.
+ * This class is a `tell`, which has no answer. The subclass `LocalAsk` answers a promise in this
+ * thread, and `InboundCall` answers a caller on another node or thread. The actor treats them
+ * alike: it calls {@link Envelope.succeed} or {@link Envelope.fail} exactly once. A message that no
+ * actor handles gets {@link Envelope.refuse} instead.
  */
 export class Envelope {
   /** The method to call; `undefined` when `payload` goes to `receive`. */
@@ -169,12 +173,12 @@ export class Envelope {
     return this.#chain !== undefined;
   }
 
-  /** The user of the call chain, as JSON. */
+  /** The user on whose behalf an outside client has begun the call chain, as JSON. */
   get userJson(): string | undefined {
     return this.#chain?.userJson;
   }
 
-  /** The position of the message in its call chain. */
+  /** The position of the message in its call chain: its trace id and span id. */
   tracePoint(random: Random): TracePoint {
     const state = this.#state;
     state.point ??= this.chain.point(random);
@@ -244,7 +248,10 @@ export class Envelope {
     return false;
   }
 
-  /** Whether the sender, a gateway or an entity's timer on this node, logs a failure itself. */
+  /**
+   * Whether the sender logs a failure itself, so that the actor need not. That is so for two
+   * senders on this node: a gateway, which calls for an HTTP client, and an entity's stored timer.
+   */
   get isLoggedBySender(): boolean {
     return false;
   }
@@ -342,7 +349,8 @@ export class Envelope {
   }
 
   /**
-   * Whether the object that handles the message has ended. Its code may still run, without effect.
+   * Whether the user's object that handles the message has ended, by a stop, a kill or a restart.
+   * Its code may still run, without effect.
    */
   get isAbandoned(): boolean {
     return this.#rare !== undefined && this.#rare.isAbandoned;

@@ -190,6 +190,10 @@ export class Call implements InterceptedCall {
     return this.#about.caller();
   }
 
+  /**
+   * The standard header, without `tracestate`. Within a cluster the text may have that state
+   * appended, and then does not begin with the version "00" (see `trace_chain.ts`).
+   */
   get traceparent(): string {
     const text = this.#trace.read();
     const point = text.startsWith("00") ? undefined : parseTraceparent(text);

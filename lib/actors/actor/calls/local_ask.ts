@@ -1,6 +1,7 @@
 /**
  * The envelope of an ask whose caller is in the same thread as the actor. The answer settles a
- * promise directly, instead of being sent over a link.
+ * promise directly, instead of being sent over a connection. `cell/local_call.ts` makes one for
+ * each such ask.
  *
  * @module
  */
@@ -34,11 +35,16 @@ export class LocalAsk extends Envelope {
     return true;
   }
 
+  /** True for a call that a gateway makes for an HTTP client: the gateway logs its failure. */
   override get isLoggedBySender(): boolean {
     return this.headers?.[GATEWAY_HEADER] !== undefined;
   }
 
-  /** Replaces `reply`, so it must be called before the sender gets that promise. */
+  /**
+   * Calls back once the sender awaits the answer, which `ask_cycle.ts` needs to tell a deadlock
+   * from an ask that nobody waits for. Replaces `reply`, so it must be called before the sender
+   * gets that promise.
+   */
   override whenAwaited(callback: () => void): void {
     const observed = ObservedPromise.of(this.reply);
     observed.whenAwaited(callback);
@@ -58,7 +64,11 @@ export class LocalAsk extends Envelope {
     return this.#onRefused !== undefined && !this.isCancelled;
   }
 
-  /** The sender may not have the promise yet; see `rejectSoon` for why that matters. */
+  /**
+   * Answers that no actor has handled the message. Without a fallback, the rejection waits for a
+   * microtask, so that the sender can first attach its handler. Many rejections without a handler
+   * are very slow on Deno (see `rejectSoon`).
+   */
   override refuse(error: Error): void {
     if (this.hasFallback) this.succeed(this.#onRefused?.(error));
     else inMicrotask(() => this.fail(error));

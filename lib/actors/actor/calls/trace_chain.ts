@@ -4,6 +4,9 @@
  * A chain is a trace of W3C Trace Context, and each message of it is a span. Ids are generated only
  * when something reads them or the message leaves the node. So a local call costs nothing extra.
  *
+ * This file also parses and formats the headers `traceparent` and `tracestate`. Each message's
+ * `Envelope` refers to its chain.
+ *
  * @module
  */
 
@@ -32,7 +35,10 @@ const STATE = { members: 32, length: 512, longMember: 128 } as const;
 
 /** The chain that a message belongs to. */
 export class TraceChain {
-  /** The user for whom the chain runs, as JSON. Only a chain that a client began has one. */
+  /**
+   * The user for whom the chain runs, as JSON. Only a chain that an outside client began has one
+   * (see `call_user.ts`).
+   */
   readonly userJson: string | undefined;
   /** The span that the chain continues; `undefined` if it begins here. */
   readonly origin: TracePoint | undefined;

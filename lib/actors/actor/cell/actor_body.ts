@@ -2,7 +2,9 @@
  * The body of an actor: the adapter through which the runtime calls the user's object.
  *
  * This file has the interface and the two usual bodies, for an instance of a class and for an
- * object with `receive`. Actors in worker threads and in Python have bodies of their own.
+ * object with `receive`. `ActorRunner` calls them for each message. They also decide what a caller
+ * may reach: in a class, no hook and no name that starts with `_`. Entities, and actors in worker
+ * threads and in Python, have bodies of their own.
  *
  * @module
  */
@@ -57,13 +59,16 @@ export interface ActorBody {
   readonly isSequential: boolean;
   /** Set when the user's object lives in a worker: `onStop` also waits there for running calls. */
   readonly isInWorker?: true;
-  /** Whether all messages stay in the mailbox for now. The cell must be woken when that ends. */
+  /**
+   * Whether all messages stay in the mailbox for now. When that ends, the body must call
+   * `ActorCell.wake`, so that the actor is scheduled again.
+   */
   readonly isBusy?: boolean;
   /** Set when the user's object lives in another process. */
   readonly process?: ActorProcess | undefined;
   /** Asks the worker to stop the actor after its waiting messages. Set only with `isInWorker`. */
   drain?(): Promise<void>;
-  /** Whether the restart policy hears of an error of a call. Absent: of all. */
+  /** Whether an error of a call is passed to the restart policy. Without this method, all are. */
   isFailure?(error: unknown): boolean;
   /** Called when a call has answered with a stream, which now counts as running. */
   onStreamOpened?(): void;
@@ -120,6 +125,11 @@ export class ClassBody implements ActorBody {
     return [...new Set([...this.#methods.keys(), ...fields])].sort();
   }
 
+  /**
+   * Handles all but the plain call of a declared method: a raw message in the form of a call, the
+   * reserved names of `classes/methods.ts`, and fields. Calling a field that holds no function
+   * returns its value.
+   */
   #lookupRare(envelope: Envelope): Method {
     if (envelope.method === undefined) unfoldCall(envelope);
     const name = envelope.method ?? "";
@@ -133,6 +143,8 @@ export class ClassBody implements ActorBody {
     if (hasHook(this.#instance, name)) {
       throw invalidMethod(name, " is a hook, which only the runtime calls");
     }
+    // An outside client, which calls through a gateway, cannot read a field this way, and its error
+    // does not list the methods.
     const isOfClient = envelope.headers?.[GATEWAY_HEADER] !== undefined;
     if (!Object.hasOwn(this.#instance, name)) {
       throw notFound(name, isOfClient ? "" : this.#offer(envelope));
@@ -143,6 +155,7 @@ export class ClassBody implements ActorBody {
 
   /** Lists the class and its methods, for the error of a call to a method that it lacks. */
   #offer({ cell }: Envelope): string {
+    // `onIdle` is a hook of entities, and an ordinary method of other actors.
     const names = this.methodNames().filter((name) => !cell?.entity || name !== "onIdle");
     return methodOffer(cell?.ref.target.className, names);
   }
@@ -200,6 +213,7 @@ export class ReceiverBody implements ActorBody {
   }
 
   unwrap(envelope: Envelope, result: object): unknown {
+    // `receive` may answer a method call with `{ __result__ }` or `{ __error__ }`.
     if (envelope.method === undefined) return result;
     if ("__error__" in result) {
       const error = asError(result.__error__);

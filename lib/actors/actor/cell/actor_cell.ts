@@ -83,6 +83,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     if (options.supervision !== undefined || options.parent !== undefined) {
       this.#lifecycle = new ActorLifecycle(this, options.supervision, options.parent);
     }
+    // Only in a simulated cluster, which records the calls to each actor.
     machineOf(node.clock)?.adoptTarget(this);
   }
 
@@ -105,7 +106,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return this.#ref;
   }
 
-  /** `undefined` unless the actor is an entity. */
+  /** `undefined` unless the actor is an entity, one with a key and stored state (`EntityCell`). */
   get entity(): EntityScope | undefined {
     return undefined;
   }
@@ -169,7 +170,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return this.#isInStart || this.#runner.isSequential;
   }
 
-  /** Whether other messages could be handled while one waits, by the option `concurrency`. */
+  /**
+   * Whether the option `concurrency: "interleaved"` would let the actor handle other messages while
+   * one waits. The error for a call cycle then suggests it.
+   */
   get canInterleave(): boolean {
     return !this.#isInStart && this.className !== undefined;
   }
@@ -179,7 +183,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return this.#lifecycle?.waits;
   }
 
-  /** Whether the actor is handling the call with this serial. */
+  /**
+   * Whether the actor is handling the call with this `Envelope.serial`. The detection of deadlocks
+   * in `calls/ask_cycle.ts` asks this.
+   */
   isHandling(serial: number): boolean {
     // If `onStart` asks its own actor, the actor waits for itself.
     return this.#runner.isRunning(serial) || this.#isInStart && this.#runner.isHook(serial);
@@ -203,6 +210,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return metadataOf(this.hooks, this.label);
   }
 
+  /**
+   * Sends an ask to this actor. The inherited `ask` calls this, but first holds back the message of
+   * an entity until its changes are stored (see `GatedTarget` in `current_call.ts`).
+   */
   askNow(
     method: string | undefined,
     payload: unknown,
@@ -264,6 +275,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
    * @returns The error with which the message was refused; `undefined` when the mailbox took it.
    */
   post(envelope: Envelope): PulsingRuntimeError | undefined {
+    // `FLUSH` only proves to its sender that the earlier messages have arrived.
     if (envelope.method === FLUSH) return answerFlush(envelope);
     if (this.#state === "stopping" || this.#state === "stopped" || this.#lifecycle?.draining) {
       return refuse(this, envelope, this.stoppedError());
@@ -288,6 +300,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return this.#mailbox.drain();
   }
 
+  /**
+   * Whether the actor can handle a message now. Reading it also sets `#isScheduled`: the dispatcher
+   * keeps the actor in its queue exactly if this is true.
+   */
   get hasWork(): boolean {
     const hasMessages = this.#mailbox.length > 0 || this.#runner.hasSignal;
     const isReady = hasMessages && this.#state === "running" && !this.#runner.isBusy;
@@ -404,6 +420,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   stop(reason?: TerminationReason, waiter?: Envelope): Promise<void> {
     if (this.#state === "stopped") return SETTLED;
     const isDispatched = this.node.dispatcher.current === this;
+    // An actor with nothing to wait for ends at once, which saves making its lifecycle.
     const isQuiet = this.#lifecycle === undefined && !isDispatched &&
       this.#runner.runningCalls === 0;
     if (!isQuiet || typeof this.hooks?.onStop === "function") {

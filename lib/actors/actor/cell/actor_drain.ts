@@ -24,14 +24,19 @@ export class ActorDrain {
   readonly #cell: ActorCell;
   readonly #ended = Promise.withResolvers<void>();
   #isCheckDue = false;
-  /** For an actor in a worker: the runner that has already forwarded the drain to the worker. */
+  /**
+   * For an actor in a worker: the runner that has already forwarded the drain to the worker thread.
+   */
   #forwardedBy: ActorRunner | undefined = undefined;
 
   constructor(cell: ActorCell) {
     this.#cell = cell;
   }
 
-  /** Resolves when the actor has ended. Rejects if its worker has found a call cycle. */
+  /**
+   * Resolves when the actor has ended. Rejects if its worker has found a call cycle: a running call
+   * of the actor itself waits for the drain.
+   */
   get ended(): Promise<void> {
     return this.#ended.promise;
   }

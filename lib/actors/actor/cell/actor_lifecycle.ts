@@ -1,5 +1,6 @@
 /**
- * Starts and stops an actor, and hands its failures to {@link ActorRestarts}.
+ * Starts and stops an actor, and hands its failures to {@link ActorRestarts}. Also stops its
+ * children, and tells its parent and its watchers of its end. The actor's `ActorCell` calls it.
  *
  * ```text
  *   starting ──onStart──► running ──stop──► stopping ──onStop──► stopped
@@ -58,7 +59,10 @@ interface Ending {
  * cheaper.
  */
 export class ActorLifecycle {
-  /** Restarts made inside the actor's worker. They do not count against the policy on the node. */
+  /**
+   * Restarts made inside the actor's worker thread, if the user's object lives in one. They do not
+   * count against the policy on the node.
+   */
   restartsInWorker = 0;
   /** Set by {@link ActorLifecycle.drain}. From then on the actor refuses new messages. */
   draining: ActorDrain | undefined = undefined;
@@ -181,6 +185,8 @@ export class ActorLifecycle {
   /** Handles an error of the user's code: the actor restarts if its policy says so. */
   failed(thrown: unknown): void {
     if (this.#restarts === undefined || this.#cell.state !== "running") return;
+    // An error that `restartOn` excuses counts as a handled message, which resets the count of
+    // consecutive failures.
     if (!this.#restarts.isFailure(thrown)) return this.#cell.runner.handledMessage();
     this.#restart("failure", asActorError(thrown, this.#cell.label));
   }
@@ -321,7 +327,10 @@ export class ActorLifecycle {
     if (this.#cell.state === "starting") this.#end("failed", failure);
   }
 
-  /** The new object serves all callers, so it gets nothing from the call that has failed. */
+  /**
+   * Restarts the actor outside of the current call. The new object serves all callers, so it must
+   * not inherit the trace or the `AsyncLocalStorage` values of the call that has failed.
+   */
   #restart(cause: RestartCause, first: Error | undefined): void {
     outsideCalls(() => this.#beginRestart(cause, first));
   }

@@ -1,4 +1,11 @@
-/** Restarts an actor as its policy says: ends the user's object, waits, and starts a new one. */
+/**
+ * Restarts an actor as its policy says: ends the user's object, waits, and starts a new one.
+ *
+ * `ActorLifecycle` begins each restart and supplies its steps. `decideRestart` in `supervision.ts`
+ * gives the delay, or says that no restart is left. A start that fails leads to the next restart.
+ *
+ * @module
+ */
 
 import { asActorError } from "../../../base/errors.ts";
 import { discardPromise } from "../classes/methods.ts";
@@ -26,6 +33,7 @@ export class ActorRestarts {
   /** Resolves when the actor runs or no restart is left; `undefined` when it is not restarting. */
   current: Promise<void> | undefined = undefined;
   readonly policy: Supervision;
+  /** The part of the actor that outlasts restarts: its id, mailbox and state. */
   readonly #cell: ActorCell;
   /**
    * The times of the restarts that count towards `maxRestarts`: those after consecutive failures.
@@ -53,6 +61,7 @@ export class ActorRestarts {
 
   /** Begins a restart, which goes on in the background. */
   begin(cause: RestartCause, failure: Error | undefined, steps: RestartSteps): void {
+    // If the old object has handled a message without failing, the failures were not consecutive.
     if (this.#cell.runner.hasHandledMessage) this.#times = NO_RESTARTS;
     this.current = this.#restart(cause, failure, steps).then(() => {
       this.current = undefined;

@@ -62,7 +62,10 @@ export class ActorRunner {
   #hookEnvelope: Envelope | undefined = undefined;
   #answerHold: AnswerHold | undefined = undefined;
   #hasHandledMessage = false;
-  /** Whether an interceptor holds back the messages in the mailbox. */
+  /**
+   * Whether the mailbox is held back, because an interceptor (a function of the user that runs
+   * around each call) has not yet passed the current message on.
+   */
   #isHeld = false;
 
   constructor(cell: ActorCell) {
@@ -134,7 +137,8 @@ export class ActorRunner {
   }
 
   /**
-   * Notes that the object has handled a message without failing.
+   * Notes that the object has handled a message without failing. That resets the count of
+   * consecutive failures in `ActorRestarts`.
    *
    * @param message Omitted for an error that does not count as a failure. In a worker only answered
    *   messages count, since a tell may still crash the worker.
@@ -143,7 +147,7 @@ export class ActorRunner {
     this.#hasHandledMessage ||= !this.isInWorker || message?.wantsReply === true;
   }
 
-  /** Whether a call with this serial is running. */
+  /** Whether a call with this `Envelope.serial` is running. */
   isRunning(serial: number): boolean {
     for (const running of this.#running ?? []) if (running.serial === serial) return true;
     return false;
@@ -248,7 +252,11 @@ export class ActorRunner {
     });
   }
 
-  /** Calls the method for a message and answers with its result. */
+  /**
+   * Calls the method for a message and answers with its result. Between `enterEnvelope` and
+   * `leaveEnvelope` the message is the current one, so that log entries have its trace (see
+   * `current_call.ts`).
+   */
   handle(envelope: Envelope): void {
     const body = this.#body as ActorBody; // a running actor has one
     envelope.cell = this.cell;
@@ -377,6 +385,8 @@ export class ActorRunner {
       },
       failed: (error: unknown) => {
         const running = this.#running;
+        // A restart interrupts all running calls. This one is spared, so that its caller gets the
+        // actor's own error.
         running?.exclude(envelope);
         this.failed(envelope, error); // at once, so that the next message is for the new object
         if (this.cell.state === "running") running?.include(envelope, this.cell.node.loop.now);
@@ -385,6 +395,7 @@ export class ActorRunner {
     return resumeCall(valuesOfCall(envelope), () => interceptors.runIncoming(call, run, gate));
   }
 
+  /** Answers with a result. The node has a `clone` only if it copies all messages and answers. */
   #succeed(envelope: Envelope, value: unknown): void {
     if (typeof value === "object" && value !== null) return this.#answer(envelope, value);
     const { clone } = this.cell.node;

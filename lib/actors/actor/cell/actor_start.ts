@@ -15,8 +15,13 @@ import { actorStopped } from "./stopped_target.ts";
 
 /** A start that is under way. The lifecycle of the actor decides what follows from its outcome. */
 export class ActorStart {
-  /** The wait of the handler that spawns the actor; `undefined` for a restart. */
+  /**
+   * The wait of the handler that spawns the actor; `undefined` for a restart. It is recorded to
+   * detect a deadlock in which `onStart` asks the actor that awaits the spawn (see
+   * `calls/ask_cycle.ts`).
+   */
   wait: Wait | undefined = undefined;
+  /** The part of the actor that outlasts restarts: its id, mailbox and state. */
   readonly #cell: ActorCell;
   /**
    * The promise of the start, made on first use: a start that succeeds synchronously needs none.

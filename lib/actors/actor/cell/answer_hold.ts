@@ -2,7 +2,10 @@
  * Keeps an actor's next message waiting until the result of a call has been copied.
  *
  * The result of an async method, or one that passes interceptors, is encoded some microtasks after
- * the method has returned it. A message that ran in between could change it.
+ * the method has returned it. A message that ran in between could change it. For example,
+ * `async list()` returns `this.items`, and the next message adds an item before the array is
+ * encoded. `ActorRunner` uses the hold where calls may overlap and the answer is copied, as for a
+ * caller on another node.
  *
  * @module
  */
@@ -13,12 +16,16 @@ import type { ActorCell } from "./actor_cell.ts";
 
 /** Delays the next message of one actor, never beyond the current turn of the event loop. */
 export class AnswerHold {
-  /** False for actors of the runtime, which do not change what they have returned. */
+  /**
+   * False for the package's own actors, such as those of queues, which do not change what they have
+   * returned.
+   */
   readonly isNeeded: boolean;
   readonly #cell: ActorCell;
   #pauses = 0;
   /** The calls whose results are on their way through the interceptors. */
   #returning: Set<Envelope> | undefined = undefined;
+  /** Lets the actor go on if a message waits, or a notice that a watched actor has ended. */
   readonly #endPause = (): void => {
     this.#pauses--;
     if (this.#cell.nextQueued !== undefined || this.#cell.runner.hasSignal) this.#cell.wake();
@@ -38,6 +45,7 @@ export class AnswerHold {
    * Delays the next message by one microtask, so that a settled promise runs its callbacks first.
    */
   pause(): void {
+    // Lets a connection delay its write, so that the next message's answer goes into the same one.
     if (this.#cell.nextQueued !== undefined) noteSplitWork();
     this.#pauses++;
     inMicrotask(this.#endPause);

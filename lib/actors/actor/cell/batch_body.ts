@@ -5,7 +5,7 @@
  * mailbox ──► runner ──► interceptors ──► BatchBody ── one call ──► the user's object
  * ```
  *
- * The runner still handles each call by itself, so interceptors and spans see them all.
+ * `ActorRunner` still handles each call by itself, so interceptors and spans see them all.
  *
  * A batched method takes an array of items as its first argument. Calls whose other arguments are
  * equal are joined by concatenating their items, and each caller gets its slice of the result. For
@@ -65,7 +65,10 @@ export class BatchBody implements ActorBody {
   readonly #options: ReadonlyMap<string, BatchOptions>;
   /** The batch that the next message in the mailbox is about to join. */
   #open: Batch | undefined = undefined;
-  /** The batch that runs. It is followed by others only if an interceptor has delayed a call. */
+  /**
+   * The batches that take no more calls. The first one is running. There are others only if an
+   * interceptor has delayed a call, which then arrives while a batch runs.
+   */
   readonly #closed: Batch[] = [];
   /** Errors of a batch of several calls, which do not count for the restart policy. */
   readonly #sharedErrors = new WeakSet<object>();
@@ -210,6 +213,7 @@ export class BatchBody implements ActorBody {
 /** Gives each caller its part of the result; returns the error if the result does not fit. */
 function share(method: Method, parts: readonly Part[], value: unknown): Error | undefined {
   const count = parts.reduce((sum, { items }) => sum + items.length, 0);
+  // A matrix with one row for each item counts as the list of its rows.
   const result = asRows(value, count);
   if (!isList(result) || result.length !== count) {
     const returned = isList(result) ? `a list of ${result.length}` : "no list";

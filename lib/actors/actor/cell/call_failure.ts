@@ -3,7 +3,8 @@
  * remembers the actor's last error for reports. A refused call is one that was never handled.
  *
  * An error that no caller gets, such as that of a tell or of a call that was given up, is logged
- * instead. A refused message becomes a dead letter, unless its sender can send it elsewhere.
+ * instead. A refused message becomes a dead letter (see `dead_letters.ts`), unless its sender can
+ * send it elsewhere.
  *
  * @module
  */
@@ -68,8 +69,9 @@ export function callErrorOf(cell: ActorCell, envelope: Envelope, thrown: unknown
 }
 
 /**
- * Whether an error wraps one of this call's own code, which may run in a worker or in Python.
- * Otherwise the call only passes it on, or the error is one of the family.
+ * Whether an error wraps a value that this call's own code has thrown, perhaps in a worker or in
+ * Python. False if the call only passes on the error of another call, and for the package's own
+ * errors such as a timeout, which are not wrapped.
  */
 function isThrownBy(
   cell: ActorCell,
@@ -95,6 +97,7 @@ export function logFailure(cell: ActorCell, envelope: Envelope, thrown: unknown)
 
 /** Answers a message with an error and logs the error. */
 export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): void {
+  // Code that forwards a message throws a `Refusal` to say that no actor has handled it.
   const refusal = Refusal.errorOf(error);
   envelope.observed?.failed(refusal ?? error);
   if (refusal !== undefined) {

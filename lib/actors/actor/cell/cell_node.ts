@@ -66,10 +66,13 @@ export interface CellNode {
   readonly logger: Logger;
   readonly limits: Limits;
   readonly random: Random;
+  /** Decides which of the node's actors runs next. */
   readonly dispatcher: Dispatcher;
+  /** Times the user's code, to detect a blocked event loop. */
   readonly loop: LoopWatch;
   readonly counters: NodeCounters;
   readonly deadLetters: DeadLetters;
+  /** Logs the errors that methods throw, without repeating them. */
   readonly failures: FailureLog;
   /** The interceptors; `undefined` when there are none. */
   readonly interceptors: Interceptors | undefined;

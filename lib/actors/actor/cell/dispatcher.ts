@@ -25,7 +25,10 @@ const TURN_MS = 10;
 /** Messages between two looks at the clock, while the {@link LoopWatch} times none of them. */
 const MESSAGES_PER_LOOK = 64;
 
-/** A timer that is this many milliseconds late shows that those messages are slow. */
+/**
+ * If the timer of the {@link LoopWatch} is this many milliseconds late at such a look, the messages
+ * are slow, and the dispatcher yields at once.
+ */
 const LATE_MS = 50;
 
 /**
@@ -110,7 +113,8 @@ export class Dispatcher {
   }
 
   /**
-   * Counts a spawn, or an item of a stream within this thread. They all share one time slice.
+   * Counts a step of work that is no message: a spawn, or an item of a stream within this thread. A
+   * long run of such steps could also keep I/O waiting, so they pause every few milliseconds.
    *
    * @returns Resolves when the work may go on; `undefined` if it need not wait.
    */

@@ -1,6 +1,7 @@
 /**
  * Logs a warning when a method of an actor throws, since otherwise only its caller would see the
- * bug. The same failure is logged at most once a minute on each node.
+ * bug. The same failure (class, method, error name and source line) is logged once in each period
+ * of a minute. Each node has one log, and `call_failure.ts` chooses the errors for it.
  *
  * @module
  */
@@ -13,8 +14,8 @@ const PERIOD_MS = 60_000;
 /** The most entries in one period. Further failures are left out. */
 const MAX_ENTRIES = 100;
 /**
- * How many failures of one sort are checked for a new line in one period. On Deno, the first read
- * of a stack takes up to 0.2 ms.
+ * How many failures of one sort are checked for a new source line in one period. On Deno, the first
+ * read of a stack takes up to 0.2 ms.
  */
 const MAX_LOOKS = 20;
 

@@ -1,6 +1,10 @@
 /**
  * Sends asks and tells to an actor in the same thread, by putting them straight into its mailbox.
  *
+ * `ActorCell` calls these functions for each message. Here a message gets its envelope, with the
+ * sender's trace and `AsyncLocalStorage` values. Its payload is passed by reference, unless the
+ * node has a `clone` function to copy all messages.
+ *
  * @module
  */
 

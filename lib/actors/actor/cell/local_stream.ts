@@ -32,6 +32,7 @@ export class LocalStream implements StreamSource<unknown> {
   readonly #iterator: AsyncIterator<unknown> | Iterator<unknown>;
   readonly #isAsync: boolean;
   readonly #isAsyncGenerator: boolean;
+  /** Whether the caller is in this thread, and not behind a link. */
   readonly #isReadHere: boolean;
   readonly #step = () => this.#iterator.next();
   readonly #next = () => {
@@ -208,6 +209,8 @@ export class LocalStream implements StreamSource<unknown> {
 
   /** Ends the stream after an error of the producer, and returns the error for the consumer. */
   #failed(thrown: unknown): Error {
+    // In an entity (an actor with stored state), an error about its frozen state gets a clearer
+    // text.
     const error = this.#cell.entity?.explain(thrown) ?? thrown;
     this.#envelope.observed?.failed(error);
     const failure = callErrorOf(this.#cell, this.#envelope, error);

@@ -5,6 +5,9 @@
  * No runtime reports which code ran after an `await`, so such a delay is attributed, as a guess, to
  * the first code that is seen after it.
  *
+ * Each node has one watch. The code that runs actors' methods, hooks and streams calls it, and the
+ * node gets the blocks through `onBlock`.
+ *
  * @module
  */
 
@@ -16,7 +19,7 @@ export const PERIOD_MS = 100;
 /** How long the timer keeps running after the last work, which may continue after an `await`. */
 const LINGER_MS = 10_000;
 /**
- * The most clock readings in one period while no observer is set. Together they take about 0.1 ms.
+ * The most clock readings in one period while `onBusy` is not set. Together they take about 0.1 ms.
  */
 const READINGS = 1_000;
 /** The shortest time that counts as a block, in milliseconds. */
@@ -129,7 +132,11 @@ export class LoopWatch {
     this.#dueAt = Infinity;
   }
 
-  /** Accounts for the time since the last reading. */
+  /**
+   * Accounts for the time since the last reading.
+   *
+   * `suspect` gets the blame if no activity is being timed.
+   */
   #read(suspect: Activity | undefined): void {
     const now = this.#clock.now();
     const isCertain = this.#current !== undefined;

@@ -1,6 +1,7 @@
 /**
- * Tracks the async calls and streams that an actor has begun and not finished. A stop of the actor
- * waits for them, and fails those that take too long.
+ * Tracks the async calls and streams that an actor has begun and not finished. The actor's
+ * `ActorRunner` keeps this record. A stop of the actor waits for them, and fails those that take
+ * too long.
  *
  * @module
  */
@@ -56,8 +57,8 @@ export class RunningCalls {
   }
 
   /**
-   * Excludes a call from {@link RunningCalls.abandon}: the actor failed in it, and its caller gets
-   * that error.
+   * Excludes a call from {@link RunningCalls.abandon}, because the actor has failed in it. A
+   * restart then abandons the other calls, but this caller still gets the actor's own error.
    */
   exclude(envelope: Envelope): void {
     if (this.remove(envelope)) this.#excluded.add(envelope);
@@ -110,7 +111,10 @@ export class RunningCalls {
     this.#streams.get(envelope)?.fail(error);
   }
 
-  /** Fails the streams that are read outside of any call, so that nobody waits for their end. */
+  /**
+   * For a shutdown: fails the streams that are read in this thread, outside of any actor's call.
+   * The others go on, since other work may wait for their end (see `LocalStream.isAwaited`).
+   */
   failUnawaitedStreams(error: Error): void {
     for (const stream of [...this.#streams.values()]) if (!stream.isAwaited) stream.fail(error);
   }

@@ -1,4 +1,12 @@
-/** The public methods and the hooks of an actor class, and how each of them returns its result. */
+/**
+ * The public methods and the hooks of an actor class, and how each of them returns its result.
+ *
+ * Callers may use all methods but hooks and those whose names start with `_` or `$`. Proxies are
+ * generated from this table, and `cell/actor_body.ts` looks up each call in it. The file also has
+ * the reserved names with `$`, under which the runtime sends its own requests to an actor.
+ *
+ * @module
+ */
 
 /** How a method is declared. */
 export type MethodForm =
@@ -34,7 +42,7 @@ export const LIST_METHODS = "$methods";
  */
 export const FLUSH = "$flush";
 
-/** The method name that streams the state of an entity. */
+/** The method name that streams the state of an entity, an actor with a key and stored state. */
 export const CHANGES = "$changes";
 
 /** The method name that deletes an entity. */

@@ -5,6 +5,9 @@
  * calls as fast as those of any other class. Untyped proxies are ES proxies that accept any method
  * name.
  *
+ * A method of either kind sends an ask through the proxy's `ActorRef`. The proxy's own members,
+ * such as `$with` and `$stop`, begin with `$`, which no method of an actor may.
+ *
  * @module
  */
 
@@ -34,7 +37,10 @@ import { TEXT_METHODS, TextCall } from "./to_string_call.ts";
 // deno-lint-ignore no-explicit-any -- only `any` lets constructors of all parameter lists in
 export type ActorClass = abstract new (...args: any[]) => object;
 
-/** The key under which a class without code in JavaScript, as of `python`, has its declaration. */
+/**
+ * `python()` returns a stand-in for a class that is written in Python, and keeps its declaration
+ * under this key. Such a class has no methods in JavaScript, so its proxies are untyped.
+ */
 export const DECLARATION: unique symbol = Symbol.for("pulsing.declaration");
 
 /**
@@ -353,6 +359,7 @@ export function anyProxy(ref: ActorRef, options?: CallOptions): AnyProxy {
 function answeringAllNames(base: AnyProxyBase): AnyProxy {
   const { $ref: ref, [OPTIONS]: options } = base;
   const get = (target: ProxyBase, name: string | symbol): unknown => {
+    // The proxy of an entity (an actor with a key and stored state) has `$changes` and `$delete`.
     if (ref.target.entityKey !== undefined && name === CHANGES) {
       return () => new StreamCall(ref.target, name, [], options);
     }
@@ -395,6 +402,7 @@ function terminate(
   mode: EndMode,
   options: CallOptions | undefined,
 ): Promise<void> {
+  // A target that follows a name has the name's current actor as its `instance`.
   const actor = target.instance ?? target;
   if (actor.terminate !== undefined) return actor.terminate(mode, options);
   const name = `${actor.className}(${actor.entityKey})`;
@@ -420,6 +428,7 @@ function generateClass(name: string, methods: MethodTable): ProxyConstructor {
 }
 
 function proxyMethod(name: string, form: MethodForm): (...args: unknown[]) => unknown {
+  // Printing a proxy calls `toString` and the like, so such a call is sent only when it is awaited.
   if (TEXT_METHODS.has(name)) {
     return function (this: ProxyBase, ...args) {
       const target = targetOf(this, name);

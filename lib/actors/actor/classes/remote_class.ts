@@ -1,4 +1,11 @@
-/** Classes declared with `remote`, which other nodes and workers can spawn by name. */
+/**
+ * Classes declared with `remote`, which other nodes and workers can spawn by name.
+ *
+ * This file checks the options of an actor class, and keeps the thread's table of declared classes.
+ * A class that was not declared gets a definition too, but cannot be found by its name.
+ *
+ * @module
+ */
 
 import {
   anything,

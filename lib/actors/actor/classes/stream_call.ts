@@ -85,8 +85,9 @@ const streams = new WeakMap<Promise<unknown>, ReplyStream<unknown>>();
 const METHODS = streamMethods(streamOf) as StreamMethods; // it makes one for each name
 
 /**
- * Makes the promise of a plain method's call iterable. Few such methods return a stream, and all
- * methods of one would add a tenth to each call within a thread.
+ * Makes the promise of a plain method's call iterable. A plain method is neither async nor a
+ * generator, and seldom returns a stream. So the promise gets none of the other methods of a
+ * stream, which would add a tenth to the time of each call within a thread.
  *
  * The method is added to the promise itself, because `await` is slower for subclasses of `Promise`.
  */
@@ -129,6 +130,7 @@ function streamOf(reply: Promise<unknown>): ReplyStream<unknown> {
   return stream;
 }
 
+/** The items of a call's stream. The call is sent when the stream is first opened or read. */
 class LazySource<T> implements StreamSource<T> {
   readonly #method: string | undefined;
   readonly #ask: () => Promise<unknown>;

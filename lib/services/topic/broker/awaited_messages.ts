@@ -1,8 +1,8 @@
 /**
  * Tracks the messages of a topic whose publishers wait until readers have handled them.
  *
- * The topic's broker collects the result of each reader here, and decides when to answer the
- * publisher.
+ * The topic's broker, the actor that distributes its messages, collects the result of each reader
+ * here (see `fan_out.ts`), and decides when to answer the publisher.
  *
  * With the mode `"wait-any"`, the first success is enough. Otherwise every reader must have a
  * result, unless the publisher gives up first.
@@ -48,7 +48,11 @@ export interface NewAwaited extends Pick<AwaitedMessage, "state" | "seq" | "mode
   readonly full: readonly string[];
 }
 
-/** Collects the results of the readers of each message, and answers its publisher. */
+/**
+ * Collects the results of the readers of each message, and answers its publisher. The answer is
+ * added to the `outcomes` of the publisher's session, which the broker sends with its next
+ * delivery.
+ */
 export class AwaitedMessages {
   /** By position (`at`), which is the number of a message at this broker, in ascending order. */
   readonly #messages = new Map<number, AwaitedMessage>();
@@ -56,7 +60,8 @@ export class AwaitedMessages {
 
   /**
    * Whether this broker has taken the topic over, and still expects the readers of the former
-   * broker. Until they are here, only a success in the mode `"wait-any"` can decide a message.
+   * broker. Until they are here, publishers are not told that all readers have a result. Only a
+   * success in the mode `"wait-any"` is answered.
    */
   set isGathering(isGathering: boolean) {
     this.#isGathering = isGathering;

@@ -2,7 +2,8 @@
  * The batches of messages that a topic's broker keeps in memory, since a reader may still need
  * them.
  *
- * A position is the number of a message at this broker.
+ * The broker is the actor that distributes the topic's messages, and `fan_out.ts` keeps this log
+ * for it. A position is the number of a message at this broker.
  *
  * @module
  */
@@ -36,7 +37,7 @@ export class BatchLog {
     return this.#batches[this.#gone]?.at ?? this.#end;
   }
 
-  /** Adds a batch at {@link BatchLog.end}. */
+  /** Adds a batch at {@link BatchLog.end}. `from` identifies the publishing node's connection. */
   add(batch: PublishedBatch, from: string, time: number): void {
     this.#batches.push({ ...batch, from, at: this.#end, bytesBefore: this.#bytes, time });
     this.#end += batch.count;
@@ -71,7 +72,10 @@ export class BatchLog {
     return this.#end;
   }
 
-  /** Deletes the batches before a position, except for the last ones, which are the history. */
+  /**
+   * Deletes the batches before a position, except for the most recent ones. That history is kept
+   * for readers that come from another broker or after a lost connection.
+   */
   release(position: number): void {
     for (let batch = this.#batches[this.#gone]; batch !== undefined;) {
       const isNeeded = batch.at + batch.count > position;

@@ -4,6 +4,10 @@
  * A session is one node's connection to the broker. A delivery carries new messages for the readers
  * of that node, and results for its publishers.
  *
+ * `topic_broker.ts` has one sender for each session. If a delivery keeps failing, the sender
+ * decides whether the session is lost, or only refuses this content, such as a message that is too
+ * large.
+ *
  * @module
  */
 
@@ -53,7 +57,10 @@ export interface DeliverySenderOptions {
 export class DeliverySender {
   readonly state: SessionState;
   readonly nodeId: string;
-  /** Whether the node was seen among the members: if it is missing later, it is lost. */
+  /**
+   * Set by the broker once it has seen the session's node among the cluster's members. Only then
+   * does a missing node count as lost: a node that has just joined may not be known yet.
+   */
   isMember = false;
   readonly #options: DeliverySenderOptions;
   readonly #ended = new AbortController();
@@ -93,7 +100,10 @@ export class DeliverySender {
     const { clock } = this.#options;
     const { signal } = this.#ended;
     let failure = await this.#failureOf(delivery);
-    /** Whether the session accepts everything but the content of this delivery. */
+    /**
+     * Whether an empty delivery has arrived before each retry. The session is then reachable, and
+     * the content of this delivery is at fault.
+     */
     let isOnlyThis = true;
     for (let retries = 0; retries < RETRIES; retries++) {
       if (failure === undefined || isFinal(failure)) break;

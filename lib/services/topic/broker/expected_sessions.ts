@@ -2,7 +2,8 @@
  * Tracks the sessions with readers that a topic's broker expects, but that are not attached.
  *
  * A session is one node's connection to the broker. It is expected while it moves here from the
- * topic's former broker, or after it was lost. The broker keeps messages for its readers meanwhile.
+ * topic's former broker, or after it was lost. The broker (the actor that distributes the topic's
+ * messages) keeps messages for its readers meanwhile; see `fan_out.ts`.
  *
  * @module
  */
@@ -17,13 +18,16 @@ import type { SessionStates } from "./session_states.ts";
  */
 export const GATHERING_MS = 1_000;
 
-/** How many sessions with readers another broker had. */
+/** The id of another broker, and as `listeners` how many sessions with readers it had. */
 export type FormerReaders = Pick<FormerBroker, "broker" | "listeners">;
 
 /** Sessions that come from other brokers, and lost ones that may come back. */
 export class ExpectedSessions {
   readonly #sessions: SessionStates;
-  /** How many sessions with readers other brokers had, unless all of them are here. */
+  /**
+   * By the id of a former broker, how many sessions with readers it had. The entry is deleted once
+   * that many have attached here.
+   */
   readonly #moving = new Map<string, number>();
   readonly #lost = new Set<string>();
 

@@ -6,8 +6,10 @@
  * appends the published messages to one log, and remembers for each reader the position in that log
  * up to which it has handled them.
  *
- * A reader that is behind by its whole capacity misses new messages, so that it does not slow down
- * the others. If all readers are that far behind, the publisher has to wait for a while instead.
+ * A reader that is behind by its whole capacity (the number of messages that may wait for it)
+ * misses new messages, so that it does not slow down the others. A reader that misses or fails
+ * several in a row is evicted (`subscriber.ts`). If all readers are that far behind, the publisher
+ * has to wait for a while instead.
  *
  * @module
  */
@@ -48,6 +50,7 @@ export class FanOut {
     totalFailed: 0,
   };
   readonly #log = new BatchLog();
+  /** The messages whose publishers wait until readers have handled them. */
   readonly #awaited = new AwaitedMessages();
   readonly #expected = new ExpectedSessions(this.sessions);
 
@@ -69,10 +72,11 @@ export class FanOut {
   }
 
   /**
-   * The position up to which publishers need not keep their messages.
+   * The position up to which publishers need not keep their messages. They keep the later ones to
+   * send them again if this broker is lost.
    *
-   * All readers have handled them. While readers are expected, it is the oldest message that they
-   * would get.
+   * All readers have handled the messages before it. While readers are expected, it is the oldest
+   * message that they would get.
    */
   get settled(): number {
     return this.hasAbsent ? Math.min(this.#handled, this.#log.start) : this.#handled;
@@ -117,7 +121,10 @@ export class FanOut {
     return state;
   }
 
-  /** Expects the readers of another broker. Publishers that wait also wait for them. */
+  /**
+   * Expects the readers of the topic's former broker, after the topic has moved to this node. A
+   * publisher that waits until readers have handled its message also waits for these.
+   */
   gather(former: FormerReaders): void {
     this.#expected.expect(former);
     if (this.hasAbsent) this.#awaited.isGathering = true;
@@ -189,6 +196,7 @@ export class FanOut {
   ): PublishReply {
     const results = new Map<number, BatchResult>();
     for (const batch of batches) {
+      // `seq` numbers a session's messages. A batch that is sent again is not added a second time.
       const result = batch.seq <= state.lastSeq
         ? state.results.get(batch.seq) ?? this.#forgotten()
         : this.#accept(state, batch, isForced, now);
@@ -223,6 +231,7 @@ export class FanOut {
 
   /** Notes what the readers of a session have handled. */
   progress(state: SessionState, { handled, others }: Progress): void {
+    // `handled` holds for all readers of the session but those in `others`.
     const different = new Set(others.map(({ key }) => key));
     for (const reader of others) this.#advance(state, reader);
     for (const key of [...state.subscribers.keys()]) {

@@ -3,8 +3,9 @@
  * same topic on other nodes, before it accepts connections.
  *
  * A node that has just joined may not know yet which node owns a topic, and the former owner may
- * not know the new node. Through the contact each learns of the other's members. Then the readers
- * move to the broker of the owner.
+ * not know the new node. So two brokers of one topic can exist for a while. The contact makes the
+ * other broker check again which node owns the topic, so that its readers move to the owner's
+ * broker. It also tells the new broker how many nodes with readers to expect.
  *
  * @module
  */
@@ -40,6 +41,7 @@ export async function meetOthers(
     if (other !== undefined) met.push(await other.meet());
   };
   const meetAll = async () => {
+    // In groups, since a node that has just joined learns of more nodes while it asks the first.
     for (const others of otherOwners(host)) await Promise.allSettled(others.map(meet));
   };
   await endsWithin(host.clock, meetAll(), GATHERING_MS);

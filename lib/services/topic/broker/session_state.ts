@@ -24,7 +24,9 @@ export const DELIVERY_BYTES = 1_048_576;
 
 /** The state of one session. */
 export class SessionState {
+  /** The id of the session. */
   readonly session: string;
+  /** The session's readers, by their keys. */
   readonly subscribers: Map<string, Subscriber> = new Map<string, Subscriber>();
   /** The id of the broker to which the session was attached before. */
   before: string | undefined = undefined;
@@ -32,7 +34,9 @@ export class SessionState {
   next: number;
   /** The number of the last message that the session has published. */
   lastSeq = 0;
-  /** The results of its last batches, in case that the answer was lost. */
+  /**
+   * The results of its last batches, by `seq`, in case the answer was lost and they are sent again.
+   */
   results: Map<number, BatchResult> = new Map<number, BatchResult>();
   /** What readers did with the messages for which publishers of this session wait. */
   outcomes: Outcome[] = [];

@@ -1,8 +1,9 @@
 /**
  * The sessions that are attached to a topic's broker, with totals such as the number of readers.
  *
- * A session is one node's connection to the broker. A position is the number of a message at this
- * broker.
+ * The broker is the actor that distributes the topic's messages, and `fan_out.ts` keeps this table
+ * for it. A session is one node's connection to the broker. A position is the number of a message
+ * at this broker.
  *
  * @module
  */
@@ -25,7 +26,8 @@ export class SessionStates implements Iterable<SessionState> {
   /**
    * How many sessions with readers to report.
    *
-   * A broker that stops reports how many it had: the next broker must know how many to expect.
+   * When the topic moves to another node (`isEnding`), the sessions leave one by one. The broker
+   * keeps reporting how many it had at first, since the next broker must know how many to expect.
    */
   listenersOf(isEnding: boolean): number {
     if (!isEnding) this.#listenersAtEnd = undefined;
@@ -33,7 +35,7 @@ export class SessionStates implements Iterable<SessionState> {
     return this.#listenersAtEnd ?? this.listeners;
   }
 
-  /** How many sessions with readers have come from another broker. */
+  /** How many sessions with readers have come from the former broker with this id. */
   listenersFrom(broker: string): number {
     let count = 0;
     for (const { subscribers, before } of this) {

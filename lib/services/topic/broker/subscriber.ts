@@ -1,6 +1,7 @@
 /**
- * A reader of a topic as the broker tracks it: how far it has got, whether it has room for more
- * messages, and when it is evicted for missing or failing too many.
+ * A reader of a topic as the broker (the actor that distributes its messages) tracks it in
+ * `fan_out.ts`: how far it has got, whether it has room for more messages, and when it is evicted
+ * for missing or failing too many.
  *
  * @module
  */
@@ -9,23 +10,28 @@ import { MAX_TOPIC_OUTBOX_BYTES } from "../../../base/fixed_limits.ts";
 import type { BatchLog } from "./batch_log.ts";
 import type { EvictionCause, ReaderEntry } from "../broker_protocol.ts";
 
-/** After how many failures in a row a reader is evicted. */
+/** After how many missed or failed messages in a row a reader is evicted from the topic. */
 export const MAX_FAILURES = 3;
 
 const NONE: Subscriber["skipped"] = Object.freeze([]);
 
 /** What the broker knows of a reader. */
 export interface Subscriber {
+  /** Identifies the reader. Several readers may have the same `readerId`. */
   readonly key: string;
   readonly readerId: string;
+  /** How many messages may wait for the reader. It misses those beyond that. */
   readonly capacity: number;
   /** The position in the broker's log of messages up to which the reader has handled everything. */
   handled: number;
-  /** The batches behind that position that it did not get. */
+  /** The batches after that position that it had no room for, and so did not get. */
   skipped: readonly { readonly at: number; readonly count: number }[];
   /** How many messages in a row it had no room for. */
   missed: number;
-  /** How many messages in a row it failed to handle. Only those count whose publishers wait. */
+  /**
+   * How many messages in a row it failed to handle. Only messages whose publishers wait for the
+   * readers' results count.
+   */
   failures: number;
 }
 

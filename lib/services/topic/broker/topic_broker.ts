@@ -7,7 +7,7 @@
  * broker.
  *
  * Other nodes call its methods, also nodes of other versions: do not rename them. For what they
- * exchange, see `broker_protocol.ts`.
+ * exchange, see `broker_protocol.ts`. `fan_out.ts` decides which reader gets which message.
  *
  * @module
  */
@@ -61,6 +61,7 @@ class Broker {
   readonly #senders = new Map<string, DeliverySender>();
   /** The context of the start, for work that does not belong to a call. */
   #startContext: ActorContext | undefined = undefined;
+  /** The node's clock, members and logger. Its log entries are marked as those of topics. */
   #ownHost: ServiceHost | undefined = undefined;
   #owners: Disposable | undefined = undefined;
   /** Limits the wait for expected readers, or for the first session. */
@@ -73,7 +74,10 @@ class Broker {
     for (const sender of this.#senders.values()) void sender.send();
   };
 
-  /** @param id Identifies the broker: positions are only valid for one broker. */
+  /**
+   * @param id Identifies the broker. A position, the number of a message in its log, is only valid
+   * for this broker.
+   */
   constructor(topic: string, id: string) {
     this.#topic = topic;
     this.#fanOut = new FanOut(id);
@@ -83,6 +87,7 @@ class Broker {
     this.#startContext = context();
     this.#timer = this.#host.clock.setTimer(() => this.#stopIfUnused(), HISTORY_MS);
     this.#owners = onOwnersChange(this.#host, () => this.#checkOwner());
+    // The topic's numbers for the node's monitoring.
     const figures = this.#host.addFigures(() => {
       const { topic: name, subscriberCount: readers, totalPublished: published } = this.stats();
       return { topics: [{ name, readers, published }] };
@@ -122,7 +127,10 @@ class Broker {
     return { broker: this.#fanOut.id, next: state.next, end: this.#fanOut.end };
   }
 
-  /** Adds and removes readers of a session. New readers get the messages from the answer on. */
+  /**
+   * Adds and removes readers of a session. Returns the position from which on the new readers get
+   * all messages.
+   */
   change(session: string, joined: readonly ReaderEntry[], left: readonly ReaderProgress[]): number {
     const state = this.#stateOf(session);
     for (const reader of left) this.#fanOut.finish(state, reader);
@@ -166,7 +174,8 @@ class Broker {
   /**
    * Confirms that a session is attached.
    *
-   * @returns The position up to which publishers need not keep their messages.
+   * @returns The position up to which publishers need not keep their messages. They keep the later
+   * ones to send them again if this broker is lost.
    */
   renew(session: string): number {
     this.#stateOf(session);
@@ -203,8 +212,8 @@ class Broker {
   }
 
   /**
-   * Limits how long publishers wait for readers of the former broker that have not attached yet.
-   * The messages for those readers are kept beyond that time.
+   * Limits how long publishers wait for readers that have not attached yet: those of the former
+   * broker, or of a lost session. The messages for those readers are kept beyond that time.
    */
   #awaitAbsent(): void {
     const { clock } = this.#host;
@@ -231,6 +240,7 @@ class Broker {
     const host = this.#host;
     const nodes = new Set(possibleOwners(host));
     for (const [session, sender] of this.#senders) {
+      // A node counts as lost only if it was known before, since it may just have joined.
       if (nodes.has(sender.nodeId)) sender.isMember = true;
       else if (sender.isMember) this.#drop(session);
     }

@@ -2,6 +2,10 @@
  * A batch of messages that a node has received from a topic's broker, decoded once for all readers
  * of that node.
  *
+ * The broker is the actor that distributes the topic's messages. `session_readers.ts` makes the
+ * batch, and puts it into each reader's inbox. A message that cannot be decoded is marked as
+ * damaged, and does not affect the others.
+ *
  * @module
  */
 
@@ -18,7 +22,10 @@ export class ArrivedBatch {
   /** The position of the batch: the number of its first message in that broker's log. */
   readonly at: number;
   readonly count: number;
-  /** Whether this node had the messages already, from a broker that was lost. */
+  /**
+   * Whether this node had the messages already. That happens when a broker is lost, and publishers
+   * send their recent messages again to the next one. Readers do not get them a second time.
+   */
   readonly isRepeated: boolean;
   /** The decoded messages, the same objects for all readers; empty if the batch is repeated. */
   readonly messages: readonly unknown[];
@@ -56,7 +63,10 @@ export class ArrivedBatch {
     return this.messages[index] === DAMAGED;
   }
 
-  /** Identifies a message, whichever broker sends it. */
+  /**
+   * Identifies a message, whichever broker sends it: by its publisher's session and its number
+   * there.
+   */
   idOf(index: number): string {
     return `${this.#batch.from} ${this.#batch.seq + index}`;
   }

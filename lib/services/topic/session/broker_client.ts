@@ -2,6 +2,9 @@
  * Makes the remote calls to a topic's broker for a session, which is one node's connection to that
  * broker. A session has a new client for each broker to which it attaches.
  *
+ * The broker is the actor that distributes the topic's messages. `broker/topic_broker.ts` explains
+ * its methods, and `broker_protocol.ts` their arguments.
+ *
  * @module
  */
 
@@ -27,7 +30,10 @@ const GIVE_UP_MS = 500;
 export class BrokerClient {
   /** The node of the broker. */
   readonly nodeId: NodeId;
-  /** Whether the node was seen among the members: if it is missing later, it is lost. */
+  /**
+   * Whether the session has seen the broker's node among the cluster's members. Only then does a
+   * missing node count as lost: a node that has just joined may not be known yet.
+   */
   isMember: boolean;
   readonly #broker: BrokerProxy;
   readonly #session: string;
@@ -46,7 +52,8 @@ export class BrokerClient {
   }
 
   /**
-   * Adds and removes readers. The answer is the position from which on new ones get all messages.
+   * Adds and removes readers. The answer is the position (the number of a message at this broker)
+   * from which on new ones get all messages.
    */
   change(joined: readonly ReaderEntry[], left: readonly ReaderProgress[]): Promise<number> {
     return this.#broker.change(this.#session, joined, left);
@@ -64,7 +71,8 @@ export class BrokerClient {
   /**
    * Checks that the broker still knows the session.
    *
-   * @returns The position up to which the session need not keep its messages.
+   * @returns The position up to which the session need not keep its published messages. It keeps
+   * the later ones to send them again if the broker is lost.
    */
   renew(): Promise<number> {
     return this.#within(ANSWER_MS).renew(this.#session);

@@ -1,8 +1,9 @@
 /**
  * Finds a topic's broker, the actor that distributes its messages, on the node that owns the topic.
  *
- * A node's session of the topic uses it to connect, at first and whenever the broker is lost or
- * moves.
+ * `TopicSession`, a node's connection to that broker, uses it at first and whenever the broker is
+ * lost or moves. The search goes on, with growing pauses, until a broker accepts or the session
+ * ends.
  *
  * @module
  */
@@ -60,6 +61,7 @@ export class BrokerFinder {
         return await attach(named ?? await findBroker(this.#host, this.#topic, hint));
       } catch (error) {
         named = undefined;
+        // A broker whose node does not own the topic names the node that it takes for the owner.
         hint = isPulsingError(error, "not-owner") ? error.nodeId : undefined;
         this.#report(clock.now() - begun, error);
       }

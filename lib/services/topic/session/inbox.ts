@@ -2,7 +2,8 @@
  * The messages of a topic that have arrived on a reader's node, and wait for that reader.
  *
  * The inbox passes them on one after the other, and tracks the reader's progress for the topic's
- * broker. A position is the number of a message at that broker.
+ * broker, the actor that distributes the messages. `session_readers.ts` fills the inbox, and
+ * `reader_runner.ts` runs it. A position is the number of a message at that broker.
  *
  * @module
  */
@@ -23,14 +24,18 @@ export interface InboxOwner {
   ended(cause: EvictionCause | undefined): void;
 }
 
-/** How many failed messages are remembered, in case they are published again. */
+/**
+ * How many failed messages are remembered. After a broker is lost, publishers send their recent
+ * messages again. The reader does not handle those twice, but must report the same result.
+ */
 const MAX_REMEMBERED_FAILURES = 64;
 
 /**
  * After how many messages of a batch the broker is told of the reader's progress.
  *
- * Publishers wait at most one second for free room, so the broker must learn of it in time. A
- * report after each message would cost async callbacks a quarter of their rate.
+ * While all readers are full, publishers wait for at most one second, and then the readers miss the
+ * messages. So the broker must learn in time that there is room again. A report after each message
+ * would cost async callbacks a quarter of their rate.
  */
 const REPORTED_MESSAGES = 8;
 
@@ -50,7 +55,10 @@ export class Inbox {
   #isStopped = false;
   /** Resolves when no message is being handled. */
   #idle: Promise<void> = Promise.resolve();
-  /** Why and where the broker has evicted the reader. It still handles the messages before that. */
+  /**
+   * Why and from which position on the broker has evicted (removed) the reader. It still handles
+   * the messages before that.
+   */
   #eviction: { readonly cause: EvictionCause; readonly at: number } | undefined = undefined;
 
   constructor(key: string, owner: InboxOwner) {
@@ -84,13 +92,15 @@ export class Inbox {
     const [next] = this.#batches;
     const at = this.#at ?? (next && { broker: next.broker, position: next.at });
     if (at === undefined) return received;
+    // A reader that is still at a former broker's messages has handled none of this one's.
     return at.broker === broker ? at.position : attached;
   }
 
   /**
    * Whether the reader gets a batch.
    *
-   * It gets those between its start and its eviction, except for those of its own writer.
+   * It gets those between its start and its eviction, except for those of a writer with the same id
+   * as the reader.
    */
   isFor({ at, writerId }: BrokerBatch): boolean {
     return at >= (this.begin ?? Infinity) && at < (this.#eviction?.at ?? Infinity) &&

@@ -2,7 +2,8 @@
  * A batch of messages that a node publishes to a topic, on its way to the topic's broker.
  *
  * The batch is kept after the broker has accepted it, until all readers have handled it. So it can
- * be sent to the next broker if this one is lost.
+ * be sent to the next broker if this one is lost. The broker is the actor that distributes the
+ * topic's messages, and `resend_buffer.ts` fills and keeps the batches.
  *
  * @module
  */
@@ -13,6 +14,9 @@ import { lateError, type Publication } from "./publication.ts";
 
 /** A batch that is filled, then sent, and kept until all readers have handled it. */
 export class OutgoingBatch {
+  /**
+   * The id of the writer, if the user has chosen it. A reader with that id does not get the batch.
+   */
   readonly writerId: string | undefined;
   /** The messages, each with the result that its publisher waits for. */
   readonly publications: Publication[] = [];
@@ -22,7 +26,7 @@ export class OutgoingBatch {
    * The position in the broker's log behind the last message, once a broker has accepted the batch.
    */
   end: number | undefined = undefined;
-  /** The timeout of all messages without one of their own. */
+  /** One timer with the default timeout, shared by the messages that wait only for the broker. */
   timer: Timer | undefined = undefined;
 
   constructor(writerId: string | undefined) {
@@ -54,7 +58,10 @@ export class OutgoingBatch {
     for (const publication of this.publications) publication.taken(result);
   }
 
-  /** Fails the messages without a timeout of their own, since the default one is over. */
+  /**
+   * Called when the default timeout is over. Fails the messages whose publishers wait only for the
+   * broker, whatever their own timeout. Those that wait for readers have timers of their own.
+   */
   expire(topic: string, timeoutMs: number): void {
     for (const publication of this.publications) {
       if (!publication.isAwaited) publication.fail(lateError(topic, timeoutMs));

@@ -1,8 +1,9 @@
 /**
  * One message that is being published to a topic, with the result that its publisher waits for.
  *
- * Depending on the mode, the result comes when the topic's broker has accepted the message, or when
- * readers have handled it.
+ * In the mode `"fire-and-forget"`, the result comes when the topic's broker (the actor that
+ * distributes its messages) has accepted the message. In the other modes it comes when readers have
+ * handled it. `resend_buffer.ts` makes each publication and reports these events to it.
  *
  * @module
  */
@@ -13,6 +14,7 @@ import type { BatchResult, Outcome } from "../broker_protocol.ts";
 
 /** A message, and the result that its publisher gets. */
 export class Publication {
+  /** The number of the message among those that this node's session has published. */
   readonly seq: number;
   readonly mode: PublishMode;
   readonly timeoutMs: number;
@@ -48,7 +50,7 @@ export class Publication {
     this.#release = release;
   }
 
-  /** Notes that the broker has accepted the message. */
+  /** Notes that the broker has accepted the message. `full` lists the readers that had no room. */
   taken({ subscriberCount, full }: BatchResult): void {
     if (this.isAwaited) return;
     const delivered = subscriberCount - full.length;
@@ -74,7 +76,10 @@ export class Publication {
   }
 }
 
-/** The result of `publish`. */
+/**
+ * The result of `publish`. It has no `success` only if the mode is `"wait-all"` or `"wait-any"`,
+ * and there are readers but all of them have failed.
+ */
 function resultOf(mode: PublishMode, outcome: Omit<Outcome, "seq">): PublishResult {
   const { subscriberCount, delivered, failedSubscribers } = outcome;
   const failed = failedSubscribers.length;

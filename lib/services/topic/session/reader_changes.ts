@@ -20,7 +20,9 @@ export class ReaderChanges {
   readonly #joining = new Map<Inbox, Waiting>();
   #leaving: readonly Waiting[] = [];
   #known: Promise<void> | undefined = undefined;
-  /** Whether there is a broker that may know of the readers. */
+  /**
+   * Whether there is a broker that may know of the readers. If not, a stop need not wait for one.
+   */
   #isCounted = false;
 
   constructor(readers: SessionReaders) {
@@ -42,7 +44,10 @@ export class ReaderChanges {
     return this.#known;
   }
 
-  /** Starts a reader. Resolves when it gets all messages, or is stopped. */
+  /**
+   * Starts a reader. Resolves when the broker has confirmed it, so that it gets all later messages,
+   * or when it is stopped.
+   */
   join(inbox: Inbox): Promise<void> {
     const joined = Promise.withResolvers<void>();
     this.#readers.add(inbox);
@@ -80,7 +85,10 @@ export class ReaderChanges {
     await this.#settle(async () => this.#readers.attached(await attach(known), known.readers));
   }
 
-  /** The broker is lost, and with it all stopped readers. */
+  /**
+   * Called when the broker is lost. The pending stops resolve, since the next broker will never
+   * hear of those readers.
+   */
   lost(): void {
     this.#isCounted = false;
     for (const { resolve } of this.#leaving) resolve();

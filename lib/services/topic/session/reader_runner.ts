@@ -15,6 +15,7 @@ import type { Clock } from "../../../base/platform/clock.ts";
 
 /** Passes received messages to the readers. */
 export class ReaderRunner {
+  /** The readers, each with an `Inbox` that queues the messages for it. */
   readonly readers: SessionReaders;
   /** Sends a report; `false` if there is no broker. */
   readonly #send: (progress: Progress) => Promise<boolean>;
@@ -50,7 +51,10 @@ export class ReaderRunner {
     return running.length === 0 ? undefined : Promise.all(running);
   }
 
-  /** Passes a delivery to all readers. Each one handles it at its own pace. */
+  /**
+   * Passes a delivery to all readers. Each one handles it at its own pace. Returns `false` if it
+   * comes from another broker than the one to which the session is attached.
+   */
   accept(delivery: Delivery): boolean {
     if (!this.readers.accept(delivery)) return false;
     startInBackground(() => {
@@ -61,11 +65,16 @@ export class ReaderRunner {
   }
 
   async #run(inbox: Inbox): Promise<void> {
+    // Marks the callbacks as this inbox's work, so that `end` can tell if one of them has called
+    // it.
     await runWithinWork(inbox, () => inbox.run(() => this.#report(), this.#slice));
     if (inbox.isEvicted) this.readers.remove(inbox);
   }
 
-  /** Sends one report for all readers that make progress until it is sent. */
+  /**
+   * Reports the progress of all readers to the broker. Only one report is under way at a time, and
+   * the progress that is made meanwhile goes into the next one.
+   */
   #report(): void {
     this.#hasProgress = true;
     if (this.#isReporting) return;

@@ -11,7 +11,10 @@ import { startInBackground } from "../../hosting/run_outside_call.ts";
 /** The time between two calls, in milliseconds. */
 const RENEW_MS = 5_000;
 
-/** Has a timer only while it is needed: a process that only has readers can end by itself. */
+/**
+ * Has a timer only while the check is needed, since a timer keeps the process alive. For example,
+ * readers whose broker is on their own node need no check.
+ */
 export class RenewalTimer {
   readonly #clock: Clock;
   readonly #ask: () => Promise<void>;

@@ -4,6 +4,9 @@
  * If the topic's broker is lost, the node's `TopicSession` sends them to the next broker. So a
  * message that the broker had accepted but not yet delivered is not lost with it.
  *
+ * It also encodes the messages into batches, enforces the publishers' timeouts, and gives them
+ * their results. The broker is the actor that distributes the topic's messages.
+ *
  * @module
  */
 
@@ -40,7 +43,10 @@ export interface PublishBufferOptions {
   readonly clock: Clock;
   /** The largest message that the links of this node take, in bytes. */
   readonly maxMessageBytes: number;
-  /** Called when the time of a `"best-effort"` message is over. */
+  /**
+   * Called when the time of a `"best-effort"` message is over. Its publisher then gets the results
+   * that the broker has so far, instead of a timeout error.
+   */
   giveUp(publication: Publication): void;
 }
 
@@ -87,7 +93,10 @@ export class ResendBuffer {
     return this.#unsettled.length > 0 || this.#awaited.size > 0;
   }
 
-  /** Whether publishers have waited long enough for readers without room. */
+  /**
+   * Whether publishers have waited long enough for readers without room. The broker is then told to
+   * accept the batches anyway, and those readers miss them.
+   */
   get isForced(): boolean {
     return this.#clock.now() - (this.#fullSince ?? Infinity) >= FULL_WAIT_MS;
   }
@@ -190,7 +199,7 @@ export class ResendBuffer {
     publication.fail(reason);
   }
 
-  /** Fails all messages, and accepts no more. */
+  /** Fails all messages whose publishers still wait, and forgets all batches. */
   close(reason: unknown): void {
     for (const batch of [...this.#unsent]) {
       batch.timer?.cancel();
@@ -239,7 +248,7 @@ export class ResendBuffer {
     if (batch === this.#filling) this.#seal(); // later messages need a new batch
     this.#unsent.splice(index, 1);
     batch.timer?.cancel();
-    // The batch was accepted by a lost broker, and not counted since.
+    // A batch that a lost broker had accepted was subtracted from these counts back then.
     if (batch.end !== undefined) return;
     this.#waiting -= batch.publications.length;
     this.#waitingBytes -= batch.sealed?.bytes.length ?? 0;

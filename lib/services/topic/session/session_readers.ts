@@ -25,11 +25,16 @@ export class SessionReaders {
   readonly #inboxes = new Map<string, Inbox>();
   /** The progress of stopped readers, until the broker is told. */
   #left: readonly ReaderProgress[] = [];
-  /** The number of the last message that arrived from each session. Repeated ones are ignored. */
+  /**
+   * The number of the last message that arrived from each publishing session. After a broker is
+   * lost, publishers send their recent messages again, and this shows which ones were here before.
+   */
   readonly #lastSeqs = new Map<string, number>();
+  /** The id of the broker to which the session is attached, or was last. */
   #broker: string | undefined = undefined;
-  /** The positions behind the last received message, and of the first one from this broker. */
+  /** The position behind the last received message. */
   #received = 0;
+  /** The position of the first message that the session got from this broker. */
   #attached = 0;
   readonly #onDamaged: (error: unknown) => void;
   /** How many sessions have readers of the topic, according to the broker. */
@@ -94,6 +99,7 @@ export class SessionReaders {
       this.#attached = next;
       for (const inbox of this.#inboxes.values()) if (inbox.begin !== undefined) inbox.begin = next;
     } else if (next > this.#received) {
+      // The same broker has deleted these messages while the session was away.
       for (const { owner } of this.#inboxes.values()) owner.missedMessages(next - this.#received);
     }
     this.#broker = broker;
@@ -137,7 +143,10 @@ export class SessionReaders {
     return true;
   }
 
-  /** What the readers have handled. */
+  /**
+   * What the readers have handled. Only those that are behind, have failures or were stopped are
+   * listed one by one.
+   */
   progress(): Progress {
     const all = [...this.#inboxes.values()].map((inbox) => this.#progressOf(inbox));
     const others = all.filter(({ handled, failed }) => {

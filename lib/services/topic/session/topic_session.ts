@@ -44,8 +44,11 @@ export class TopicSession {
   readonly #host: ServiceHost;
   readonly #id: string;
   readonly #finder: BrokerFinder;
+  /** The published messages, until all readers have handled them. */
   readonly #buffer: ResendBuffer;
+  /** Passes received messages to the readers of this node. */
   readonly #runner: ReaderRunner;
+  /** The readers that were started or stopped, until the broker has confirmed it. */
   readonly #changes: ReaderChanges;
   readonly #ended = new AbortController();
   readonly #onEnd: () => void;
@@ -242,6 +245,7 @@ export class TopicSession {
     const batches = this.#buffer.next();
     const sealed = batches.flatMap(({ sealed }) => sealed ?? []);
     const reply = await broker.publish(sealed, isForced).catch((error) => {
+      // A refusal is about the content, such as its size, so another broker would not help.
       if (!isRefusal(error)) throw error;
       this.#buffer.refused(batches, error);
     });
@@ -261,6 +265,10 @@ export class TopicSession {
     this.#work();
   }
 
+  /**
+   * Leaves a broker whose node is no longer a member. A node that this one has never seen as a
+   * member may just have joined, so it does not count as lost.
+   */
   #ownersChanged(): void {
     const broker = this.#broker;
     if (broker === undefined || broker.nodeId === this.#host.nodeId) return;
