@@ -2,6 +2,9 @@
  * The public function `bootstrap`. In a process that Ray or torchrun has started, it starts the
  * global system, and joins it into one cluster with the other processes of that launcher.
  *
+ * The global system is the process's default actor system, which `init` otherwise starts.
+ * `launchers.ts` detects the launcher, and `bootstrap_retries.ts` repeats a start that fails.
+ *
  * @module
  */
 
@@ -233,7 +236,10 @@ const bootstrapper = new Bootstrapper({
   findStart,
 });
 
-/** Reads the variables late: a mistake in them fails the start of a system, not the import. */
+/**
+ * Reads the environment variables for logging only when something is logged. So a mistake in them
+ * fails the start of a system, and not the import of this file.
+ */
 function writeLog(entry: LogEntry): void {
   try {
     writeEntry(variableLogger(systemEnvironment), entry);

@@ -52,7 +52,8 @@ export interface FailedTry {
 /** How long one try may take, in milliseconds. */
 const TRY_MS = 10_000;
 /**
- * With less time left there is no other try. Its timeout would hide the error of the one before.
+ * No further try begins with less time left than this. It would only time out, and that error would
+ * hide the more telling one of the try before.
  */
 const SHORTEST_TRY_MS = 100;
 /** The pause after the first failed try, in milliseconds. It doubles with each failure. */

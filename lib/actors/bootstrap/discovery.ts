@@ -6,6 +6,9 @@
  * least one finds the other. It keeps dialling the listed nodes that are not members of its
  * cluster. A link makes two nodes members of each other's cluster, so this also ends a partition.
  *
+ * `init` loads this file only for that option. A node that uses the cluster without joining it only
+ * reads the list.
+ *
  * @module
  */
 
@@ -34,7 +37,11 @@ const RELISTING_MS = 2 * HEARTBEAT_MS;
 /** The code of PostgreSQL for a table that does not exist. */
 const UNDEFINED_TABLE = "42P01";
 
-/** @throws {TypeError | RangeError} The `backendOptions` are wrong. */
+/**
+ * Makes the object through which `init` joins the listed nodes, or reads their addresses.
+ *
+ * @throws {TypeError | RangeError} The `backendOptions` are wrong.
+ */
 export function databaseMeetingPoint(discovery: Discovery, cluster: string): NodeDirectory {
   const options = optionsOf(discovery);
   return {
@@ -87,7 +94,9 @@ class Meeting implements AsyncDisposable {
   }
 
   /**
-   * Tries until the node is linked or alone. The row of a node that was killed expires meanwhile.
+   * Tries until this node is linked to a listed one, or no other is listed. A node that was killed
+   * stays listed until its row expires, and the tries fail until then. After joining, the list is
+   * checked again with each heartbeat.
    */
   async join(): Promise<void> {
     const { clock, joinTimeoutMs, signal } = this.#newcomer;
@@ -117,8 +126,8 @@ class Meeting implements AsyncDisposable {
 
   /**
    * Makes one attempt to join. After an outage of the database the list is empty or stale, so an
-   * empty list is read again after a pause: a node that began alone would own all entities and
-   * buckets.
+   * empty list is read again after a pause: a node that began alone would take itself for the owner
+   * of all entities and of all buckets of queues.
    */
   async #tryToJoin(isAfterOutage: boolean, signal: AbortSignal): Promise<void> {
     let listed = await this.#announce();

@@ -1,6 +1,7 @@
 /**
  * Lets several calls of `initInsideRay` or `initInsideTorchrun` share one start of the global
- * system. The start is cancelled when no caller waits for it any more.
+ * system. The start is cancelled when no caller waits for it any more. `ray/ray.ts` and
+ * `torchrun/torchrun.ts` each have one `SharedStart`.
  *
  * @module
  */
@@ -19,14 +20,19 @@ export interface StartRequest {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Remembers the start of the current global system, also when it has ended. */
+/**
+ * Remembers a start until it fails or its system shuts down. So a call that comes after the system
+ * has started gets that same system.
+ */
 export class SharedStart {
   #current: PendingStart | undefined = undefined;
 
   /**
    * Starts the global system, or waits for the start that another caller has begun.
    *
-   * Callers share a start if their options are equal. Their time limits may differ.
+   * Callers share a start if their addresses and options are equal; `joinTimeoutMs` and
+   * `environment` are not compared. A call with other options runs its own `start`, which does not
+   * replace the remembered one. `init` rejects it if the global system has other options.
    *
    * @param start Starts the global system. Its signal aborts when no caller waits any more.
    */
@@ -35,7 +41,8 @@ export class SharedStart {
     start: (signal: AbortSignal) => Promise<ActorSystem>,
   ): Promise<ActorSystem> {
     signal.throwIfAborted();
-    // The callers of that start get its error.
+    // A cancelled start must end before a new one begins. Its error goes to the caller that has
+    // cancelled it, and is ignored here.
     while (this.#current?.isEnding) await this.#current.system.catch(() => {});
     const { joinTimeoutMs: _, environment: __, ...own } = options;
     const current = this.#current;

@@ -18,6 +18,8 @@
  * everything, that node has a `HeadView` in place of the `GossipView`, and the others a
  * `FollowerView`. A node that only polls a member, without joining, has a `VisitorView`.
  *
+ * `../system/network/cluster_network.ts` creates the `Cluster`, one for each node.
+ *
  * @module
  */
 
@@ -77,7 +79,10 @@ export interface ClusterOptions {
   readonly role?: NodeRole;
   readonly traits: NodeTraits;
   readonly isVisitor: boolean;
-  /** Creates a view of another kind than the role says, for the workers of a node. */
+  /**
+   * Creates a view of another kind than the role says, for the worker threads of a node, which copy
+   * the view of their main thread.
+   */
   readonly view?: () => ClusterView;
   /** The number of actors on this node. */
   actors(): number;
@@ -202,7 +207,10 @@ export class Cluster {
     return this.#changes.until(check, timeoutMs, signal, path);
   }
 
-  /** Reports a change that other nodes do not see, such as a private name of this node. */
+  /**
+   * Reports a change that other nodes do not see, such as an actor name that this node does not
+   * announce.
+   */
   changedLocally(path?: ActorPath): void {
     this.#localChanges++;
     this.#changes.notify(path === undefined ? undefined : [path]);
@@ -213,7 +221,10 @@ export class Cluster {
     return this.#view.members;
   }
 
-  /** The members that are alive or suspect, this node included unless it is a visitor. */
+  /**
+   * The members that are alive or suspect (have failed a probe, but are not dead yet), this node
+   * included unless it is a visitor.
+   */
   reachable(): readonly MemberRecord[] {
     return this.#view.members.filter((member) => isReachable(member));
   }
@@ -329,7 +340,8 @@ export class Cluster {
   }
 
   /**
-   * Finds the cluster as a visitor, and follows it from then on; see {@link VisitorPolling.begin}.
+   * Finds the cluster as a visitor, which is not a member, and polls it from then on; see
+   * {@link VisitorPolling.begin}.
    */
   visit(entrances: Entrances, timeoutMs: number): Promise<void> {
     this.#polling = new VisitorPolling({
@@ -373,7 +385,10 @@ export class Cluster {
     return rejection;
   }
 
-  /** Raises the incarnation of this node, because another node has declared it dead. */
+  /**
+   * Shows that this node is alive, after another node has declared it dead. It raises its
+   * incarnation, the version of its record, so that the new record wins over that verdict.
+   */
   refute(incarnation: number): void {
     if (incarnation >= MAX_INCARNATION) return; // no node accepts a higher one
     this.#driver.handle((view, now) => view.refute(incarnation, now));

@@ -6,6 +6,9 @@
  * `names`, two nodes compare what they know (`gossip/anti_entropy.ts`). For that, members are
  * divided into 16 buckets by their ids, and each member numbers the changes of its names.
  *
+ * This file has the types of the messages, and validates those that arrive for the views in
+ * `views/`.
+ *
  * @module
  */
 
@@ -69,7 +72,10 @@ export interface OutgoingMessage {
   readonly message: ClusterMessage;
 }
 
-/** A message as it is sent: with the addresses of its members in their wire form. */
+/**
+ * A message as it is sent: members whose address is a URL have it encoded as `host:port`, the only
+ * form that older nodes accept (`../wire/node_url.ts`).
+ */
 export function wireMessageOf(message: ClusterMessage): ClusterMessage {
   const { members } = message;
   const sent = members === undefined ? message : { ...message, members: members.map(wireMemberOf) };

@@ -1,7 +1,8 @@
 /**
  * Finds named actors anywhere in the cluster. It looks them up in this node's own copy of the
  * cluster's names (its view), and can wait for a name to appear. Several nodes may each have an
- * actor with the same name; these are its instances.
+ * actor with the same name; these are its instances. `resolve` takes them in turn, and avoids those
+ * that are restarting. The rest of the node uses it as `Cluster.names`.
  *
  * @module
  */
@@ -64,7 +65,10 @@ export interface NameLookupOptions {
 interface Cache {
   readonly view: KnownNames;
   readonly revision: number;
-  /** Whether each actor is restarting, which its node announces by an extra name, the mark. */
+  /**
+   * Whether each actor is restarting, which its node announces by an extra name
+   * (`restart_mark.ts`).
+   */
   readonly marks: Map<ActorId, boolean>;
   list?: readonly NamedActors[];
 }
@@ -135,7 +139,7 @@ export class NameLookup {
     return entry === undefined ? undefined : located(entry, view);
   }
 
-  /** Frees what is kept for names that are gone. */
+  /** Forgets the round-robin positions of names that have no instance left. */
   cleanUp(): void {
     const view = this.#options.view();
     this.#policies.prune((path) => view.instances(path).length === 0);

@@ -2,9 +2,11 @@
  * How a node announces that one of its actors is restarting: it registers an extra name, the mark,
  * in the cluster's registry of actor names. Callers then prefer other actors with the same name.
  *
- * The actor's own entry stays as it is. A node that heard of a newer version of that entry before
- * it got the entry would take the actor for stopped. Older nodes also pass on a name, but would
- * drop a new field.
+ * The mark is not a field of the actor's own entry, for two reasons. A changed entry gets a new
+ * version, and a node that heard of that version before it got the entry would take the actor for
+ * stopped. And older nodes would drop an unknown field, while they pass on any name.
+ *
+ * `../system/workers/workers.ts` makes the marks, and `name_lookup.ts` reads them.
  *
  * @module
  */

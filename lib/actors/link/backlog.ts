@@ -6,6 +6,9 @@
  * are stored outside the connection, so they can be cancelled, and answers and gossip can overtake
  * them.
  *
+ * `body_writer.ts` adds the calls, and the `Link` has them sent when there is room again. A new
+ * call is refused once the backlog has reached `maxPendingCalls` or `maxHeldBytes`.
+ *
  * @module
  */
 
@@ -25,8 +28,8 @@ export interface EncodedCall {
 }
 
 /**
- * A handle for a call in the backlog. The sender keeps it until the answer, but it releases the
- * call's bytes once they are sent.
+ * A handle for a call in the backlog. The sender keeps the handle until the answer arrives, so it
+ * does not refer to the call's bytes once they are sent.
  */
 class BacklogTicket implements BulkTransfer {
   isWithheld = true;
@@ -56,8 +59,9 @@ class BacklogTicket implements BulkTransfer {
 /**
  * Keeps the calls for which a link has no room, and sends them in their order.
  *
- * Small and large calls each have `limits.outboxCapacityBytes` of room. A small call bypasses the
- * backlog if there is room for it and no call to its actor waits.
+ * A small call is one frame in the outbox, the link's write buffer. A large one is sent in chunks
+ * by `bulk/sender.ts`. Small and large calls each have `limits.outboxCapacityBytes` of room. A
+ * small call bypasses the backlog if there is room for it and no call to its actor waits.
  */
 export class Backlog {
   readonly #outbox: Outbox;
@@ -89,7 +93,10 @@ export class Backlog {
     return this.#calls.size;
   }
 
-  /** Whether a small call has to wait; asked while its frame is the last one in the outbox. */
+  /**
+   * Whether a small call has to wait; asked after its frame was written to the outbox, so its own
+   * bytes count too.
+   */
   holdsSmall(target: string): boolean {
     const { frameBytes } = this.#outbox;
     if (this.#calls.size === 0) return frameBytes >= this.#limits.outboxCapacityBytes;

@@ -2,7 +2,8 @@
  * What a link to another node or thread (the peer) does while its connection is full: it pauses the
  * streams that it sends, and stops reading from the peer.
  *
- * Calls that find no room wait in `backlog.ts`.
+ * The `Link` calls it when frames arrive, and after writes. Calls that find no room wait in
+ * `backlog.ts`.
  *
  * @module
  */
@@ -14,6 +15,7 @@ import type { Outbox } from "./frames/outbox.ts";
 /** Pauses the senders of this node, and pauses reading from a peer that does not read. */
 export class Backpressure {
   readonly #connection: Connection;
+  /** The link's write buffer (`frames/outbox.ts`), which knows how many bytes are unsent. */
   readonly #outbox: Outbox;
   readonly #limits: Limits;
   readonly #isCalling: () => boolean;
@@ -45,7 +47,7 @@ export class Backpressure {
 
   /**
    * Stops reading when `outboxCapacityBytes` or more wait to be sent. Called after each frame that
-   * arrives while the outbox is blocked.
+   * arrives while the connection is full.
    *
    * Otherwise a peer that asks and does not read the answers would fill the memory of this node. A
    * node with calls of its own to the peer keeps reading up to `maxHeldBytes`: the peer may have

@@ -2,6 +2,9 @@
  * Decodes the bodies of the frames that arrive over a link to another node or thread. A body is the
  * encoded value of a frame: the arguments of a call, an answer, an error or an item of a stream.
  *
+ * The receivers of calls, answers and stream items share the link's one reader. After each body it
+ * also tells them which streams the value holds, and how much memory it takes.
+ *
  * @module
  */
 
@@ -24,7 +27,12 @@ export interface Body {
   readonly buffers: readonly Uint8Array[];
 }
 
-/** Decodes bodies, and cancels the streams in those that nobody will read. */
+/**
+ * Decodes bodies, and cancels the streams in those that nobody will read.
+ *
+ * A value holds only the ids of its streams. Decoding it opens them in the link's `StreamTable`,
+ * and the other side sends their items until they are cancelled.
+ */
 export class BodyReader {
   readonly #decoder: Decoder;
   readonly #streams: StreamTable;
@@ -67,7 +75,10 @@ export class BodyReader {
     return this.#found;
   }
 
-  /** The bytes of memory that the body that was read last counts for, while this node holds it. */
+  /**
+   * The bytes of memory that the body that was read last counts for, while this node holds it.
+   * `inbound_load.ts` limits their sum for each link.
+   */
   get cost(): number {
     return this.#bytes === 0 ? 0 : this.#bytes + this.#decoder.objects * OBJECT_BYTES;
   }

@@ -2,8 +2,9 @@
  * Encodes the bodies of the frames that a link sends to another node or thread. A body is the value
  * of a frame, such as the arguments of a call or its answer.
  *
- * A small body goes into its frame. A large one is sent separately by `bulk/sender.ts`, and a call
- * for which the link has no room waits in `backlog.ts`.
+ * `frame_writer.ts` begins each frame, and this file completes it. A small body goes into its
+ * frame. A large one is sent separately by `bulk/sender.ts`, and a call for which the link has no
+ * room waits in `backlog.ts`.
  *
  * @module
  */
@@ -45,7 +46,7 @@ export interface BodyWriterParts {
 }
 
 /**
- * Writes bodies into the frames of the outbox.
+ * Writes bodies into the frames of the outbox, the link's write buffer (`frames/outbox.ts`).
  *
  * A value that cannot be encoded throws and leaves nothing of its frame. The streams in a value
  * start when its last byte was sent, and are stopped when that never happens.
@@ -84,12 +85,13 @@ export class BodyWriter {
   /**
    * Writes a value behind the fields of a frame, and ends the frame.
    *
-   * @param mark Where the frame began.
+   * @param mark The position at which the frame began, as `Outbox.begin` has returned it.
    * @param call The call whose payload the value is. Only calls wait for room.
    */
   write(kind: FrameKind, mark: number, value: unknown, call?: CallHead): Sent {
     if (typeof value !== "object") return this.#encode(kind, mark, value, call); // has no streams
-    // This message may be sent by code that runs while another one is encoded.
+    // Encoding a message can run a getter of the user that sends this one. The streams that are
+    // already open then belong to that outer message.
     const outer = this.#streams.openedCount;
     try {
       const sent = this.#encode(kind, mark, value, call);
@@ -187,7 +189,8 @@ export class BodyWriter {
     if (bytes > this.#limits.maxMessageBytes) return this.#tooLarge(bytes);
     if (this.#bulk.queuedBytes < this.#limits.maxHeldBytes) return undefined;
     if (kind === FrameKind.reply) return noRoomForAnswer();
-    // The backlog bounds calls, and the credit of a stream bounds its items.
+    // The backlog bounds calls, and a stream's flow control (`streams/credit.ts`) bounds its items.
+    // Neither bounds `control` frames, which carry the cluster's gossip.
     return kind === FrameKind.control ? this.#noRoom() : undefined;
   }
 

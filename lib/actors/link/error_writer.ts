@@ -1,6 +1,6 @@
 /**
  * Encodes the errors that a link sends to another node or thread, such as that of a failed call. An
- * error that is too large is shortened, so that it always gets through.
+ * error that is too large is shortened, so that it always gets through. `frame_writer.ts` calls it.
  *
  * @module
  */
@@ -17,7 +17,10 @@ import type { Outbox } from "./frames/outbox.ts";
 /** Characters of the message that are sent when the whole error is too large. */
 const SHORT_MESSAGE = 10_000;
 
-/** Bytes of an error, and characters of its message, when the link has no room for answers. */
+/**
+ * Bytes of an error, and characters of its message, when the link has no room for answers:
+ * `maxHeldBytes` already wait to be sent.
+ */
 const LEAST_ERROR = 1_000;
 
 /** The parts of an error that are dropped first when it is too large. */
@@ -46,8 +49,9 @@ export class ErrorWriter {
   readonly #hooks: CodecHooks;
   readonly #encoder: Encoder;
   /**
-   * The encoded form of refusals, cached because a stop refuses up to 65 536 calls with one error
-   * in one turn of the event loop.
+   * The encoded errors of refusals, which answer that no actor has handled a call. They are cached
+   * because an actor that stops refuses up to 65 536 calls with one error in one turn of the event
+   * loop.
    */
   readonly #refusals = new WeakMap<Error, Uint8Array>();
 

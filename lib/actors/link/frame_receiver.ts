@@ -1,7 +1,7 @@
 /**
  * Dispatches the frames that arrive from another node or thread (the peer) after the handshake. By
  * its kind, each frame goes to the part of the link that handles calls, streams, watches or large
- * messages.
+ * messages. The `Link` passes the frames in, and ends if this file throws.
  *
  * A large (bulk) message arrives in chunks, so small ones can overtake it. Messages for the same
  * actor or stream therefore wait behind it, in a queue that is called a lane.
@@ -155,7 +155,10 @@ export class FrameReceiver {
     }
   }
 
-  /** Handles a frame for the link or the node. */
+  /**
+   * Handles a frame for the link or the node. `../wire/frame.ts` explains the kinds. A kind that
+   * this release does not know is reported back, and does not end the link.
+   */
   #handleOther(kind: number, head: HeadReader, body: Body | undefined): void {
     const { host, link, writer, bodies, bulk, goodbye } = this.#parts;
     switch (kind as FrameKind) {

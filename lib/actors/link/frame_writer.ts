@@ -17,15 +17,17 @@ import type { Credit } from "./streams/credit.ts";
 
 /** The parts of a link that frames need. */
 export interface FrameWriterParts extends BodyWriterParts {
+  /** Interns names: each is sent as text once per link, and from then on as a number. */
   readonly names: SentNames;
 }
 
 /**
- * Writes frames into the outbox: one method for each kind of frame.
+ * Writes frames into the outbox, the link's write buffer (`frames/outbox.ts`): one method for each
+ * kind of frame.
  *
  * Methods that take a value throw when it cannot be encoded or there is no room for it; nothing of
- * the frame is sent then. Calls wait for room until the backlog is full. Errors always get through,
- * if need be shortened.
+ * the frame is sent then. A call instead waits for room in `backlog.ts`, and throws only when that
+ * is full. Errors always get through, if need be shortened.
  */
 export class FrameWriter {
   readonly #outbox: Outbox;
@@ -118,22 +120,22 @@ export class FrameWriter {
     return this.#bodies.write(FrameKind.item, mark, value);
   }
 
-  /** See {@link Outbox.isInBurst}. */
+  /** Whether many stream items are being collected for one write; see {@link Outbox.isInBurst}. */
   get isInBurst(): boolean {
     return this.#outbox.isInBurst;
   }
 
-  /** See {@link Outbox.expectItem}. */
+  /** Lets the next write wait some microtasks for another item of a stream. */
   expectItem(): void {
     this.#outbox.expectItem();
   }
 
-  /** See {@link Outbox.flush}. */
+  /** Writes the collected frames now; see {@link Outbox.flush}. */
   flush(): void {
     this.#outbox.flush();
   }
 
-  /** See {@link Outbox.hurry}. */
+  /** Keeps the next write from waiting for more items of a stream. */
   hurry(): void {
     this.#outbox.hurry();
   }
@@ -178,7 +180,7 @@ export class FrameWriter {
     this.#numbers(FrameKind.unknown, kind);
   }
 
-  /** Sends a message to the cluster part of the other node. */
+  /** Sends a message about members or actor names, such as gossip, to the other node. */
   control(message: unknown): void {
     this.#bodies.write(FrameKind.control, this.#outbox.begin(FrameKind.control), message);
   }

@@ -1,6 +1,6 @@
 /**
  * How a link to another node or thread (the peer) is closed without losing calls that are on their
- * way.
+ * way. Each `Link` has one `Goodbye`, which its `close` begins.
  *
  * ```text
  * close()   goodbye ──────►           this side sends no new calls

@@ -65,7 +65,8 @@ export class StreamLoad {
   /**
    * Clears the load when the stream is garbage collected.
    *
-   * For a stream that has ended: only its reader still refers to it, and may never read the rest.
+   * This is for a stream that has ended with unread items. Its reader may drop it without reading
+   * them, and they would then count forever.
    */
   clearWhenCollected(stream: object): void {
     if (this.#bytes > 0) collected.register(stream, this);

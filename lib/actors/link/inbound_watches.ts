@@ -1,6 +1,7 @@
 /**
  * Serves the watches that arrive over a link: another node or thread (the peer) asks to be notified
- * when an actor of this node ends. `remote_watches.ts` is the watching side.
+ * when an actor of this node ends. `remote_watches.ts` is the watching side. `frame_receiver.ts`
+ * passes the requests in, and those above a limit are refused.
  *
  * @module
  */
@@ -13,7 +14,7 @@ import type { Addressee } from "./link_host.ts";
 export interface InboundWatchesHost {
   /** Finds an actor by the name that the peer uses for it. */
   cellWithId(target: string): Addressee | undefined;
-  /** Returns how an actor ended that is not on this node. */
+  /** Returns how an actor has ended, for an id that `cellWithId` does not find. */
   endOf(actorId: ActorId): Terminated;
   /** Tells the peer that an actor has ended. */
   terminated(notice: Terminated): void;

@@ -1,8 +1,10 @@
 /**
- * Detects links whose peer does not answer, with one timer for all links of a node.
+ * Detects links whose peer does not answer, with one timer for all links of a node, which
+ * `links.ts` starts. A link is pinged after `linkIdleMs` of silence, and given up after
+ * `linkTimeoutMs`.
  *
- * An idle link is not pinged while the cluster part probes its node: a node with hundreds of links
- * would otherwise ping each of them to learn what the probes already show.
+ * An idle link is not pinged while the cluster's failure detector probes its node: a node with
+ * hundreds of links would otherwise ping each of them to learn what the probes already show.
  *
  * @module
  */
@@ -49,8 +51,8 @@ export class Silence {
     if (isNeeded && silentMs >= linkTimeoutMs) return "give-up";
     if (isNeeded && silentMs >= linkIdleMs) return "ping";
     // A side that has sent nothing pings to show that it is alive: on a slow link, the peer's own
-    // ping may wait behind megabytes. Bytes that arrive are reason enough, since they may be the
-    // start of a call whose reply the peer waits for.
+    // ping may wait behind megabytes. It does so even on a link that it does not need, if bytes
+    // have arrived: they may be the start of a call whose reply the peer waits for.
     return hasSentNothing && (isNeeded || hasHeard) ? "ping" : "none";
   }
 }

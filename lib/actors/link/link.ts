@@ -44,13 +44,14 @@ import { prepareChecksums } from "../../base/platform/lazy_checksum.ts";
 import type { StreamLink } from "./streams/stream_link.ts";
 import { StreamTable } from "./streams/stream_table.ts";
 
-/** Leads to a link until that has ended. */
+/** Points to a link, and is cleared when the link ends. */
 export interface LinkHandle {
   link: Link | undefined;
 }
 
 /**
- * An established link to one incarnation of another node.
+ * An established link to another node or thread. It is never reconnected: a new connection makes a
+ * new link.
  *
  * Everything pending belongs to the link. When it ends, calls fail with `"node-lost"`, streams end
  * with the same error, and the calls of the peer are cancelled. Calls that still wait for room in
@@ -156,7 +157,9 @@ export class Link implements StreamLink, KeptLink {
     return this.#isUp && !this.#goodbye.hasBegun;
   }
 
-  /** Whether one side has said goodbye, so that the end of the link is not a failure. */
+  /**
+   * Whether one side has begun the orderly close (`goodbye.ts`), so the link's end is no failure.
+   */
   get isLeaving(): boolean {
     return this.#goodbye.hasBegun;
   }
@@ -208,7 +211,10 @@ export class Link implements StreamLink, KeptLink {
     this.#streams.forget(streamId);
   }
 
-  /** See {@link StreamTable.failUnawaited}. */
+  /**
+   * At a shutdown, ends the streams that no running call reads; see
+   * {@link StreamTable.failUnawaited}.
+   */
   failUnawaitedStreams(error: Error, isKept: (className: string) => boolean): void {
     this.#streams.failUnawaited(error, isKept);
   }
@@ -223,7 +229,7 @@ export class Link implements StreamLink, KeptLink {
     if (this.#isUp) this.writer.unwatch(actorId);
   }
 
-  /** Sends a message to the cluster part of the other node. */
+  /** Sends a message about members or actor names, such as gossip, to the other node. */
   control(message: unknown): void {
     if (this.#isUp) this.writer.control(message);
   }
@@ -234,6 +240,10 @@ export class Link implements StreamLink, KeptLink {
     this.#heardAt = this.#host.clock.now();
   }
 
+  /**
+   * Pings a silent peer, or ends the link after too long a silence; see `keep_alive.ts`. An idle
+   * link is left alone if the cluster's failure detector probes the peer anyway (`isProbed`).
+   */
   checkAlive(isProbed: boolean): void {
     const isNeeded = !isProbed || this.#hasWork;
     const action = this.#silence.check(isNeeded, this.#outbox.sentBytes, this.limits);
@@ -361,6 +371,8 @@ function codecHooks(
   streams: StreamTable,
 ): CodecHooks {
   const distance = connection.hand === undefined ? "remote" : "worker";
+  // An older peer lacks this feature. It is not told the type (form) of a stream, and gets the
+  // iterators of collections as streams.
   const hasValueForms = features.includes(VALUE_FORMS);
   return {
     zeroCopy: { mode: host.zeroCopy, context: { distance } },

@@ -58,7 +58,7 @@ export interface LinkHost {
   readonly counters: ByteCounters;
   /** Finds the target of a message by the name that the peer uses for it: mostly an actor id. */
   cellWithId(target: string): Addressee | undefined;
-  /** Returns how an actor ended that is not on this node. */
+  /** Returns how an actor has ended, for an id that `cellWithId` does not find. */
   endOf(actorId: ActorId): Terminated;
   /** Makes a live reference or proxy of a record that has arrived. */
   attachRef(record: RefRecord): unknown;
@@ -68,7 +68,7 @@ export interface LinkHost {
   onTerminated(link: Link, end: Pick<Terminated, "id" | "reason" | "error">): void;
   /** Called when the peer refuses a watch because there are too many. */
   onUnwatched(link: Link, actorId: ActorId): void;
-  /** Takes a message for the cluster part of this node. */
+  /** Takes a message about members or actor names, such as gossip, for this node's `Cluster`. */
   onControl(link: Link, message: unknown): void;
   /** Called when the link has ended; everything that was pending on it has failed by then. */
   onDown(link: Link, error: Error): void;

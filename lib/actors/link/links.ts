@@ -1,5 +1,8 @@
 /**
- * All links of one node: at most one for each other node, whichever of the two dialled.
+ * All links of one node: at most one for each other node, whichever of the two dialled. A link is a
+ * connection that has passed the handshake. References to remote actors and the `Cluster` get their
+ * links here. It dials on demand, accepts connections, keeps links alive, and closes them at
+ * shutdown.
  *
  * ```text
  * open(node id) ─► NodeDialler ─► Dialler ─► Connection ─┐
@@ -48,7 +51,10 @@ export interface LinksHost extends LinkHost {
   introduce(): Introduction;
   /** Returns why to refuse a node for what membership knows of it, for instance its death. */
   judge(theirs: Introduction): Rejection | undefined;
-  /** Called when another node believes that this one died, with the incarnation concerned. */
+  /**
+   * Called when another node believes that this one died. This node refutes that by raising its
+   * incarnation, the version of its record, above the given one.
+   */
   onDeclaredDead(incarnation: number): void;
   /** Called with the host at which another node sees this one. */
   onSeenAs(host: string): void;
@@ -132,8 +138,8 @@ export class Links {
   }
 
   /**
-   * Whether {@link Links.open} returns a link for as long as that is open. It does not if the
-   * transport may have to catch up first.
+   * Whether callers may cache a link for as long as it is open. They may not if the transport can
+   * miss the end of a connection, since {@link Links.open} must then check before each message.
    */
   get keepsLinks(): boolean {
     return this.#host.transport.catchUp === undefined;
@@ -210,7 +216,8 @@ export class Links {
   }
 
   /**
-   * Like {@link Links.open}, for a membership probe: it dials even while the circuit is open.
+   * Like {@link Links.open}, for a probe, which checks that a member is alive. It dials even while
+   * the node's circuit breaker is open after failed dials.
    *
    * Probes come at their own slow pace, so they need no circuit. A probe that succeeds closes it,
    * and one that fails counts as a failure.
@@ -222,8 +229,9 @@ export class Links {
   /**
    * Returns whether a dial to a member has failed, or its link was cut, since it was last reached.
    *
-   * If so, it dials the member again, as often as the circuit allows. Nothing else may do that: a
-   * visitor and the followers of a head send no probes.
+   * If so, it dials the member again, as often as the circuit allows. Otherwise nobody might dial
+   * it again: a node that is not a member sends no probes, and in a cluster with a central head,
+   * the others probe only that head.
    */
   retryIfFailing(nodeId: NodeId): boolean {
     return this.#nodeDialler.retryIfFailing(nodeId);

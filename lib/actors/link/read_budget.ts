@@ -4,6 +4,7 @@
  *
  * Each frame has an estimated cost. When the budget of a turn is spent, for example after some 500
  * small calls, the frame reader stops and the connection is paused until the next turn.
+ * `handshake/link_opening.ts` passes all that arrives through it.
  *
  * @module
  */
@@ -31,7 +32,8 @@ const BODY_SHIFT = 9;
 const CHUNK_SHIFT = 12;
 
 /**
- * Like {@link BODY_SHIFT}, for cluster messages: their names are also checked and merged.
+ * Like {@link BODY_SHIFT}, for gossip and other cluster messages: the actor names in them are also
+ * checked and merged.
  *
  * It allows about 3 000 names a turn. With fewer, a node whose own work takes 50 ms a turn would
  * not get 100 000 names within `joinTimeoutMs`.
@@ -83,8 +85,8 @@ export class ReadBudget {
   }
 
   /**
-   * Adds the cost of a frame that is handled now. It shares no helper with `chunkPart`, since that
-   * would cost each call one more function.
+   * Adds the cost of a frame that is handled now. It repeats the check of `chunkPart`, since a
+   * shared helper would add a function call to every frame.
    */
   frame(kind: number, bytes: number): void {
     const isCall = kind === FrameKind.ask || kind === FrameKind.tell;

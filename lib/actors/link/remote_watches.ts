@@ -32,7 +32,10 @@ interface WatchedActor {
   readonly actor: RemoteActor;
   /** By their `watcherId`. */
   readonly watchers: Map<string, Watcher>;
-  /** The value of `#unwatched` when the watch was last sent. */
+  /**
+   * The value of `#unwatched` when the watch was last sent. If that count has risen when a refusal
+   * arrives, the other node may have room by now, and the watch is sent again.
+   */
   unwatchedBefore: number;
 }
 

@@ -2,8 +2,10 @@
  * Pure functions that decide which node is the seed of a cluster whose nodes find each other
  * through the store of Ray or torchrun.
  *
- * The seed is the node through which all others join. The log of seeds names it, with some other
- * members as fallbacks. This is how a node joins:
+ * The seed is the node through which all others join. The log of seeds in that store
+ * (`seed_log.ts`) names it, with some other members as fallbacks. Its records are numbered, and
+ * only one node can add the next one. `elector.ts` carries out the steps of a joining node, and
+ * `seed_claim.ts` those of a member. This is how a node joins:
  *
  * ```text
  * the last record of the log

@@ -1,7 +1,8 @@
 /**
  * Lets nodes that know no addresses of each other form one cluster, as they do inside Ray. Through
  * a shared log (`seed_log.ts`) they elect a first node, the seed, and all others join through it.
- * `election.ts` makes the decisions, and this file carries them out.
+ * `election.ts` makes the decisions, and this file carries them out. `../ray/ray.ts` passes it to
+ * `init` as the `meetingPoint`.
  *
  * @module
  */
@@ -29,8 +30,8 @@ export interface ElectorOptions {
  * Brings nodes together through a log that all of them can read and write.
  *
  * A node is the first of the cluster only if the last record of the log names it. After joining, a
- * node reads the log from time to time. So parts of a cluster that lost each other find each other
- * again.
+ * node reads the log from time to time (`seed_claim.ts`). So parts of a cluster that lost each
+ * other find each other again.
  */
 export class Elector implements MeetingPoint {
   readonly #log: SeedLog;

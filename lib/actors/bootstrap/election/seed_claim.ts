@@ -4,7 +4,8 @@
  *
  * The log consists of numbered records, of which the last one is valid. A node claims the role of
  * the seed by adding the next one. For example, a member does so when the seed has died, so that
- * new nodes can still join.
+ * new nodes can still join. The code that has joined the node creates the `SeedClaim`, and
+ * `election.ts` makes its decisions.
  *
  * @module
  */
@@ -33,8 +34,9 @@ const HANDOVER_MS = 1_000;
 /**
  * Checks the log from the time when a node has joined until it leaves.
  *
- * The seed writes down other members as fallbacks. The other nodes replace a dead seed. They also
- * dial a seed that they do not know: it belongs to another part of the cluster.
+ * The seed writes down other members as fallbacks, which new nodes dial as well. The other nodes
+ * replace a dead seed. They also dial a seed that they do not know: it belongs to another part of
+ * the cluster.
  */
 export class SeedClaim implements AsyncDisposable {
   readonly #log: SeedLog;

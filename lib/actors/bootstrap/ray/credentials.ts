@@ -1,4 +1,9 @@
-/** Finds the token and the certificates for a Ray cluster, in the same places as Ray itself. */
+/**
+ * Finds the token and the certificates for a Ray cluster, in the same places as Ray itself.
+ * `head.ts` uses them to connect to the cluster's head.
+ *
+ * @module
+ */
 
 import type { Environment } from "../../../base/platform/environment.ts";
 import { asError, PulsingRuntimeError } from "../../../base/errors.ts";

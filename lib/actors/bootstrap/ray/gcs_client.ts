@@ -1,8 +1,10 @@
 /**
  * `GcsClient`: a client of the global control store (GCS) on the head of a Ray cluster.
  *
- * It uses the key-value store there. The protocol is gRPC with the messages of `gcs_service.proto`.
- * A gRPC library would have a hundred times the code that these few short calls need.
+ * `seed_log.ts` uses the key-value store there, through which nodes find each other, and `head.ts`
+ * asks for the cluster's id and the head's IP address. The protocol is gRPC with the messages of
+ * Ray's `gcs_service.proto`, whose field numbers appear below. A gRPC library would have a hundred
+ * times the code that these few short calls need.
  *
  * @module
  */

@@ -43,7 +43,10 @@ export interface RayHeadOptions {
 
 /** The head of a Ray cluster, which has answered. */
 export interface RayHead {
-  /** How to connect to it. The options have the id of the cluster, so a later one is refused. */
+  /**
+   * How to connect to it. The options have the id of the Ray cluster, so calls fail if another
+   * cluster later takes over the address.
+   */
   readonly gcs: GcsOptions;
   /** The IP address at which other machines of the cluster reach this one. */
   readonly nodeIp: string;

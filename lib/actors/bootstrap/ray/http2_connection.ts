@@ -1,5 +1,6 @@
 /**
- * `Http2Connection`: sends HTTP/2 requests to the head of a Ray cluster.
+ * `Http2Connection`: sends HTTP/2 requests to the head of a Ray cluster, for the gRPC calls of
+ * `gcs_client.ts`.
  *
  * This file uses the network directly, so it is imported only if a process starts inside Ray.
  *

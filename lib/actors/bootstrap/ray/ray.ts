@@ -1,4 +1,12 @@
-/** Starts the global system inside a Ray cluster. Nodes find each other through the Ray head. */
+/**
+ * Starts the global system inside a Ray cluster. Nodes find each other through the Ray head. It
+ * implements `initInsideRay` and `cleanupRay`, and `bootstrap` uses it too.
+ *
+ * In the head's key-value store, the nodes elect the one through which all others join, the seed
+ * (`../election/elector.ts`).
+ *
+ * @module
+ */
 
 import { formatHostPort } from "../../../base/address.ts";
 import { systemClock } from "../../../base/platform/clock.ts";
@@ -47,7 +55,7 @@ export function startInsideRay(options: RayOptions = {}): Promise<ActorSystem> {
   });
 }
 
-/** See `cleanupRay`. */
+/** Deletes the records of all elected seeds from the Ray head; see `cleanupRay`. */
 export async function deleteSeeds(options: RayHeadOptions = {}): Promise<void> {
   const { clock = systemClock } = options;
   const limit = { clock, random: systemRandom, timeoutMs: JOIN_TIMEOUT_MS, pauseMs: PAUSE_MS };

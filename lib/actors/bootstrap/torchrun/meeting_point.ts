@@ -1,6 +1,8 @@
 /**
  * Joins the processes of a torchrun run into one cluster. They find the seed, the node through
- * which the others join, in the key-value store of torchrun's agent.
+ * which the others join, in the key-value store of torchrun's agent. `torchrun.ts` passes this
+ * class to `init`. A process's rank is its number in the run, and the record in the store names the
+ * seed and some other members (`../election/seed_log.ts`).
  *
  * ```text
  *   rank 0   writes itself as the seed, unless a node of an earlier record answers
@@ -29,8 +31,8 @@ const PAUSE_MS = [50, 250] as const;
  * Links all ranks of a run. Only rank 0 can become the first node.
  *
  * After torchrun has restarted the processes, the record in the store may be out of date. So it
- * counts only if one of its nodes answers. Running nodes keep the record up to date, so a process
- * that starts late or again can join even if rank 0 is gone.
+ * counts only if one of its nodes answers. Running nodes keep the record up to date (`SeedClaim`),
+ * so a process that starts late or again can join even if rank 0 is gone.
  */
 export class TorchrunMeetingPoint implements MeetingPoint {
   readonly #settings: TorchrunSettings;

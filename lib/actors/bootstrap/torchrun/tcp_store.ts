@@ -1,5 +1,6 @@
 /**
  * `TcpStore`: a client of PyTorch's TCPStore, the key-value store of torchrun's agent.
+ * `seed_log.ts` uses it, so that the nodes of a run find each other.
  *
  * It works with torch 2.5 and newer. The connection is made by a transport that moves plain bytes.
  *

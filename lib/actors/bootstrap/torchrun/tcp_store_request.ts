@@ -1,5 +1,5 @@
 /**
- * Encodes requests to PyTorch's TCPStore.
+ * Encodes requests to PyTorch's TCPStore, the key-value store of torchrun, for `tcp_store.ts`.
  *
  * ```text
  * request   code u8 │ fields

@@ -1,6 +1,7 @@
 /**
  * Starts the global system in a process that PyTorch's launcher torchrun has started. It finds the
- * other nodes of the job through torchrun's environment variables, so they need no seeds.
+ * other nodes of the job through torchrun's environment variables, so they need no seeds. It
+ * implements `initInsideTorchrun`, and `bootstrap` uses it too.
  *
  * @module
  */
@@ -35,8 +36,8 @@ const shared = new SharedStart();
 /**
  * See `initInsideTorchrun`.
  *
- * If torchrun has a store, the nodes find each other there. Otherwise rank 0 listens on
- * `MASTER_PORT`, and the others dial it.
+ * If torchrun runs its key-value store, the nodes find each other there (`meeting_point.ts`).
+ * Otherwise the first process, rank 0, listens on `MASTER_PORT`, and the others dial it.
  *
  * @param options Options of `init`. `joinTimeoutMs` limits the whole call.
  */
@@ -78,7 +79,10 @@ function joinOptions(settings: TorchrunSettings): InitOptions {
   return { seeds: [settings.isOneMachine ? first : settings.master] };
 }
 
-/** Where a node listens. If all processes are on one machine, others cannot reach the port. */
+/**
+ * Where a node listens. If all processes are on one machine, that is the loopback address, so that
+ * other machines cannot reach the port.
+ */
 function listenAddress({ isOneMachine, masterHost }: TorchrunSettings, port = 0): string {
   const every = masterHost.includes(":") ? "::" : "0.0.0.0";
   return formatHostPort({ host: isOneMachine ? "127.0.0.1" : every, port });

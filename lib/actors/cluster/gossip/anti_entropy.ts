@@ -1,5 +1,6 @@
 /**
- * Compares what two nodes know about members and names, to find what gossip has missed.
+ * Compares what two nodes know about members and names, to find what gossip has missed. The views
+ * in `../views/` call it to make and to answer the messages.
  *
  * ```text
  * one node                             another node
@@ -51,7 +52,13 @@ export class AntiEntropy {
     this.#loads = loads;
   }
 
-  /** Hashes of what this node knows: two numbers of 32 bits for each bucket. */
+  /**
+   * Hashes of what this node knows: two numbers of 32 bits for each bucket. The first covers the
+   * members that are alive or suspect, and the second also their names.
+   *
+   * A member's names enter with their hash and their `floor`, the number up to which all their
+   * changes are known (`owned_names.ts`).
+   */
   digest(): readonly number[] {
     const digest = Array<number>(2 * BUCKETS).fill(0);
     for (const member of this.#membership.all) {
@@ -130,6 +137,10 @@ export class AntiEntropy {
     return { kind: "names", entries, lists, answer: false };
   }
 
+  /**
+   * The rows of a `summary`. Members that are not fresh are left out: this node has not heard of
+   * them since it was paused for long, so they may be long dead.
+   */
   #rows(bucket: number): readonly SummaryRow[] {
     const rows: SummaryRow[] = [];
     for (const member of this.#membership.all) {

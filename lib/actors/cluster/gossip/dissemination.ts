@@ -3,7 +3,8 @@
  * update is about a member, an actor's name, or a node's load (mainly its number of actors).
  *
  * Updates travel in two ways: in rounds of `gossip` messages to a few random members, and with all
- * other messages, such as probes.
+ * other messages, such as probes. Each is sent a limited number of times, which grows with the
+ * logarithm of the cluster's size. `../views/gossip_view.ts` adds the updates.
  *
  * @module
  */
@@ -46,8 +47,8 @@ export class Dissemination {
   }
 
   /**
-   * Adds an update to send, if there are other members; members that join later get it by a
-   * comparison.
+   * Adds an update to send, if there are other members; members that join later get it when they
+   * compare their state with another node's (`anti_entropy.ts`).
    */
   add(update: Update): void {
     if (this.#options.membership.ring.size > 0) this.#queue.add(update);
@@ -78,7 +79,8 @@ export class Dissemination {
   /**
    * Sends a message, with as many updates as it can carry.
    *
-   * A receiver that this node does not consider alive is told so, so that it can refute.
+   * A receiver that this node does not consider alive is told so, so that it can refute that by
+   * announcing a newer record of itself.
    *
    * @param first Updates that the message carries in any case.
    */

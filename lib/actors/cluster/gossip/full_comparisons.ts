@@ -1,5 +1,6 @@
 /**
- * Detects when another node has sent its complete state to a joining node.
+ * Lets a joining node ask another one for all its members and actor names, and detects when they
+ * have all arrived. The node's view passes the answers in, and joining waits for the end.
  *
  * ```text
  * this node                            another node

@@ -6,6 +6,9 @@
  * are known. So an entry up to the floor that is not in the table was stopped, and old updates
  * cannot bring it back. Only stopped entries above the floor have to be remembered.
  *
+ * For example, a node that knows the changes 1, 2 and 4 has the floor 2. When change 3 arrives, the
+ * floor rises to 4. `registry.ts` keeps one such table for each owner.
+ *
  * @module
  */
 
@@ -123,7 +126,8 @@ export class OwnedNames {
   /**
    * Removes stopped entries up to a number, to make room.
    *
-   * Old updates may then bring these names back until the next comparison.
+   * Old updates may then bring these names back until this node next compares its names with
+   * another node's (`anti_entropy.ts`).
    */
   forgetStopped(upTo: number): void {
     for (const entry of [...this.#aboveFloor.values()]) {
@@ -150,7 +154,10 @@ export class OwnedNames {
     if (this.#aboveFloor.has(this.#floor + 1)) this.#advanceFloor();
   }
 
-  /** The floor that a list proves: it ends before the first live name that is missing here. */
+  /**
+   * How far this node's floor may rise after another node's list. That is up to the list's floor,
+   * but not as far as any live name of the list that is missing here.
+   */
   #knownUpTo({ floor, versions }: NameList): number {
     const own = new Set<number>();
     for (const { version } of this.#entries.values()) own.add(version);

@@ -1,5 +1,6 @@
 /**
- * The names of actors in the cluster, and the nodes on which these actors run.
+ * The names of actors in the cluster, and the nodes on which these actors run. Each node's view of
+ * the cluster (`../views/`) has one copy, of limited size.
  *
  * Only the node on which an actor runs, the owner, changes the entry of its name, and it numbers
  * its changes (`version`). So entries are merged without conflicts, in whatever order they arrive;
@@ -125,7 +126,8 @@ export class Registry {
    * Compares the names of an owner with another node's list, which has the numbers of the names
    * that are live there.
    *
-   * Names that are stopped according to the list are marked as stopped here.
+   * The list also has a `floor`, the number up to which the other node knows all changes. So a name
+   * up to that number which the list lacks has stopped, and is marked as stopped here.
    *
    * @returns The entries that the other node lacks.
    */

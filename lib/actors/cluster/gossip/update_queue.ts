@@ -95,7 +95,7 @@ export class UpdateQueue {
 
 /**
  * The key by which updates replace each other. Suspicions by different nodes have different keys,
- * because each one counts.
+ * because each further node that suspects a member shortens that member's time to answer.
  */
 function keyOf(update: Update): string {
   switch (update.kind) {

@@ -1,7 +1,7 @@
 /**
  * Keeps a node linked to the head of its cluster, and dials again whenever the link is lost. In a
  * cluster with a head, the other nodes (followers) learn all members and names from that one node
- * instead of by gossip.
+ * instead of by gossip. `Cluster.joinHead` creates it.
  *
  * @module
  */
@@ -128,8 +128,9 @@ export class HeadLink {
   /** Dials the addresses of the head, one after the other. */
   async #dial({ deadline, signal }: Attempt): Promise<Link | Error> {
     const { links, headAddr, onHead, initialSync } = this.#options;
-    // The own address is passed only for its address family. A head address that leads back to
-    // this node must still be dialled, so that it is detected.
+    // `lookUpSeeds` prefers the address family of `own`, but also leaves that address out. So only
+    // a wildcard is passed: a head address that leads back to this node must still be dialled, so
+    // that the mistake is detected.
     const { address = "" } = this.#options.node;
     const own = isWildcardAddress(address) ? address : undefined;
     const lookup = { ...this.#options, seeds: [headAddr], own, signal };

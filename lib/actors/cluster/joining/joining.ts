@@ -1,6 +1,7 @@
 /**
  * Joins a cluster through its seeds, the configured addresses of other nodes. It dials them until a
- * member has sent the members and actor names that it knows.
+ * member has sent the members and actor names that it knows. Afterwards it starts
+ * `seed_probing.ts`, which keeps dialling them. `Cluster.join` calls it.
  *
  * @module
  */
@@ -122,6 +123,7 @@ function noAnswer(): PulsingRuntimeError {
   );
 }
 
+/** The error is retryable unless every seed has refused for good, as for a wrong passphrase. */
 function joinFailed(failures: ReadonlyMap<string, readonly Error[]>): PulsingRuntimeError {
   const reasons = [...failures].map(([seed, [first, ...others]]) => {
     const more = others.length === 0 ? "" : `, and ${others.length} more of its addresses failed`;

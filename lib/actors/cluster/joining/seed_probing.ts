@@ -1,6 +1,6 @@
 /**
  * Keeps dialling a node's seeds (the configured addresses of other nodes) after it has joined. That
- * reunites parts of a cluster that were separated.
+ * reunites parts of a cluster that were separated. `joining.ts` starts it.
  *
  * @module
  */
@@ -28,14 +28,16 @@ export interface SeedProbingOptions extends Omit<SeedDialsOptions, "initialSync"
 }
 
 /**
- * Dials seed addresses at which no member is known; a link makes the two sides compare.
+ * Dials seed addresses at which no member is known. Two nodes that link compare their members, and
+ * so learn of each other's part of the cluster.
  *
  * There is one dial per interval, at a random moment. All addresses are dialled in random order
  * before the next round begins.
  *
  * A member may have the address of a seed without being that seed: behind the same NAT, or with a
  * copied `advertise`. So if several members have had the address, or this node has it without
- * listening on it, only the node that answers there counts.
+ * listening on it, the address is dialled to learn which node answers there. It is then skipped
+ * only while that node is reachable.
  */
 export class SeedProbing {
   readonly #options: SeedProbingOptions;

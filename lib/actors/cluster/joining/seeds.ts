@@ -67,7 +67,8 @@ export async function lookUpSeeds({ seeds, own, links, random, signal }: SeedLoo
     }
   }
   const candidates = shuffled(random, byAddress.values()).slice(0, MAX_CANDIDATES);
-  // A node learns its own host from the first seed that it meets.
+  // A node learns its own host from the first seed that it meets. So one that listens only on IPv4
+  // dials IPv6 addresses last, where it would be seen at a host on which it does not listen.
   const rank = ({ address }: Candidate) => Number(isOtherFamily(own, hostOf(address)));
   return { candidates: candidates.sort((one, other) => rank(one) - rank(other)), failures };
 }

@@ -3,7 +3,7 @@
  * extension of the failure detector SWIM.
  *
  * A node that was paused, misses answers or was wrongly suspected is probably slow itself. It then
- * waits longer before it suspects others.
+ * waits longer before it suspects others. `prober.ts` multiplies its timeouts by the result.
  *
  * @module
  */

@@ -2,6 +2,9 @@
  * The record that nodes keep and exchange about each member of a cluster, and the rule that decides
  * which of two records about one member wins.
  *
+ * Each record has a version, the _incarnation_, which only the member itself raises. A member that
+ * others suspect or call dead refutes that by announcing a higher one.
+ *
  * @module
  */
 

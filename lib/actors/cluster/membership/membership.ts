@@ -3,7 +3,11 @@
  * dead or left.
  *
  * It only decides: updates from other nodes, results of probes and new links go in, and the updates
- * to pass on come out.
+ * to pass on come out. The node's view (`../views/`) calls it.
+ *
+ * A member that fails a probe is suspect, and dead if it does not refute that in time
+ * (`suspicion.ts`). It refutes by raising its incarnation, the version of its record. `member.ts`
+ * has the rule for which of two records wins.
  *
  * @module
  */
@@ -145,7 +149,7 @@ export class Membership {
     this.#touch();
   }
 
-  /** Suspects a member that neither this node nor its helpers could reach. */
+  /** Suspects a member that neither this node nor the members that it has asked could reach. */
   suspect(nodeId: NodeId, now: number): MemberUpdate | undefined {
     const known = this.#members.get(nodeId);
     if (!isReachable(known) || known === undefined) return undefined;
@@ -285,8 +289,8 @@ export class Membership {
   }
 
   /**
-   * Counts a suspicion by another member, which shortens the timeout. It is passed on only while it
-   * does.
+   * Counts a suspicion by another member, which shortens the timeout. Once the timeout is at its
+   * minimum, further suspicions are not passed on.
    */
   #confirmSuspicion(known: MemberRecord, update: MemberUpdate): MemberUpdate | undefined {
     const { status, incarnation, by } = update;

@@ -1,6 +1,6 @@
 /**
  * Decides whether the handshake of another node is refused because of what the table of members
- * says about its id.
+ * says about its id. `Cluster.judge` calls it.
  *
  * @module
  */
@@ -11,7 +11,8 @@ import { isReachable, MAX_INCARNATION, type Member } from "./member.ts";
 /**
  * Returns why a node that introduces itself is refused, or `undefined` to accept it.
  *
- * - A node that was declared dead or has left is refused until it has a higher incarnation.
+ * - A node that was declared dead or has left is refused until it has a higher incarnation, the
+ *   version of its record. The rejection tells it which one to exceed.
  * - A second node with the id of a living member is refused, which can happen with copies of one
  *   machine image. The two would end each other's links. A member that has changed its address is
  *   not such a node: it has raised its incarnation.

@@ -11,7 +11,7 @@
  * ```
  *
  * These are the probes of SWIM with the improvements of Lifeguard. The class has neither a timer
- * nor a socket: it is told the time and the messages that arrive.
+ * nor a socket: it is told the time and the messages that arrive, by `../views/gossip_view.ts`.
  *
  * @module
  */
@@ -59,7 +59,9 @@ type Reason =
   | "turn"
   /** Something has indicated that it may be unreachable. */
   | "recheck"
-  /** The member's time to refute a suspicion has ended. */
+  /**
+   * The member is suspect after a failed probe, and its time to show that it is alive has ended.
+   */
   | "final";
 
 interface Probe {
@@ -103,6 +105,7 @@ const HELPER_TIME_SHARE = 0.5;
 
 /** Probes members, and helps other nodes to probe them. */
 export class Prober {
+  /** Rises when this node seems to be slow itself, and then stretches the times of its probes. */
   readonly health: LocalHealth;
   readonly #settings: ClusterSettings;
   readonly #host: ProberHost;
@@ -302,7 +305,10 @@ export class Prober {
     else this.#host.onFailed(target, failure);
   }
 
-  /** Tells the asking node that its target has not answered, unless its data arrives. */
+  /**
+   * Tells the asking node that its target has not answered (`nack`). If the target is known to be
+   * alive all the same, this sends an `ack` instead.
+   */
   #reportFailure(seq: number, { from, seq: theirs, target }: HelperProbe): void {
     this.#helperProbes.delete(seq);
     this.#host.send(from, { kind: this.#host.isHeard(target) ? "ack" : "nack", seq: theirs });

@@ -12,7 +12,7 @@ import type { ProbeRing } from "./probe_ring.ts";
 /** Returns for how long nothing has arrived from a node; `undefined` without a link to it. */
 export type SilenceOf = (nodeId: NodeId) => number | undefined;
 
-/** Answers the questions of a view about links. */
+/** Tells a node's view of the cluster (`../views/`) about its links. `ring` lists the members. */
 export class Reachability {
   readonly #ring: ProbeRing;
   readonly #silenceOf: SilenceOf;
@@ -31,8 +31,9 @@ export class Reachability {
   /**
    * Whether any data of a node has arrived recently, on a link that is still open.
    *
-   * @param withinMs By default the shortest time of a suspicion. A dead machine has been silent for
-   * longer when its suspicion ends, so this does not delay its detection.
+   * @param withinMs By default the least time that a member has, after a failed probe, to show that
+   * it is alive (its suspicion). A dead machine has been silent for longer when its suspicion ends,
+   * so this does not delay its detection.
    */
   isHeard(nodeId: NodeId, withinMs: number = this.#recentMs): boolean {
     return (this.#silenceOf(nodeId) ?? Infinity) < withinMs;

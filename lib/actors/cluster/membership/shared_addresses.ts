@@ -5,6 +5,10 @@
  * at one address: behind one NAT or proxy, or with a copied `advertise`. So an address alone never
  * shows that a member is dead.
  *
+ * An address counts as shared once the earlier member is still heard some time after a new one has
+ * linked with that address. The views in `../views/` ask here before they declare a member
+ * replaced.
+ *
  * @module
  */
 

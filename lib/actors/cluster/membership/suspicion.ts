@@ -5,6 +5,7 @@
  * If only one node suspects a member, that node may be slow itself, so the member gets much time.
  * Each further node that could not reach the member shortens the time. It never falls below a
  * minimum that grows with the cluster, because the refutation has to reach all members first.
+ * `membership.ts` keeps one `Suspicion` for each suspect.
  *
  * @module
  */
@@ -89,7 +90,10 @@ export class Suspicion {
     return true;
   }
 
-  /** Sets the end of a suspect that would otherwise be dead; a pending postponement is kept. */
+  /**
+   * Sets the end of the suspicion to `until`, for a suspect that would otherwise be dead. If an
+   * earlier postponement has not expired yet, its end stays.
+   */
   postpone(until: number): void {
     this.#postponedTo = this.isExpired ? until : this.#postponedTo ?? until;
     this.isExpired = false;

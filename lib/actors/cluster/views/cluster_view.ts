@@ -38,7 +38,10 @@ export interface ClusterView {
   readonly revision: number;
 
   member(nodeId: NodeId): MemberRecord | undefined;
-  /** The live entries of a path on reachable members, sorted by node id. */
+  /**
+   * The running actors with one name (a path) on members that are alive or suspect (reachable),
+   * sorted by node id.
+   */
   instances(path: ActorPath): readonly RegistryEntry[];
   /** All live entries on reachable members. */
   entries(): readonly RegistryEntry[];
@@ -73,7 +76,10 @@ export interface ClusterView {
   linkLost(nodeId: NodeId, now: number): void;
   /** A node could not be linked. */
   unreachable(nodeId: NodeId, now: number, failure?: DialFailure): void;
-  /** Another node has declared an incarnation of this one dead, which this one refutes. */
+  /**
+   * Another node has declared an incarnation of this one dead, which this one refutes. The
+   * incarnation is the version of a node's record, and a higher one overrides the verdict.
+   */
   refute(incarnation: number, now: number): void;
   /** Asks a linked member for everything that it knows, unless that was asked a moment ago. */
   requestState(nodeId: NodeId, now: number): void;
@@ -101,6 +107,6 @@ export interface ClusterView {
   lostWith?(member: MemberRecord): string | undefined;
   /** The addresses at which several living members were found since the last call. */
   takeSharedAddresses?(): readonly string[];
-  /** What was ignored since the last call; reported at most once per comparison. */
+  /** What was ignored since the last call; it is counted only at the view's periodic cleanup. */
   takeIgnored(): Ignored | undefined;
 }

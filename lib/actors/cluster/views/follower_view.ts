@@ -29,7 +29,13 @@ import type { ClusterView } from "./cluster_view.ts";
 import type { NameList } from "../gossip/owned_names.ts";
 import { type ViewOptions, ViewTables } from "./view_tables.ts";
 
-/** The view of a follower. */
+/**
+ * The view of a follower. `view_driver.ts` tells it each event, and sends its messages.
+ *
+ * A parameter `at` is a time of the clock, and `now` leaves out the pauses of this process
+ * (`running_time.ts`). A suspect is a member that could not be reached. It refutes that by
+ * announcing a newer record of itself.
+ */
 export class FollowerView extends ViewTables implements ClusterView {
   /** How long members that a new head does not know are kept, in milliseconds. */
   readonly #graceMs: number;
@@ -58,7 +64,10 @@ export class FollowerView extends ViewTables implements ClusterView {
     if (this.#head !== undefined) this.#updates.push(update);
   }
 
-  /** Follows a newly linked head. If it differs from the previous head, that one is dead. */
+  /**
+   * Follows a newly linked head. If it differs from the previous head, that one is dead. So are
+   * other members at the new head's address from which nothing has arrived lately.
+   */
   follow(head: MemberRecord, at: number): void {
     const now = this.advance(at);
     const before = this.#head;
@@ -170,7 +179,10 @@ export class FollowerView extends ViewTables implements ClusterView {
     this.#send({ kind: "sync", digest, members, ...this.ownLoad });
   }
 
-  /** The members that have to refute, the head included; a new head does not know of them. */
+  /**
+   * The suspect members, which may include the head. They are sent with each comparison, since a
+   * new head does not know of these suspicions.
+   */
   #suspects(): readonly MemberRecord[] {
     return this.members.filter(({ status }) => status === "suspect");
   }

@@ -27,7 +27,10 @@ import { type DialFailure, Prober, type ProberHost } from "../membership/prober.
 import type { ClusterView } from "./cluster_view.ts";
 import { type ViewOptions, ViewTables } from "./view_tables.ts";
 
-/** Number of members that probe a new suspect, for each confirmation that is expected. */
+/**
+ * Number of members that probe a new suspect, for each confirmation that is expected. A
+ * confirmation is a further member's failed probe, and shortens the suspect's time.
+ */
 const PROBERS_PER_CONFIRMATION = 3;
 
 /** Time between two comparisons while members come back from the dead, in milliseconds. */
@@ -44,6 +47,10 @@ const DEAD_PROBERS = 8;
  *
  * A parameter `at` is a time of the clock. `now` is the running time, which leaves out the pauses
  * of this process, so that a pause does not end all timeouts at once.
+ *
+ * `view_driver.ts` tells the view each event, and sends its messages. A member that fails a probe
+ * is suspect. It refutes that by announcing its record with a higher version (incarnation), and is
+ * otherwise declared dead; see `../membership/membership.ts`.
  */
 export class GossipView extends ViewTables implements ClusterView {
   readonly #random: Random;
@@ -163,7 +170,10 @@ export class GossipView extends ViewTables implements ClusterView {
     return now;
   }
 
-  /** Finds out whether the other members at the address of a linked one have ended. */
+  /**
+   * Finds out whether the other members at the address of a linked one have ended. A process that
+   * restarts has a new id but its old address, so the member with the old id may be dead.
+   */
   #checkPredecessors(peer: NodeId, isDialler: boolean, now: number): void {
     for (const { nodeId, status } of this.addresses.linked(peer, now)) {
       const isKnown = isDialler && status === "suspect"; // all that a probe would show
@@ -183,7 +193,8 @@ export class GossipView extends ViewTables implements ClusterView {
     };
     const { nodeId } = this.self;
     for (const member of members) if (member.nodeId !== nodeId) merge(member);
-    // Updates about this node come last: its refutation also goes to members that the others add.
+    // Merge updates about this node last. If it has to refute one, the refutation then also goes to
+    // the members that this message has just introduced.
     for (const member of members) if (member.nodeId === nodeId) merge(member);
     const isKnownToOthers = isCompared && this.#isNew;
     for (const entry of entries) {
@@ -262,8 +273,8 @@ export class GossipView extends ViewTables implements ClusterView {
       nextTarget: () => ring.next(),
       helpers: (count, target) => this.reachability.sample(count, count, target),
       send: (to, message) => this.#dissemination.send(to, message, this.#suspicionIn(message)),
-      // This applies only to suspects: a member that can send but not receive must still become
-      // suspect.
+      // As a helper, this node vouches for a silent member whose data still arrives, but only if it
+      // is suspect already: a member that can send but not receive must still become suspect.
       isHeard: (nodeId) =>
         this.member(nodeId)?.status === "suspect" &&
         this.reachability.isHeard(nodeId, this.settings.probeTimeoutMs),
@@ -274,7 +285,8 @@ export class GossipView extends ViewTables implements ClusterView {
       },
       onFinalFailed: (nodeId, silent) => {
         const { now } = this.time;
-        // This node may be the one that was cut off, and the others may be hearing it again.
+        // If no helper has answered either, this node may be the one that was cut off. So a suspect
+        // whose link is still open gets more time, once.
         const isCutOff = silent === "everybody" && this.reachability.isLinked(nodeId);
         if (!isCutOff || !this.membership.extendSuspicion(nodeId, now)) {
           this.#declareDead(nodeId, now);

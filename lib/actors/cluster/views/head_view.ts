@@ -27,7 +27,13 @@ import type { DialFailure } from "../membership/prober.ts";
 import type { ClusterView } from "./cluster_view.ts";
 import { type ViewOptions, ViewTables } from "./view_tables.ts";
 
-/** The view of a head. */
+/**
+ * The view of a head. `view_driver.ts` tells it each event, and sends its messages.
+ *
+ * A follower that is silent or loses its link becomes suspect. It is declared dead unless it
+ * refutes that in time, by announcing a newer record of itself. `sync`, `summary` and `names`
+ * compare the state of two nodes; see `../gossip/anti_entropy.ts`.
+ */
 export class HeadView extends ViewTables implements ClusterView {
   /** When the last message of each follower arrived. */
   readonly #heardAt = new Map<NodeId, number>();
@@ -39,7 +45,8 @@ export class HeadView extends ViewTables implements ClusterView {
   #nextCleanupAt: number;
 
   constructor(options: ViewOptions) {
-    // Only the head suspects members, so a suspicion does not wait for confirmations.
+    // Only the head suspects members, so a suspicion has its shortest duration from the start,
+    // without waiting for other members to confirm it.
     super({ ...options, settings: { ...options.settings, suspicionMaxMultiplier: 1 } });
     const { settings, now } = options;
     this.#nextCheckAt = now + settings.probeIntervalMs;

@@ -1,6 +1,7 @@
 /**
  * Writes the log lines about the members of a cluster: one when a member has died or left, one when
- * it is back, and one when a node cannot be linked.
+ * it is back, and one when a node cannot be linked. It also records each death, with what was lost,
+ * in {@link Deaths}. `view_driver.ts` calls it.
  *
  * @module
  */
@@ -15,7 +16,7 @@ import type { ClusterView } from "./cluster_view.ts";
 /** How many of the actors of a dead member are named. */
 const NAMED_ACTORS = 5;
 
-/** Remembers dead members for longer than the view does. */
+/** Remembers dead members for longer than the node's table of members (its view) does. */
 export interface Deaths {
   addDeath(death: { nodeId: NodeId; addr: string; lost: string }): void;
   forgetDeaths(isBack: (nodeId: NodeId) => boolean): void;
@@ -75,7 +76,10 @@ export class MemberLog {
   }
 }
 
-/** Describes what was lost with a member, from its last load and its public names. */
+/**
+ * Describes what was lost with a member, from the counts of data in memory that it has last
+ * announced (its load) and the names of its actors.
+ */
 export function lossText(load: Load | undefined, names: Iterable<RegistryEntry>): string {
   const paths = [...names].filter(({ state }) => state === "live").map(({ path }) => path)
     .filter((path) => !path.startsWith(`${SYSTEM_NAMESPACE}/`));

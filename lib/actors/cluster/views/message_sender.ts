@@ -1,6 +1,7 @@
 /**
  * Writes the messages about the cluster's members and actor names to the links of a node. It splits
  * them into parts of limited size, and spreads long answers over several turns of the event loop.
+ * `view_driver.ts` calls it.
  *
  * The long answers are those to another node that compares its state with this one's: a `summary`
  * lists members, and a `names` message carries actor names. All parts but the last are `gossip`.
@@ -31,8 +32,8 @@ type Waiting = readonly [link: Receiver, parts: Iterator<ClusterMessage>];
  * Writes cluster messages to links.
  *
  * Only a `names` message can have all names of the cluster. On each link, `names` and `summary`
- * messages keep their order, because the other node counts them. Probes and gossip may overtake
- * them, since updates can be merged in any order.
+ * messages keep their order, because the other node counts them to tell when an answer is complete.
+ * Probes and gossip may overtake them, since updates can be merged in any order.
  */
 export class MessageSender {
   readonly #warnings: RateLimitedWarnings;

@@ -5,7 +5,8 @@
  * sleeps. When it continues, all its timeouts have ended at once, although the answers are already
  * there to be read. So the pause is subtracted: each timeout has as much time left as before.
  *
- * A late timer shows that the node was paused.
+ * A late timer shows that the node was paused. The views of the cluster measure their timeouts with
+ * this clock, so that a paused node does not declare the others dead.
  *
  * @module
  */

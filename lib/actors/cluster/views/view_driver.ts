@@ -3,7 +3,8 @@
  * cluster, with the clock and the links of its node.
  *
  * It tells the view the events, sends the messages that the view makes, and calls the view again
- * when something is due. All decisions are made by the view.
+ * when something is due. The view decides who is a member. The driver cuts the links to members
+ * that the view declares dead, and warns of long pauses and full tables. `Cluster` owns it.
  *
  * @module
  */
@@ -32,6 +33,7 @@ const COUNT_EVERY_MS = 2_000;
 export interface ViewDriverOptions {
   readonly node: NodeBasics;
   readonly links: Links;
+  /** Warns about members that are alive but cannot be dialled, or that share an address. */
   readonly reach: ReachWarnings;
   /** The number of actors on this node. */
   actors(): number;
@@ -80,7 +82,10 @@ export class ViewDriver<V extends ClusterView> {
     return this.#view;
   }
 
-  /** The revision of the view, which only events change. Every call by name reads it. */
+  /**
+   * A number that changes with the view's members and names. It is copied from the view after each
+   * event, since every call by name reads it.
+   */
   get revision(): number {
     return this.#revision;
   }

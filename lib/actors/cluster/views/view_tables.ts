@@ -46,13 +46,16 @@ export abstract class ViewTables {
   readonly settings: ClusterSettings;
   readonly time: RunningTime;
   readonly membership: Membership;
+  /** Tells which members are linked, and from which of them data has arrived lately. */
   readonly reachability: Reachability;
+  /** Tells a member that has replaced another at its address from two that share one. */
   readonly addresses: SharedAddresses;
   /** The actor names, by their owner: the node on which the actor runs. */
   readonly registry: Registry;
   readonly loads: Loads;
   /** Makes and answers comparisons, in which two nodes check their tables against each other. */
   readonly antiEntropy: AntiEntropy;
+  /** Tracks which nodes this one has asked for their whole state, and which have sent it. */
   readonly fullComparisons: FullComparisons = new FullComparisons();
   /** Owners of names that were not members at the last cleanup. */
   #unknownOwners: ReadonlySet<NodeId> = new Set();
@@ -84,7 +87,10 @@ export abstract class ViewTables {
   /** Sends an update to the other nodes, at once or later. */
   abstract broadcast(update: Update): void;
 
-  /** Begins an event at a time of the clock, and returns its running time. */
+  /**
+   * Begins an event at a time of the clock, and returns its running time, which leaves out the
+   * pauses of this process (`running_time.ts`).
+   */
   advance(at: number): number {
     this.time.advance(at);
     return this.time.now;
@@ -232,7 +238,10 @@ export abstract class ViewTables {
     return load === undefined ? NO_UPDATES : { loads: [load] };
   }
 
-  /** Declares an expired suspect dead, or postpones that if its data still arrives. */
+  /**
+   * Declares a member dead that has failed a probe and has not shown in time that it is alive. That
+   * is postponed while data of the member still arrives.
+   */
   declareDeadIfSilent(nodeId: NodeId, now: number): MemberRecord | undefined {
     if (!this.reachability.isHeard(nodeId)) return this.membership.declareDead(nodeId, now);
     this.membership.postponeDeath(nodeId, now);

@@ -3,8 +3,8 @@
  * node that uses a cluster without being a member of it.
  *
  * A visitor has no address, so members neither list it nor send it updates. It polls one of them,
- * its contact, and copies what that member believes. It never says anything about a member: a
- * laptop on a bad network must not make a node suspect.
+ * its contact (`../visiting/visitor_polling.ts`), and copies what that member believes. It never
+ * says anything about a member: a laptop on a bad network must not make a node suspect.
  *
  * A poll uses the messages with which members compare their state (`../gossip/anti_entropy.ts`),
  * since every version answers those. The visitor sends a `sync`. The contact answers with 16

@@ -4,7 +4,7 @@
  *
  * The search tries the members that the visitor knows, then the seeds and the addresses that
  * `discovery` lists. The attempts overlap, and the first member that answers completely becomes the
- * contact.
+ * contact. `visitor_polling.ts` runs a search at the start, and whenever the contact fails.
  *
  * @module
  */

@@ -2,6 +2,7 @@
  * Keeps a visitor, a node that uses a cluster without being a member, linked to every member.
  *
  * Members cannot dial a visitor. They call and watch its actors over the links that it has opened.
+ * `visitor_polling.ts` starts the dials.
  *
  * @module
  */

@@ -1,7 +1,10 @@
 /**
  * Keeps a visitor's copy of the cluster's members and actor names, its {@link VisitorView}, up to
  * date. A visitor is a node that uses a cluster without being a member, so it gets no gossip. It
- * polls one member instead, its contact, and searches for another if that one fails.
+ * polls one member instead, its contact, and searches for another if that one fails. It also keeps
+ * the visitor linked to all members (`member_links.ts`). `Cluster.visit` creates it.
+ *
+ * While no member answers, those without a link count as suspect, and after five seconds as dead.
  *
  * @module
  */

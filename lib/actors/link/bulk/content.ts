@@ -37,10 +37,12 @@ export interface WholeBuffers {
 }
 
 /**
- * Cuts a message into pieces, which are sent in chunks.
+ * Cuts a message into pieces, which are sent in chunks. Copies go into slabs, the reusable buffers
+ * of `../frames/slab_pool.ts`.
  *
  * Copies the body, since its memory is about to be reused. The buffers are not copied yet: those
- * without `isOwn` are marked as `"borrowed"`, and the sender copies them.
+ * that the user has not given away (no `isOwn`) are marked as `"borrowed"`, and `sender.ts` copies
+ * them.
  *
  * @param parts The body, then its buffers.
  */

@@ -3,6 +3,10 @@
  * its chunks, or takes it as whole buffers that the connection hands over. `sender.ts` describes
  * the frames.
  *
+ * `../frame_receiver.ts` passes those frames in, and gets each complete message back. The receiver
+ * also reports the bytes that it has taken, which lets the sender send more, and throws when the
+ * sender exceeds a limit.
+ *
  * @module
  */
 
@@ -15,7 +19,10 @@ interface Receiving {
   readonly id: number;
   readonly kind: number;
   readonly head: Uint8Array;
-  /** The announced lengths of the body and of its out-of-band buffers. */
+  /**
+   * The announced lengths of the message's segments: its encoded value (the body), then the large
+   * buffers that are sent beside it.
+   */
   readonly lengths: readonly number[];
   /** The body and buffers that have arrived; the last one may be incomplete. */
   readonly segments: Uint8Array[];

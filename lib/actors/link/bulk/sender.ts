@@ -11,9 +11,10 @@
  * drop   = id                                 the rest of the message is not sent
  * ```
  *
- * A message consists of its encoded value (the body) and the large buffers that are sent beside it.
- * Chunks are sent only while few enough bytes are unacknowledged (`window.ts`), so that a small
- * call does not wait behind megabytes in the socket.
+ * The messages come from `../body_writer.ts`. Each consists of its encoded value (the body) and the
+ * large buffers that are sent beside it (out of band). Chunks are sent only while few enough bytes
+ * are unacknowledged (`window.ts`), so that a small call does not wait behind megabytes in the
+ * socket.
  *
  * @module
  */
@@ -42,11 +43,12 @@ export interface BulkMessage {
   /** Bytes of the body, then of each of its out-of-band buffers. */
   readonly lengths: readonly number[];
   /**
-   * The bytes of the body and of its out-of-band buffers. The sender of the message can write to
-   * its buffers until they are sent.
+   * The bytes of the body and of its out-of-band buffers. It may still refer to buffers of the
+   * user, who can write to them later. So those (the borrowed ones) are copied before
+   * {@link BulkSender.send} returns.
    */
   readonly content: BulkContent;
-  /** Whether buffers were transferred with the message, so that it cannot be sent again. */
+  /** Whether the user gave buffers away with `transfer()`, so that it cannot be sent again. */
   readonly hasTransferredBuffers: boolean;
   /** Whether its first bytes are sent as soon as it is passed to {@link BulkSender.send}. */
   isImmediate: boolean;
@@ -87,8 +89,9 @@ interface Sending extends BulkTransfer {
 const UNSHARED_CHUNKS = 4;
 
 /**
- * The longest chunk that waits for later frames, so that they share one write. Most bodies with
- * out-of-band buffers are this short.
+ * A chunk up to this length is copied into the link's write buffer (the outbox), and shares a write
+ * with later frames. A longer one is written at once. Most bodies with out-of-band buffers are this
+ * short.
  */
 const MAX_JOINED_BYTES = HEAD_ROOM / 2;
 

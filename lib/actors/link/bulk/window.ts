@@ -11,7 +11,7 @@
  * While no small messages share the path, more is in flight, so that a sender that is held up for a
  * moment loses no throughput.
  *
- * Pure: the time comes in as an argument.
+ * `sender.ts` asks it before each chunk. Pure: the time comes in as an argument.
  *
  * @module
  */

@@ -3,7 +3,7 @@
  * answer of B, and B asks A.
  *
  * A's side refuses that ask as a call cycle. But it is a deadlock only if B awaits the answer, so
- * the ask is retried until B does, or until A accepts it.
+ * the ask is retried until B does, or until A accepts it. `call_sender.ts` uses this on B's side.
  *
  * @module
  */
@@ -21,7 +21,10 @@ const FIRST_RETRY_MS = 5;
 /** The longest pause between two attempts, in milliseconds. */
 const LONGEST_RETRY_MS = 500;
 
-/** Whether the actor that is asked waits for the answer itself. */
+/**
+ * Whether the actor that is asked is among those that wait for the caller, which a call lists in
+ * `waiting`. That is actor A of the example above.
+ */
 export function isWaiting({ target, waiting }: CallHead): boolean {
   return waiting.some(({ actorId }) => target.startsWith(actorId)); // a longer one has the address
 }
@@ -32,7 +35,8 @@ export function isWaiting({ target, waiting }: CallHead): boolean {
  * The peer refuses such an ask as a cycle, but it is a cycle only if the sender awaits the answer.
  * Until it does, the ask is retried, since the actor may have finished its call.
  *
- * @param send Sends the ask; called for each attempt.
+ * @param send Sends the ask; called for each attempt. Its argument gets the error if the other side
+ * refuses the ask, and decides the outcome.
  */
 export function askWaiting(
   send: (onRefused: OnRefused) => Promise<unknown>,

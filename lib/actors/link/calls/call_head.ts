@@ -6,6 +6,9 @@
  * head = [call id] flags target [method] [remaining ms] [caller] [trace] [waiting] [headers]
  * ```
  *
+ * `../frame_writer.ts` writes heads, and `call_receiver.ts` reads them. Names in a head are
+ * interned: sent as text once per link, and then as a number (`../frames/interned_names.ts`).
+ *
  * @module
  */
 
@@ -19,7 +22,8 @@ import type { HeadReader } from "../frames/head_reader.ts";
 import type { ReceivedNames, SentNames } from "../frames/interned_names.ts";
 
 /**
- * The header for the `tracestate`. Older nodes show it to actors, so its name is valid in HTTP too.
+ * The header for the `tracestate` of W3C Trace Context. Older nodes show it to actors, so its name
+ * is valid in HTTP too.
  */
 export const TRACESTATE_HEADER = "pulsing-tracestate";
 
@@ -45,7 +49,10 @@ export interface CallHead {
   readonly caller: string | undefined;
   /** The trace and span of the message during whose handling the call was made. */
   readonly trace: TracePoint | undefined;
-  /** The actors that wait, directly or indirectly, for the answer; the nearest first. */
+  /**
+   * The actors that wait, directly or indirectly, for the answer; the nearest first. A call to one
+   * of them could deadlock; see `../../actor/calls/ask_cycle.ts`.
+   */
   readonly waiting: readonly WaitingActor[];
   readonly headers: CallHeaders | undefined;
 }

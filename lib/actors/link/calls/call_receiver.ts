@@ -1,6 +1,7 @@
 /**
  * The receiving side of calls over a link. It delivers the calls that another node or thread (the
- * peer) sends to actors of this node, and sends their answers back.
+ * peer) sends to actors of this node, and sends their answers back. `../frame_receiver.ts` passes
+ * it the frames of asks, tells and cancels.
  *
  * A call that no actor has handled, for example because its actor has stopped, is answered with a
  * refusal instead of a failure. The caller then knows that it is safe to send the call elsewhere.
@@ -42,7 +43,10 @@ export interface CallReceiverParts {
   readonly load: InboundLoad;
   readonly ids: LinkIds;
   readonly names: ReceivedNames;
-  /** Queues the calls to an actor (its lane) behind a large one that is still arriving. */
+  /**
+   * A large call arrives in chunks, so later ones could overtake it. This holds those back, in one
+   * queue (a lane) for each actor.
+   */
   readonly order: DeliveryOrder;
 }
 
@@ -128,7 +132,8 @@ export class CallReceiver implements ReplyLink {
 
   callerRef(text: string): ActorRef | undefined {
     const record = readCaller(text);
-    // The host makes a reference, not a proxy, of a record of the form "ref".
+    // `readCaller` returns a record of the form "ref", of which `attachRef` makes an `ActorRef` and
+    // never a proxy.
     return record === undefined ? undefined : this.#parts.host.attachRef(record) as ActorRef;
   }
 

@@ -1,6 +1,8 @@
 /**
  * The sending side of calls over a link. It sends calls to the actors of another node or thread
- * (the peer), and settles their promises when the answers arrive.
+ * (the peer), and settles their promises when the answers arrive. References call it through
+ * `remote_target.ts`. It also cancels the asks whose callers give up, and relays messages of other
+ * senders.
  *
  * The peer may answer that no actor has handled a call, for example because the actor has stopped.
  * Only after such a refusal is it safe to send the call elsewhere, which the caller's `onRefused`
@@ -198,7 +200,10 @@ export class CallSender {
     this.#pending.failAll(error, this.#parts.closedError);
   }
 
-  /** Asks an actor that itself waits for the caller. */
+  /**
+   * Asks an actor that itself waits for the caller, which may be a deadlock. The ask is retried
+   * while its answer is not awaited; see `ask_cycle_retries.ts`.
+   */
   #askWaiting(
     call: OutboundCall,
     onRefused: OnRefused | undefined,
@@ -261,11 +266,12 @@ export class CallSender {
   /**
    * Writes an ask. It is pending first, since the write may end the link.
    *
-   * @param mayHurry Whether it may be written before this turn of the event loop ends. Not if it
-   *   can be cancelled in this turn: the peer then reads both frames together, and does not run the
-   *   call.
+   * @param mayHurry Whether it may be written before this turn of the event loop ends. An ask that
+   * can be cancelled in this turn may not. It leaves together with its `cancel` then, so the peer
+   * does not run it.
    */
   #send(callId: number, call: OutboundCall, mayHurry: boolean, pending: PendingCall): void {
+    // The link's only open ask is called lone. `../frames/outbox.ts` may write it at once.
     const isLone = mayHurry && this.#pending.size === 0;
     this.#pending.add(callId, pending);
     try {
@@ -295,7 +301,7 @@ const UNSENT: Sent = { bytes: 0, transfer: undefined };
 /** The origin of a call that no actor makes, and that has no options. */
 const OUTSIDE: CallOrigin = { from: undefined, remainingMs: 0 };
 
-/** The origin of a relayed message. It marks the answer as awaited. */
+/** Stands for the sender of a relayed ask, so that its answer counts as awaited. */
 const RELAYED = new Envelope(undefined, undefined);
 
 /**

@@ -15,7 +15,8 @@ const MOST_SLOTS = 4_096;
 const NO_ID = -1;
 
 /**
- * A map for ids that count up by two and are soon removed again.
+ * A map for ids that are soon removed again. They count up by two, since one side of a link uses
+ * the odd ids and the other the even ones (`../link_ids.ts`).
  *
  * A `Map` replaces its storage again and again under such use, and in V8 the old storage keeps
  * finished calls alive until a full collection. That took a third of the time of a busy link. So a
@@ -26,8 +27,8 @@ export class CallTable<T> {
   #ids: number[] = filled(FIRST_SLOTS, NO_ID);
   #slots: (T | undefined)[] = filled(FIRST_SLOTS, undefined);
   /**
-   * Turns half of an id into the index of its slot. Applied in place, since each call does so
-   * often.
+   * The slot of an id is `(id >>> 1) & mask`. The methods repeat that expression instead of calling
+   * a helper, since every call needs it several times.
    */
   #mask = FIRST_SLOTS - 1;
   readonly #others = new Map<number, T>();

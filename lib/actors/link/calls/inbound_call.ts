@@ -1,6 +1,7 @@
 /**
  * A call that has arrived from another node or thread, as the envelope that the called actor gets.
- * It sends the actor's answer back over the link, and cancels the call at its deadline.
+ * It sends the actor's answer back over the link, cancels the call at its deadline, and cancels the
+ * streams in the arguments that the actor has left unread. `call_receiver.ts` creates it.
  *
  * @module
  */
@@ -86,7 +87,10 @@ export class InboundCall extends Envelope {
     return true;
   }
 
-  /** Adds the call to the load of its link until {@link InboundCall.release}. */
+  /**
+   * Counts the call's memory against its link's limit (`../inbound_load.ts`), until
+   * {@link InboundCall.release}.
+   */
   hold(load: InboundLoad, cost: number): void {
     load.add(cost);
     this.#load = load;
@@ -97,7 +101,8 @@ export class InboundCall extends Envelope {
   endAfter(remainingMs: number, clock: Clock): void {
     this.deadline = clock.now() + remainingMs;
     this.#timer = clock.setTimer(() => {
-      // The caller's own timer may fire later: it would accept an answer that is sent from here on.
+      // Send no answer from here on. The caller's own timer may fire later, so it could still
+      // accept the answer of a call that was cancelled.
       this.#isLate = true;
       this.cancel(new PulsingTimeoutError(this.method ?? "ask", remainingMs));
     }, remainingMs);
@@ -151,9 +156,9 @@ export class InboundCall extends Envelope {
   }
 
   /**
-   * Ties the streams inside the answer to this call. A kill of the actor fails them. If a reader has
-   * left early, the call's signal aborts, but only with the last of them: a caller that drops
-   * `audio` may still be reading `text`.
+   * Ties the streams inside the answer to this call. A kill of the actor fails them. If a reader
+   * has left early, the call's signal aborts, but only when the last stream has ended. For example,
+   * with the answer `{ audio, text }`, a caller that drops `audio` may still be reading `text`.
    */
   #bindAnswer(streams: readonly OutboundStream[]): void {
     const open = new Set(streams.filter((stream) => !stream.isOver));

@@ -46,7 +46,10 @@ export interface CallOrigin {
   readonly remainingMs: number;
 }
 
-/** Builds an ask, with the actors that wait for its answer. */
+/**
+ * Builds an ask, with the actors that wait for its answer. With that list the peer detects
+ * deadlocks; see `../../actor/calls/ask_cycle.ts`.
+ */
 export function outboundAsk(
   message: RemoteMessage,
   origin: CallOrigin,
@@ -116,7 +119,10 @@ function outbound(
   };
 }
 
-/** Adds the user to the headers, and the `tracestate` unless they leave no room for it. */
+/**
+ * Adds two headers to those of the caller: the user on whose behalf the call is made
+ * (`../../actor/calls/call_user.ts`), and the trace's `tracestate` if there is room for it.
+ */
 function headersToSend(
   given: CallHeaders | undefined,
   user: string | undefined,

@@ -2,6 +2,9 @@
  * The asks that were sent over one link to another node or thread, and still wait for their answer.
  * `call_sender.ts` looks them up here when an answer arrives, a caller gives up or the link ends.
  *
+ * An ask that certainly no actor has handled counts as refused, and its sender may send it
+ * elsewhere. When the link ends, that holds only for asks of which nothing was sent yet.
+ *
  * @module
  */
 
@@ -24,7 +27,10 @@ export interface PendingCall {
   readonly method: string | undefined;
   /** The message whose handler asks. */
   readonly from: Envelope | undefined;
-  /** Set when its frame has been written. */
+  /**
+   * Set when its frame has been written. For an ask that is large or waits for room on the link,
+   * its `transfer` is the unsent rest, which `isWithheld` while nothing of it has left.
+   */
   sent: Sent;
   /** Sends the message elsewhere when no actor has handled it. */
   readonly onRefused: OnRefused | undefined;

@@ -46,7 +46,10 @@ export interface RemoteActor {
   readonly className: string | undefined;
 }
 
-/** What the calls of a node go through, wherever their actors are. */
+/**
+ * The parts of a node that every call uses, wherever its actor is. `interceptors` are the user's
+ * hooks around calls, and `observer` measures and traces them.
+ */
 export type CallingNode = Pick<
   CellNode,
   "clock" | "random" | "withTimeout" | "interceptors" | "observer" | "terminate"
@@ -61,7 +64,10 @@ export interface RemoteTargetNode {
    * Messages that wait for a link are sent in the order in which they began to wait.
    */
   open(actor: RemoteActor): Link | Promise<Link>;
-  /** Set if `open` returns a link for as long as that is open, and `nameOf` the actor's id. */
+  /**
+   * Whether a reference may cache its link and skip `open` and `nameOf`. That requires `open` to
+   * return the same link while it is open, and `nameOf` to return the actor's id.
+   */
   readonly keepsLinks?: boolean;
   /** Returns the name for an actor on that link, mostly its id. */
   nameOf(actor: RemoteActor): string;
@@ -103,6 +109,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     this.path = actor.path;
     this.address = actor.address;
     this.className = actor.className;
+    // Only in a simulation: ties this reference to its simulated machine.
     machineOf(node.local.clock)?.adoptTarget(this);
   }
 
@@ -117,7 +124,8 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     if (interceptors !== undefined) {
       return this.#askIntercepted(interceptors, { method, payload, options }, onRefused);
     }
-    // `#ask` tests this too. Going past it saves a function; see `tests/link/counted_calls.ts`.
+    // Without an observer, `#ask` would only call `#sendAsk`. Skipping it saves a function call;
+    // see `tests/link/counted_calls.ts`.
     if (observer !== undefined) return this.#ask(method, payload, options, onRefused);
     return this.#sendAsk(method, payload, options, onRefused);
   }
@@ -295,7 +303,10 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     return tellPromise(this.#whenOpen(link, message.payload, send, onFailure));
   }
 
-  /** Copies the message now and sends the copy when the link is up, for the current actor. */
+  /**
+   * Copies the message now and sends the copy when the link is up. It is sent in the context of the
+   * code that calls now, so that this code stays its sender.
+   */
   async #whenOpen<R>(
     link: Promise<Link>,
     payload: unknown,

@@ -1,5 +1,6 @@
 /**
  * Circuit breakers: an unreachable node is not dialled for a while, and then gets one trial dial.
+ * `node_dialler.ts` asks them before it dials a node, and reports the result.
  *
  * ```text
  *   closed ──breakerFailures in a row──► open ──its time is over and a call comes──► half-open
@@ -12,8 +13,8 @@
  * them would fail calls that could be sent a round trip later. They need no dial of their own,
  * `limits.maxPendingCalls` bounds their number, and each can have its own deadline.
  *
- * A membership probe dials even while the circuit is open. Probes are infrequent, and each serves
- * as the trial dial.
+ * A probe, with which the cluster checks that a member is alive, dials even while the circuit is
+ * open. Probes are infrequent, and each serves as the trial dial.
  *
  * Only problems with the path to the node count as failures: failed dials, handshakes that may
  * succeed later, and links that were cut. An answer of an actor, or a permanent refusal, shows that

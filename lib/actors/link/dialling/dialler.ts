@@ -1,13 +1,14 @@
 /**
  * Opens a link to the node at an address: connects, runs the handshake, and reacts to the
- * rejections that a new dial can solve.
+ * rejections that a new dial can solve. `../links.ts` and `node_dialler.ts` call it.
  *
  * - `duplicate`: both nodes dialled at once, and the other dial has precedence. Waits for its link.
  * - `dead`: the other node believes that this one is dead. Refutes that by raising this node's
  *   incarnation number, as in SWIM, and dials again.
  *
- * A dial ends as soon as any link to its node is up. The node may be one that can dial out but
- * cannot be dialled, and a connection that comes late must not replace a link that is in use.
+ * A dial ends as soon as any link to its node is up. That includes a link which the other node has
+ * dialled, since that node may be unable to accept dials. Ending the dial also keeps a late
+ * connection from replacing a link that is in use.
  *
  * @module
  */

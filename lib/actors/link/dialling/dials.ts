@@ -35,8 +35,8 @@ export class Dials {
   begin(nodeId: NodeId, dial: () => Promise<Link>): Promise<Link> {
     const opening = startOutsideCalls(dial);
     this.#underWay.set(nodeId, { opening, waiting: 0 });
-    // Remove the dial one microtask after the waiting messages resume, so that a later call cannot
-    // overtake them.
+    // New calls wait for the dial as long as it is listed. It is removed one microtask after the
+    // waiting messages resume, so that a new call cannot overtake them.
     const done = () => {
       this.#underWay.delete(nodeId);
     };

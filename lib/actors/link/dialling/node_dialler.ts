@@ -1,7 +1,9 @@
 /**
  * Opens links on demand: when something is to be sent to a node that has no link yet, it dials that
- * node. It works with node ids and circuit breakers, and leaves the dial of an address to
- * `dialler.ts`.
+ * node. `../links.ts` calls it with a node's id, and `dialler.ts` dials the address.
+ *
+ * All messages to a node share one dial. After repeated failures the node is not dialled for a
+ * while, and calls to it fail at once (`circuit_breaker.ts`).
  *
  * @module
  */
@@ -29,6 +31,7 @@ export interface NodeDiallerParts {
     readonly clock: Clock;
     readonly limits: Limits;
     readonly logger: Logger;
+    /** Whether a node is a member of the cluster, is `"gone"` (dead or left), or is unknown. */
     standing(nodeId: NodeId): NodeStanding;
     addressOf(nodeId: NodeId): string | undefined;
     onDialFailed(nodeId: NodeId, error: Error): void;
@@ -67,7 +70,7 @@ export class NodeDialler {
     return caughtUp === undefined ? known : this.#openAfter(caughtUp, nodeId, address);
   }
 
-  /** See {@link Links.probe}. */
+  /** Like `open`, but dials even while the circuit is open; see {@link Links.probe}. */
   probe(nodeId: NodeId, address: string | undefined): Link | Promise<Link> {
     return this.#linkTo(nodeId, address, () => {
       this.#breakers.probed(nodeId);
@@ -91,7 +94,7 @@ export class NodeDialler {
     this.#breakers.close(nodeId);
   }
 
-  /** Called when a dial has failed, or a link has ended without a goodbye. */
+  /** Called when a dial has failed, or a link has ended that neither side had begun to close. */
   failed(nodeId: NodeId, error: Error): void {
     if (!this.#parts.signal.aborted && isTransportFailure(error)) {
       this.#breakers.failed(nodeId, error);
@@ -110,7 +113,8 @@ export class NodeDialler {
 
   /**
    * Makes messages wait, as they do for a dial, until the transport has reported all connections
-   * that have ended. If the node's link was among them, a new one is dialled.
+   * that have ended. It may have missed some, for example while the process was suspended. If the
+   * node's link was among them, a new one is dialled.
    */
   #openAfter(caughtUp: Promise<void>, nodeId: NodeId, address: string | undefined): Promise<Link> {
     return this.#dials.begin(nodeId, async () => {
@@ -166,7 +170,8 @@ export class NodeDialler {
   }
 
   /**
-   * Dials a node whose host is unknown. That succeeds only if it runs on this machine.
+   * Dials a node whose host is unknown: its address is a wildcard, such as `0.0.0.0:7000`. That
+   * succeeds only if it runs on this machine.
    *
    * A member that has just joined may be known a moment before its host is. So after a failure this
    * waits for its address or its link, for as long as a dial may take.

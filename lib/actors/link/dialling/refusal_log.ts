@@ -1,6 +1,10 @@
 /**
- * Logs the handshakes between nodes that will keep failing until somebody changes the settings of a
- * node, such as its passphrase or the name of its cluster.
+ * Recognizes and logs the handshakes between nodes that will keep failing until somebody changes
+ * the settings of a node, such as its passphrase or the name of its cluster.
+ *
+ * `../links.ts` logs the nodes that this one refuses, and the code that joins a cluster logs the
+ * seeds (configured addresses) that refuse this one. {@link lastingRefusal} also decides whether a
+ * failed join is `retryable`: it is not if every address has refused in this way.
  *
  * @module
  */
@@ -22,9 +26,10 @@ const KNOWN_REASONS: ReadonlySet<string> = new Set(["protocol", "cluster", "pass
 /**
  * Says why a link stays refused until somebody changes the settings of a node.
  *
- * @returns One of a fixed set of reasons; `undefined` when the link may come up later. Also
- *   `undefined` when a node has met itself, where nothing has to be changed, and when two nodes
- *   have one id, which the cluster part logs.
+ * @returns One of a fixed set of reasons. `"no-node"` means that the other side does not speak the
+ * handshake, for example a web server. `undefined` when the link may come up later. Also
+ * `undefined` when a node has met itself, where nothing has to be changed, and when two nodes have
+ * one id, which `Cluster.judge` logs.
  */
 export function lastingRefusal(error: unknown): string | undefined {
   if (!isPulsingError(error, "handshake-failed") || error.retryable) return undefined;

@@ -5,6 +5,9 @@
  * A large message arrives in chunks, so small ones can overtake it. Those for the same actor or
  * stream wait here until it is complete, in a queue that is called a lane.
  *
+ * `../frame_receiver.ts` reserves the place of a large message when it is announced. The receivers
+ * of calls and of stream items then deliver through {@link DeliveryOrder.run}.
+ *
  * @module
  */
 

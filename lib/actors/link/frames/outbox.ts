@@ -1,7 +1,7 @@
 /**
  * The write buffer of a link to another node or thread. It collects the frames of one turn of the
  * event loop, and writes them to the connection together. Calls that come one at a time do not
- * wait.
+ * wait. Every frame after the handshake passes through it, most of them from `../frame_writer.ts`.
  *
  * @module
  */
@@ -68,7 +68,10 @@ export class Outbox {
   #depth = 0;
   #isBlocked = false;
   #sentBytes = 0;
-  /** Bytes of buffers that were handed over and that the peer may not have taken. */
+  /**
+   * Bytes of buffers that were handed over (moved to another thread without a copy) and that the
+   * peer may not have taken.
+   */
   #handedBytes = 0;
   #isScheduled = false;
   #isOpen = true;
@@ -82,7 +85,10 @@ export class Outbox {
   #isHurried = false;
   /** Bytes that were pending in the round before. */
   #pendingBefore = 0;
-  /** The {@link splitWorkCount} at the last check. While it grows, the write is put off. */
+  /**
+   * The {@link splitWorkCount} at the last check. It grows while actors still work through their
+   * queued messages in this turn, and the write is put off for that long.
+   */
   #splitsBefore = 0;
   /** Whether the next write waits until no microtask is left. */
   #isInBurst = false;
@@ -184,7 +190,7 @@ export class Outbox {
     inMicrotask(this.#onRound);
   }
 
-  /** Counts a call whose frame has ended. */
+  /** Counts a call whose frame has ended, and writes the first calls of a large burst early. */
   countCall(): void {
     this.#calls++;
     if (this.#calls === HEAD_START_CALLS) this.flush();

@@ -1,6 +1,7 @@
 /**
  * A pool of reusable buffers (slabs), into which the links of a node copy the chunks of the large
- * messages that they send.
+ * messages that they send. It also decides how long those chunks are. `../bulk/sender.ts` takes the
+ * chunks, and gives each slab back once it is written.
  *
  * @module
  */
@@ -30,8 +31,9 @@ export interface Piece {
   /** The piece's bytes; a copy has {@link HEAD_ROOM} bytes in front of it in its buffer. */
   readonly bytes: Uint8Array;
   /**
-   * Whose memory it is: a copy in a slab, a buffer that was given to this node, or a buffer of the
-   * sender, who may write to it as soon as this turn of the event loop is over.
+   * Whose memory it is. A `"copy"` was made by this pool. An `"own"` buffer was given away with
+   * `transfer()`. A `"borrowed"` one still belongs to the user, who may write to it as soon as this
+   * turn of the event loop is over.
    */
   readonly kind: "copy" | "own" | "borrowed";
 }
@@ -87,8 +89,8 @@ export class SlabPool {
    *
    * @param from The number of bytes of the piece that were sent.
    * @param isShared Whether small messages share the link.
-   * @returns A copy, or the piece if it is one and short enough. In front of it are
-   * {@link HEAD_ROOM} bytes to write to. Give it back with {@link SlabPool.giveBack}.
+   * @returns A new copy, or the piece itself if it is a copy already and short enough. In front of
+   * it are {@link HEAD_ROOM} bytes to write to. Give it back with {@link SlabPool.giveBack}.
    */
   chunkOf({ bytes, kind }: Piece, from: number, isShared: boolean): Uint8Array {
     const most = isShared ? this.#shortBytes : this.#longBytes;

@@ -1,6 +1,7 @@
 /**
  * Decides during a handshake whether this node accepts a link to the other one, given that node's
- * status in the cluster and any link or dial that already exists between the two.
+ * status in the cluster and any link or dial that already exists between the two. It also enforces
+ * `maxLinks`. `../links.ts` asks it, and `precedence.ts` decides which of two links stays.
  *
  * With a passphrase, time passes between `hello` and the proof. Meanwhile the other node may be
  * declared dead, or another link to it may come up, so the listener decides twice.
@@ -42,7 +43,8 @@ export class Admission {
   /** Decides about a dialler when its `hello` has arrived. */
   refuseHello(theirs: Introduction): Rejection | undefined {
     const { nodeId, isDialling, isReplacing } = this.#options;
-    // A replacing `hello` cannot be taken back, so it counts as a link that this node has dialled.
+    // This node may have sent a `hello` that makes the other one drop any link between them. That
+    // cannot be taken back, so it counts as a link that this node has dialled.
     const link = isReplacing(theirs) ? { isDialler: true } : this.#linkTo(theirs);
     return this.#refuse(theirs) ??
       refuseHello(nodeId, theirs, link, () => isDialling(theirs));

@@ -1,5 +1,6 @@
 /**
- * Decides whether two nodes are compatible, from their handshake messages.
+ * Decides whether two nodes are compatible, from their handshake messages. `link_opening.ts` calls
+ * it on both sides.
  *
  * Each function returns why the nodes are not linked, or `undefined` if they are compatible. Both
  * nodes show the message of a rejection, so it speaks of "the dialling node" and "the listening
@@ -34,14 +35,18 @@ export function judge(dialler: Introduction, listener: Introduction): Rejection 
   return judgeRoles(dialler, listener) ?? judgeIdentity(dialler, listener);
 }
 
-/** Checks that the roles fit: a cluster has exactly one head, or none if its nodes gossip. */
+/**
+ * Checks that the roles fit: a cluster has either exactly one head, a central node that tells the
+ * others about all members, or nodes that gossip and have no role.
+ */
 function judgeRoles(dialler: Introduction, listener: Introduction): Rejection | undefined {
   if (dialler.role === "head" && listener.role === "head") {
     return { reason: "cluster", message: "both nodes are heads, and a cluster has one" };
   }
   if ((dialler.role === undefined) === (listener.role === undefined)) return undefined;
   const [one, other] = dialler.role === undefined ? ["gossip", "a head"] : ["a head", "gossip"];
-  // Visitors of all versions match the end of this text, so it must stay.
+  // The end of this text must stay: by it, nodes of all versions that only visit a cluster learn
+  // that it has a head (`../../cluster/visiting/contact_search.ts`).
   const message = `the dialling node finds the others by ${one}, the listening one by ${other}`;
   return { reason: "cluster", message };
 }
@@ -55,7 +60,7 @@ function judgeIdentity(dialler: Introduction, listener: Introduction): Rejection
   };
 }
 
-/** Refuses the link if only one of the two nodes has a passphrase. */
+/** Refuses the link if only one of the two nodes has a passphrase, and so sends a `nonce`. */
 export function judgePassphrases(
   dialler: Introduction,
   listener: Introduction,

@@ -1,5 +1,7 @@
 /**
  * The messages with which two nodes open a link, and how they are written and read.
+ * `link_opening.ts` exchanges them. The error of a rejected dial, {@link HandshakeRejected}, is
+ * here too.
  *
  * ```text
  * dialler                         listener
@@ -35,13 +37,19 @@ export const PROTOCOL: { readonly oldest: number; readonly newest: number } = Ob
   newest: 1,
 });
 
-/** The feature flag of nodes that know the value extensions from 15 on, and the view 14. */
+/**
+ * The feature flag of nodes that can decode the later additions to the codec's format: its
+ * extension types from number 15 on, and the view type 14, which is Node's `Buffer`.
+ */
 export const VALUE_FORMS = "value-forms";
 
 /** The optional parts of the protocol that this code knows. */
 export const FEATURES: readonly string[] = Object.freeze([VALUE_FORMS]);
 
-/** The role of a node in a cluster with a head; nodes that gossip have none. */
+/**
+ * The role of a node in a cluster with a head, a central node that replaces gossip; nodes that
+ * gossip have none.
+ */
 export type NodeRole = "head" | "follower";
 
 /** What the roles are called on the wire. */
@@ -54,7 +62,7 @@ export interface Introduction extends NodeRecord {
   /** Name of the cluster; nodes of different clusters refuse each other. */
   readonly cluster: string;
   /**
-   * Set by the reader if the node did not know its own host.
+   * Not sent: the receiving side sets it if the node did not know its own host.
    *
    * `addr` then has the host of this connection, if it is usable. Other nodes may know another one.
    */
@@ -95,7 +103,10 @@ export interface Rejection {
   readonly message: string;
   /** With `"duplicate"`: the node that refuses, so that the dialler finds the other link to it. */
   readonly nodeId?: NodeId;
-  /** With `"dead"`: the incarnation that was declared dead; a higher one is accepted. */
+  /**
+   * With `"dead"`: the incarnation that was declared dead; a higher one is accepted. The
+   * incarnation is the version of a node's record, which the node raises to show that it is alive.
+   */
   readonly incarnation?: number;
 }
 

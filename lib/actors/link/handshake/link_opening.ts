@@ -1,6 +1,7 @@
 /**
  * Turns a new connection between two nodes into a link. It runs the handshake, as the dialling or
- * the listening side, and afterwards passes all frames that arrive to the `Link`.
+ * the listening side, and afterwards passes all frames that arrive to the `Link`. `../links.ts`
+ * calls it for every connection, dialled or accepted.
  *
  * The dialler sends four fixed bytes (the magic) and a `hello`, and the listener answers with
  * `welcome` or `reject`. With a passphrase, each side then sends a proof that it knows it, in a
@@ -193,7 +194,10 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     this.#fail(this.#unreachable("the connection ended before the handshake", error));
   }
 
-  /** A transport may deliver the bytes with the async values of any of their senders. */
+  /**
+   * Reads bytes outside of any call's context. A transport may deliver them with the async values,
+   * such as the current call, of any code that has sent them.
+   */
   readonly #readOutsideCalls = (bytes: Uint8Array): void => {
     const canRelease = runWithValues(undefined, this.#read, bytes, undefined);
     if (canRelease) this.#options.connection.release?.(bytes);
@@ -252,6 +256,8 @@ class LinkOpening implements ConnectionHandler, FrameSink {
     const rejection = decodeRejection(body);
     const fail = () => this.#fail(this.#rejected(rejection));
     this.#answer = frameOf(FrameKind.reject, body);
+    // The rejection "dead" makes this node change its record for good. So with a passphrase it
+    // counts only when the listener has proven that.
     if (needsProof(rejection)) this.#whenProven(fail);
     else fail();
   }
@@ -279,7 +285,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   #withHost(peer: Introduction): Introduction {
     if (!isWildcardAddress(peer.addr)) return peer;
     // A host that was dialled is known to work, whatever its address family. The host from which a
-    // peer connected may not.
+    // peer connected may not: it may be IPv6 while the peer listens only on IPv4.
     const isUseless = this.#side === "listener" && isOtherFamily(peer.addr, hostOf(this.#address));
     const addr = isUseless ? peer.addr : dialableAddress(peer.addr, this.#address);
     return { ...peer, addr, isLocated: true };
@@ -295,6 +301,8 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   #proof(): readonly Uint8Array[] {
     const opening = { hello: this.#hello, answer: this.#answer };
     const { host, connection } = this.#options;
+    // "trusted-former" marks an older node, which derives another key from a passphrase that ends
+    // with a line break; see `passphrase_proofs.ts`.
     const proof = host.proofs?.prove(this.#side, opening, connection.trust === "trusted-former");
     return proof === undefined ? [] : [frameOf(FrameKind.confirm, proof)];
   }

@@ -1,6 +1,7 @@
 /**
  * Issues the TLS certificates with which a node that has a passphrase encrypts its links, and
- * renews them before they expire.
+ * renews them before they expire. Every node derives the same certificate authority from the
+ * passphrase (`passphrase.ts`), so the nodes trust each other's certificates.
  *
  * There is no timer: the age is checked whenever the certificate is needed. So a machine that wakes
  * up after a week of sleep also uses a new certificate at once.

@@ -1,6 +1,8 @@
 /**
  * Determines the address that a node advertises when it listens on all interfaces (`0.0.0.0` or
- * `::`). Such a node does not know its own host, and learns it from the nodes that it links to.
+ * `::`). Such a node does not know its own host, and learns it from the nodes that it links to:
+ * each tells it in the handshake from which host it has connected. The first host stays, unless it
+ * is a loopback address (`peer_address.ts`).
  *
  * @module
  */
@@ -37,6 +39,7 @@ export class OwnAddress {
     this.#bound ??= current;
     const bound = this.#bound;
     if (!isOtherFamily(bound, seen)) return betterAddress(bound, current, seen);
+    // This node listens only on IPv4 but was seen over IPv6, so use that interface's IPv4 address.
     const host = seen === "::1" ? "127.0.0.1" : this.#ipv4Beside(seen);
     if (host !== undefined) return betterAddress(bound, current, host);
     if (this.#hasWarned || !isWildcardAddress(current ?? "")) return undefined;

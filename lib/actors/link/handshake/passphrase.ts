@@ -9,7 +9,9 @@
  * proof     = HMAC-SHA256(proof key, "pulsing handshake, " side 00 hello answer)        32 bytes
  * ```
  *
- * The texts in quotes are part of the protocol.
+ * The texts in quotes are part of the protocol. `hello` and `answer` are the first frame of each
+ * side. `authority` is the secret from which the certificate authority for TLS between the nodes is
+ * made. `passphrase_proofs.ts` loads this file, and has its types.
  *
  * @module
  */
@@ -43,7 +45,10 @@ export async function secretInBackground(passphrases: Passphrases): Promise<Secr
   return secretOf(passphrases);
 }
 
-/** The texts from which keys are derived. */
+/**
+ * The texts from which keys are derived. `own` is this node's passphrase without trailing line
+ * breaks, and `accepted` are further ones that other nodes may use.
+ */
 interface Texts {
   readonly own: string;
   readonly accepted: readonly string[];

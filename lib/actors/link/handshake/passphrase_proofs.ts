@@ -6,7 +6,8 @@
  * number for this one handshake, so a proof cannot be used for another handshake, with other
  * frames, or by the other side.
  *
- * `passphrase.ts` makes and checks the proofs. It is loaded only by nodes with a passphrase.
+ * This file has the types, draws the random numbers, and loads `passphrase.ts` on nodes with a
+ * passphrase. That file makes and checks the proofs, which `link_opening.ts` exchanges.
  *
  * @module
  */

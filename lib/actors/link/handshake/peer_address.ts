@@ -4,6 +4,9 @@
  * A node that listens on all interfaces (`0.0.0.0` or `::`) knows its port, but not the host at
  * which others reach it. The other end of a connection knows that host.
  *
+ * These functions complete the address of such a peer in the handshake, keep it when gossip brings
+ * the incomplete one again, and choose what the node itself advertises (`own_address.ts`).
+ *
  * @module
  */
 

@@ -3,12 +3,13 @@
  *
  * If both nodes dial each other at the same time, the dial of the node with the smaller id wins.
  *
- * A link that is up stays: the `hello` may have been delayed in the network, or may have come
- * through an alias or a load balancer. A dialler that has really lost the link says so with its
- * next dial, by setting `isOnlyLink`. A `hello` has a `nonce` only if its node has a passphrase.
+ * A link that is up stays when another `hello`, the first message of a dial, arrives from the same
+ * node. That `hello` may have been delayed in the network, or may have come through an alias or a
+ * load balancer. A dialler that has really lost the link says so with its next dial, by setting
+ * `isOnlyLink`. A `hello` has a `nonce` only if its node has a passphrase.
  *
- * The functions are named after the message of the handshake that they refuse. Each returns the
- * rejection, or `undefined` to accept.
+ * `admission.ts` calls the functions, which are named after the message of the handshake that they
+ * refuse. Each returns the rejection, or `undefined` to accept.
  *
  * @module
  */

@@ -1,6 +1,9 @@
 /**
  * Decides whether a connection between two nodes may become a link, by whether it uses TLS and
  * whether the other side's certificate is trusted. It also words the rejection for each fault.
+ * Nodes use TLS if they have a passphrase, from which they derive their certificate authority. So
+ * most faults are reported as a wrong or missing passphrase. `link_opening.ts` asks before the
+ * handshake.
  *
  * @module
  */

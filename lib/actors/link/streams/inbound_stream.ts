@@ -1,6 +1,8 @@
 /**
  * The consumer's end of a stream whose producer is on another node or thread (the peer). It buffers
  * the items that arrive over the link, and grants the producer credit for more as they are read.
+ * Credit is the number of items and bytes that the producer may still send (`credit.ts`).
+ * `stream_table.ts` creates the stream, and `item_receiver.ts` feeds it.
  *
  * Unread items count towards the load of the link: the memory that the peer's messages take here,
  * which has a limit.
@@ -96,11 +98,12 @@ export class InboundStream implements StreamSource<unknown>, AnswerStream {
     return new Promise((resolve, reject) => this.#reads.push({ resolve, reject }));
   }
 
+  /** Notes that somebody has begun to read, so that `cancelUnread` leaves the stream alone. */
   claim(): void {
     this.#isClaimed = true;
   }
 
-  /** Sets what the consumer reads. */
+  /** Sets the object that the consumer reads, such as a `ReadableStream` (`stream_forms.ts`). */
   readAs(formed: FormedStream): void {
     this.#formed = formed;
   }
@@ -126,7 +129,8 @@ export class InboundStream implements StreamSource<unknown>, AnswerStream {
   }
 
   /**
-   * The class of the actor that produces the stream, if this node reads it outside of any call.
+   * The class of the actor that produces the stream, if this node reads it outside of any call. A
+   * shutdown ends such streams, unless their class belongs to the runtime.
    *
    * @returns `undefined` if the stream belongs to a call, `""` if the class is unknown.
    */
@@ -136,7 +140,8 @@ export class InboundStream implements StreamSource<unknown>, AnswerStream {
   }
 
   /**
-   * The class of the actor that produces the stream, if no read is waiting for an item.
+   * The class of the actor that produces the stream, if no read is waiting for an item. The node's
+   * list of running calls reports such streams as unread.
    *
    * @returns `undefined` while a read waits, `""` if the class is unknown.
    */

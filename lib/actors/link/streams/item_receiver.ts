@@ -1,6 +1,8 @@
 /**
  * Handles the frames of the streams that another node or thread produces: it decodes each item, end
- * or error, and passes it to its `InboundStream`.
+ * or error, and passes it to its `InboundStream`. `../frame_receiver.ts` calls it. An item that
+ * cannot be decoded, or that finds the link's memory limit reached, fails its stream and stops the
+ * producer.
  *
  * @module
  */

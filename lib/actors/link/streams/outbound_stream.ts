@@ -1,6 +1,10 @@
 /**
  * The producer's end of a stream whose consumer is on another node or thread. It reads a local
  * iterator, such as an actor's generator method, and sends the items over the link.
+ * `stream_table.ts` creates one for each stream in an outgoing message.
+ *
+ * It produces only while it has credit, the items and bytes that the consumer allows it to send
+ * ahead (`credit.ts`), and while the link has room.
  *
  * @module
  */
@@ -27,8 +31,8 @@ const MAX_RUN_MS = 20;
 const BATCH_MS = 1;
 
 /**
- * The number of items in a burst between two clock readings. A reading costs up to a quarter of an
- * item (`bench peers stream`).
+ * In a burst, when many items follow each other without a wait, the clock is read only once for
+ * this many items. A reading costs up to a quarter of an item (`bench peers stream`).
  */
 const ITEMS_PER_CLOCK_READING = 4;
 
@@ -39,7 +43,9 @@ export class OutboundStream {
   readonly local: LocalStream | undefined;
   readonly #link: StreamLink;
   readonly #iterator: AnyIterator;
-  /** The `local` stream, if it can push its items. */
+  /**
+   * The `local` stream, if it can push its items into a callback, which saves a promise for each.
+   */
   readonly #source: LocalStream | undefined;
   readonly #credit: SendCredit;
   #sequence = 0;

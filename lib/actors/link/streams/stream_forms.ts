@@ -1,6 +1,8 @@
 /**
  * Lets a stream keep its type (its form) when it is sent to another node or thread: a
- * `ReadableStream` arrives as a `ReadableStream`, and a `Readable` of Node as a `Readable`.
+ * `ReadableStream` arrives as a `ReadableStream`, and a `Readable` of Node as a `Readable`. Any
+ * other arrives as a `ReplyStream`, this package's own stream class. The link sends the form with
+ * the stream's id, and `stream_table.ts` rebuilds it.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
  * The open streams of a link to another node or thread, in both directions, by id. A message
- * contains only the id of a stream, and the items follow in frames of their own.
+ * contains only the id of a stream, and the items follow in frames of their own. The link's codec
+ * opens streams here while it encodes or decodes a message.
  *
  * @module
  */
@@ -33,7 +34,9 @@ export class StreamTable {
   /** Streams of the message that is being decoded. */
   readonly #attached: InboundStream[] = [];
 
-  /** @param window The credit that the peer gives each producer of this node at the start. */
+  /**
+   * @param window How many items and bytes each stream of this node may send ahead of its reader.
+   */
   constructor(link: StreamLink, window: Credit, ids: Pick<LinkIds, "next" | "isPeers">) {
     this.#link = link;
     this.#window = window;
@@ -153,6 +156,7 @@ export class StreamTable {
 
   /**
    * Ends the streams that this node reads outside of any call, so that nobody waits for their end.
+   * A shutdown calls this.
    *
    * @param isKept Whether to go on reading from actors of a class.
    */
