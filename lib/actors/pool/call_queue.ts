@@ -1,6 +1,11 @@
 /**
- * The queue of an actor pool. Calls and items of `$map` wait here in order, and each gets the least
- * busy member that has room for it.
+ * The queue of an actor pool (`Class.pool`), whose actors are its members. Calls (`pool_target.ts`)
+ * and items of `$map` (`pool_map.ts`) wait here in order, and each gets the least busy member that
+ * has room for it.
+ *
+ * An item holds its member while the user's code for it runs, and that code may call the pool
+ * again. If no member is free, such a call is lent the held member. Otherwise a pool of one member
+ * would deadlock.
  *
  * @module
  */
@@ -16,15 +21,27 @@ export interface PoolMember {
   readonly ref: ActorRef;
   /** How many calls and items it is working on. */
   calls: number;
-  /** How many callers wait for an answer of it or read a stream, in the pool or past it. */
+  /**
+   * How many callers wait for an answer of it or read a stream, whether they called the pool or the
+   * member itself, through `$members()`.
+   */
   callers: number;
   /** How many of its `calls` have become streams that are still open. */
   streams: number;
-  /** How many probes it has yet to answer. Meanwhile it gets no calls. */
+  /**
+   * How many probes it has yet to answer. Meanwhile it gets no calls. A probe is a request that
+   * checks whether a member responds after a failed call (`stuck_members.ts`).
+   */
   probes: number;
-  /** Whether the last attempt of an item has it. Meanwhile it gets only the calls of its items. */
+  /**
+   * Whether an item is making its last attempt on this member. Meanwhile the member gets no new
+   * work, except the calls that the items on it make.
+   */
   isReserved: boolean;
-  /** Set when the member is retired, and called when its last call has ended. */
+  /**
+   * Set when the supervisor retires the member, which then gets no more calls. Called when its last
+   * call has ended.
+   */
   onIdle: (() => void) | undefined;
 }
 
@@ -52,7 +69,7 @@ export class CallQueue {
   /** Calls that are repeated because their member was lost. They are served first. */
   readonly #repeated = new LinkedQueue<WaitingCall>();
   readonly #fresh = new LinkedQueue<WaitingCall>();
-  /** For each member, the loops that hold it and whose items have waiting calls. */
+  /** For each member, the `$map` loops that hold it and whose items have waiting calls. */
   readonly #holders = new Map<PoolMember, Set<HeldMember>>();
   /** Those of these members that may have gained room since `#lend` has looked at them. */
   readonly #lenders = new Set<PoolMember>();
@@ -182,9 +199,9 @@ export class CallQueue {
   /**
    * Begins a call of an item on the member that the item holds; returns whether there was one.
    *
-   * The items that such a call may be part of do not count towards `callsPerMember`, nor do
-   * streams, whose reader may be the caller. So the innermost calls always find room, and do not
-   * all run at once.
+   * `callsPerMember` still limits such calls, but two things are not counted: the items that may be
+   * waiting for the call (`places`), and open streams, whose reader may be the caller. For example,
+   * with a limit of 1, an item that makes three calls at once gets them run one by one.
    */
   #lend(): boolean {
     for (const member of this.#lenders) {

@@ -1,5 +1,6 @@
 /**
- * Tracks which member the running item of `$map` holds, also across `await`.
+ * Tracks which actor (member) of a pool the running item of `$map` holds, also across `await`. An
+ * item holds its member while the user's `work` runs for it; see `pool_map.ts`.
  *
  * Code in such an item may call the pool, or run another `$map`. If all members are held by items
  * that do so, none would ever become free. So the `CallQueue` lets these calls use the held member.
@@ -13,7 +14,10 @@ import type { CallQueue, PoolMember, WaitingCall } from "./call_queue.ts";
 /** The members that the running code holds, in any pool. That of the innermost loop is last. */
 const scope = new AsyncScope<readonly HeldMember[]>();
 
-/** A member as the items of one loop hold it. They share this, which keeps an item cheap. */
+/**
+ * The hold of one `$map` loop on one member. All items of the loop that run on that member share
+ * this object, which keeps an item cheap.
+ */
 export class HeldMember {
   readonly queue: CallQueue;
   readonly member: PoolMember;
@@ -25,7 +29,7 @@ export class HeldMember {
   items = 0;
   /** Set by an item that waits for the others to leave the member, and called when they have. */
   onAlone: (() => void) | undefined = undefined;
-  /** The same member as the loops around this one hold it. */
+  /** For a nested `$map`: the holds of the enclosing loops on the same member. */
   readonly #outer: readonly HeldMember[];
 
   /** To be called in the async context of the loop. */
@@ -37,12 +41,12 @@ export class HeldMember {
     this.values = scope.run([...outer, this], captureValues);
   }
 
-  /** How many places of the member are taken by items of this loop, and of those around it. */
+  /** How many of the member's `calls` are items of this loop, or of the loops around it. */
   get places(): number {
     return this.#outer.reduce((sum, { items }) => sum + items, this.items);
   }
 
-  /** Whether an item holds the member, and the member still belongs to the pool. */
+  /** Whether an item holds the member, and the member is not retired, which sets `onIdle`. */
   get isHeld(): boolean {
     return this.items > 0 && this.member.onIdle === undefined;
   }

@@ -3,6 +3,11 @@
  * calls to the item's member, and records enough to decide whether a failed item may be repeated on
  * another member.
  *
+ * A target is the object inside a reference that delivers its calls. `pool_map.ts` makes one for
+ * each attempt. An item may be repeated only if its member, an actor of the pool, has ended or is
+ * out of reach. If the member refused every call of the item, nothing has run, so the attempt is
+ * not counted.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * The target behind the proxy for one member of an actor pool, as `$members` returns it. It counts
  * the callers that wait for the member, since the pool must not kill a member that has any.
  *
+ * A target is the object inside a reference that delivers its calls, and a member is one of the
+ * pool's actors. `stuck_members.ts` reads the count, and `ItemTarget` extends this class.
+ *
  * @module
  */
 
@@ -69,7 +72,11 @@ export class MemberTarget implements ActorTarget {
   }
 }
 
-/** Like `then`, but for the detection of call cycles, a reply is awaited only if the result is. */
+/**
+ * Like `reply.then(onAnswer, onError)`, but does not count as awaiting the reply. Deadlock
+ * detection must know whether the caller really awaits a call (`await_detection.ts`). So the reply
+ * is marked as awaited only when the returned promise is.
+ */
 function following(
   reply: Promise<unknown>,
   onAnswer: (answer: unknown) => unknown,

@@ -106,6 +106,7 @@ class ActorPool {
     const options = { ...this.#options, signal: both };
     const pool = this.#pool;
     const results = mapItems(pool, { items, work, ordered, attempts, options });
+    // Only a simulated test has a machine. It must see each wait, in order to move its clock.
     if (machineOf(pool.parts.node.clock) === undefined) return results;
     const next = results.next.bind(results);
     return Object.assign(results, { next: () => pool.perform("$map", next) });
@@ -142,7 +143,10 @@ class ActorPool {
     return this.#pool.label;
   }
 
-  /** The options of `$with` limit the wait, but do not take the request back. */
+  /**
+   * Ends the pool. A timeout or signal from `$with` ends only the caller's wait: the pool goes on
+   * ending.
+   */
   #end(mode: EndMode): Promise<void> {
     const pool = this.#pool;
     const { clock } = pool.parts.node;

@@ -1,10 +1,10 @@
 /**
  * Implements `$map` of an actor pool: it reads items, runs the user's `work` for each on a free
- * member, and yields the results.
+ * member (one of the pool's actors), and yields the results.
  *
- * An item whose member is lost is repeated on another one, until it has used up its `attempts`. The
- * last attempt shares its member with no other item of the loop, so that an item which crashes its
- * member does not use up the attempts of others.
+ * An item whose member is lost, because it has ended or is out of reach, is repeated on another
+ * one, until it has used up its `attempts`. The last attempt shares its member with no other item
+ * of the loop, so that an item which crashes its member does not use up the attempts of others.
  *
  * ```text
  * items ──► read, when none waits ──► wait for a member ──► work ──► results ──► the loop
@@ -29,8 +29,9 @@ import type { RunningPool } from "./running_pool.ts";
 import type { PoolMember, WaitingCall } from "./call_queue.ts";
 
 /**
- * How many items are read ahead of the loop, for each call that the members can have at once. In
- * order, the other members stay busy while one item takes up to that many times as long as theirs.
+ * How many items are read ahead of the loop, for each call that the members can have at once. With
+ * `ordered`, one slow item holds back all later results. The other members still stay busy, unless
+ * it takes more than 16 times as long as their items.
  */
 const AHEAD = { ordered: 16, unordered: 2 };
 
@@ -77,7 +78,10 @@ class MapRun<I, R> {
   readonly #plan: MapPlan<I, R>;
   /** The async context of the loop, including its current message. `work` runs in it. */
   readonly #values: AsyncValues | undefined;
-  /** The member that the loop's own code holds, if the loop runs in an item of another one. */
+  /**
+   * Set if this `$map` runs inside an item of another `$map` of the pool: the member on which that
+   * item runs. This loop's items may borrow it when no member is free (`held_member.ts`).
+   */
   readonly #outer: HeldMember | undefined;
   readonly #held = new WeakMap<PoolMember, HeldMember>();
   readonly #signal: AbortSignal | undefined;
@@ -207,7 +211,9 @@ class MapRun<I, R> {
     const held = this.#held.get(member) ?? this.#hold(member);
     held.items++;
     const isLastRepeat = task.attempts > 0 && task.attempts === this.#plan.attempts - 1;
-    // A nested loop may be lent a reserved member. Two items must not wait for each other there.
+    // The last attempt reserves its member, and waits until the loop's other items have left it. A
+    // nested loop may borrow a member that is reserved already. Its item then neither reserves nor
+    // waits, or two items could wait for each other.
     const reserves = isLastRepeat && !member.isReserved;
     if (reserves) member.isReserved = true;
     try {

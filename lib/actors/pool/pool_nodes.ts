@@ -1,8 +1,11 @@
 /**
  * Tracks which nodes of the cluster can run the members of one actor pool.
  *
- * Each node that matches the placement is asked for its classes first. That also leaves out a dead
- * node, which the cluster still lists for some seconds.
+ * `pool_supervisor.ts` starts the pool's actors, its members, only on the nodes that this file
+ * approves. Each node that matches the option `placement` is first asked whether it has the class.
+ * That also leaves out a dead node, which the cluster still lists for some seconds.
+ *
+ * A node that fails this check or a start is set aside, and asked again after a growing pause.
  *
  * @module
  */
@@ -179,7 +182,8 @@ export class PoolNodes {
   #matching(): readonly MemberRecord[] {
     const { node, cluster } = this.#parts;
     const query = this.#query();
-    // A visitor is not among the members, but may have a pool in its own process.
+    // A visitor is a node that uses the cluster without joining it. So the cluster does not list
+    // it, but it may have a pool in its own process.
     const isOwn = query !== "remote" && query.nodeId === node.nodeId && cluster.isVisitor;
     const members = isOwn
       ? [{ ...cluster.ownRecord, status: "alive" } as const]

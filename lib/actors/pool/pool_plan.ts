@@ -1,6 +1,6 @@
 /**
- * Decides on which nodes the members of an actor pool start. `pool_supervisor.ts` carries out the
- * plan.
+ * Decides on which nodes the actors of a pool, its members, start. `pool_supervisor.ts` carries out
+ * the plan.
  */
 
 import type { NodeId } from "../../base/address.ts";
@@ -24,11 +24,11 @@ export interface Start {
  * Plans the starts that a pool needs now.
  *
  * Each missing member goes to the node with the fewest members for its share. Replacements then
- * move from fuller nodes to emptier ones. In a pool that grows, new members fill the room that is
- * left.
+ * move from fuller nodes to emptier ones. In a pool that grows, which is one without the option
+ * `size`, new members fill the room that is left.
  *
- * @param shares The nodes that can take members. In a pool that grows: with how many each should
- *   have.
+ * @param shares The nodes that can take members. Each has its share, which counts only in a pool
+ *   that grows: how many members it should have.
  */
 export function planStarts(
   members: readonly PlannedMember[],
@@ -61,7 +61,8 @@ export function planStarts(
   }
   if (sizing === "fixed") return starts;
 
-  // A surplus that is still starting moves later, so the room is kept for it.
+  // A node may have more than its share, in replacements that cannot move while they start. Its
+  // room is then negative, which keeps room on the other nodes for their later move.
   const room = nodes.reduce((sum, one) => sum + shareOf(one) - (counts.get(one) ?? 0), 0);
   const used = new Set(members.map(({ index }) => index));
   for (let index = 0, added = 0; added < room; index++) {

@@ -1,4 +1,7 @@
-/** Checks the options of `Class.pool`, and turns them into the settings of an actor pool. */
+/**
+ * Checks the options of `Class.pool`, and turns them into the settings of an actor pool. `pool.ts`
+ * calls it before any of the pool's actors, its members, starts.
+ */
 
 import {
   checkPlacement,
@@ -55,7 +58,7 @@ export interface PoolSettings {
   readonly placement: PlacementOption;
   readonly size: number | undefined;
   readonly callsPerMember: number;
-  /** How long a member may stay silent after a caller has given up. */
+  /** How long a member may stay silent after a caller has given up, before it is killed. */
   readonly stuckMs: number;
   /** How long the start waits for a node. */
   readonly waitMs: number;
@@ -65,7 +68,8 @@ export interface PoolSettings {
 }
 
 /**
- * Checks the options of a pool. Those that it shares with `spawn` fail the first member's start.
+ * Checks the options of a pool. A wrong value in an option that it shares with `spawn` may be
+ * noticed only when the first member starts.
  *
  * @throws {TypeError} An option is malformed, or cannot be sent to the members' nodes.
  * @throws {RangeError} A number is out of range.
@@ -76,6 +80,7 @@ export function poolSettings(
   options: AnyPoolOptions,
 ): PoolSettings {
   checkOptionNames(cls, options);
+  // A visitor uses a cluster without joining it. By default its pool runs on the cluster's nodes.
   const usual = cluster.isVisitor ? "remote" : "local";
   const { size, args = [], callsPerMember, stuckMs, signal, placement = usual, ...spawnOptions } =
     options;

@@ -1,5 +1,7 @@
 /**
- * Keeps the members of an actor pool running: starts them, replaces lost ones, and ends them.
+ * Keeps the actors of a pool (its members) running: starts them, replaces lost ones, and ends them.
+ * `RunningPool` owns it. `PoolNodes` says which nodes can take a member, `planStarts` chooses among
+ * them, and each started member is added to the `CallQueue`.
  *
  * Each member has an _anchor_, an actor in the pool's process that the member's node watches.
  * Ending the anchor ends the member, even if it is out of reach or its start was never answered.
@@ -34,7 +36,7 @@ const SILENT_WAIT_MS = 2_000;
 
 const ANCHOR = runtimeActor({ receive: () => {} });
 
-/** A member with what is needed to end and replace it. */
+/** What is kept for a running member, in order to end and replace it. */
 interface Tenure {
   readonly anchor: ActorRef;
   readonly watcher: Watcher;
@@ -43,17 +45,23 @@ interface Tenure {
 
 /** The state of one index of a pool. A replacement has the index of the member that it replaces. */
 interface IndexState {
-  /** Whether it must have a member. In a pool without a size, that begins with its first one. */
+  /**
+   * Whether the index must always have a member. In a pool without a `size`, that holds only once
+   * its first member has started.
+   */
   readonly isRequired?: true;
   /** Its member that takes calls. */
   readonly member?: PoolMember | undefined;
   /** The node on which its next member is starting. */
   readonly startingOn?: NodeId | undefined;
-  /** The `indexOnNode` of its latest start. */
+  /**
+   * The `indexOnNode` of its latest start: the lowest number that no other member had on that node.
+   * The user's `args` function gets it, for example to choose a GPU.
+   */
   readonly indexOnNode?: number;
   /** Whether its first member is gone. */
   readonly isReplaced?: true;
-  /** How many of its members in a row have ended early. */
+  /** How many of its members in a row have ended early, within `PAUSE.longestMs`. */
   readonly earlyEnds?: number;
 }
 
@@ -167,7 +175,10 @@ export class PoolSupervisor {
     });
   }
 
-  /** Starts the members that are missing. */
+  /**
+   * Retires the members on nodes that shut down, and carries out the plan: starts missing members,
+   * and moves replacements to emptier nodes.
+   */
   #adjust(): void {
     const { node, cluster } = this.#placement.parts;
     if (this.#closed.signal.aborted || node.isDraining) return;
@@ -259,6 +270,7 @@ export class PoolSupervisor {
       const pool = { id, index, anchor, membersOnNode };
       const ref = await this.#placement.spawnOn(nodeId, cls, options, { pool, onRefused });
       signal.throwIfAborted();
+      // See `PoolMember` in `call_queue.ts` for these counters.
       const idle = { calls: 0, callers: 0, streams: 0, probes: 0, isReserved: false };
       this.#enlist({ index, indexOnNode, ref, ...idle, onIdle: undefined }, anchor);
     } catch (error) {

@@ -2,6 +2,9 @@
  * The target behind the methods of an actor pool. It sends each call to a free member, or queues it
  * until there is one. A call that a lost member has refused is queued again.
  *
+ * A target is the object inside a reference that delivers its calls, and a member is one of the
+ * pool's actors. A refused call has certainly not run. A call that may have run is never repeated.
+ *
  * @module
  */
 
@@ -25,6 +28,7 @@ interface PoolCall {
   readonly payload: unknown;
   /** The payload as it was when the call began to wait; `undefined` if it has not waited. */
   readonly copy: unknown;
+  /** The caller's context and deadline, which the call keeps while it waits. */
   readonly sender: Sender;
 }
 
@@ -49,7 +53,8 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
 
   askNow(method: string | undefined, payload: unknown, given?: CallOptions): Promise<unknown> {
     const { parts: { node }, queue, refusal } = this.#pool;
-    // A pool that drains finishes its open items, including their calls.
+    // `refusal` is set once the pool is told to end. A stop with `drain` still finishes the running
+    // items of `$map`. So calls from their code, which holds a member, are let in.
     if (refusal !== undefined && heldMemberOf(queue) === undefined) return rejectSoon(refusal);
     const options = node.withTimeout === undefined ? given : node.withTimeout(this, given);
     const call = { method, payload, copy: undefined, sender: captureSender(node, options) };

@@ -1,6 +1,11 @@
 /**
- * One actor pool from its start to its end. It owns the `PoolSupervisor`, which keeps the members
- * running, and the `CallQueue`, which assigns calls to them. All proxies of the pool share it.
+ * One actor pool from its start to its end. It owns the `PoolSupervisor`, which keeps the pool's
+ * actors (its members) running, and the `CallQueue`, which assigns calls to them. All proxies of
+ * the pool share it.
+ *
+ * It also decides which failed calls and cancelled streams cast doubt on their member.
+ * `StuckMembers` then probes that member: it sends a request, and keeps calls away until the
+ * answer.
  *
  * @module
  */
@@ -62,7 +67,10 @@ export class RunningPool {
     }
   }
 
-  /** Ends the members. A kill also cuts short a stop that has begun. */
+  /**
+   * Ends the members; `"drain"` first waits for all running and queued calls. A kill also cuts
+   * short a stop that has begun.
+   */
   async end(mode: EndMode): Promise<void> {
     const error = new PulsingRuntimeError(`Cannot use "${this.label}": it is stopped`, {
       kind: "actor-stopped",
@@ -77,10 +85,12 @@ export class RunningPool {
   }
 
   /**
-   * Ends the wait of a member's caller. Unless the method has thrown, the member is probed.
+   * Notes that a call to a member has failed, so that one caller fewer waits for it. Unless the
+   * method itself has thrown, the member is probed.
    *
-   * It may be killed only if the caller has given up. After other failures it may be restarting,
-   * or busy with a tell. The error alone does not show which, since a signal can have any reason.
+   * The member is killed for not answering (`suspect`) only if the caller has given up. After other
+   * failures it may be restarting, or busy with a tell. The error alone does not show which, since
+   * a signal can have any reason.
    */
   callFailed(member: PoolMember, error: unknown, { signal, from }: Sender): void {
     member.callers--;
@@ -91,8 +101,8 @@ export class RunningPool {
   }
 
   /**
-   * Ends the wait of a member's caller when its stream ends. If it is cancelled, the member is
-   * probed, since it may be stuck in the next item.
+   * Wraps a member's stream, so that its reader counts as a waiting caller until the stream ends.
+   * If the stream is cancelled, the member is probed, since it may be stuck in the next item.
    *
    * @param signal Cancels the stream.
    * @returns The stream for the caller.

@@ -1,6 +1,7 @@
 /**
  * Finds out whether a member of an actor pool is free again after a call that it has not answered,
- * and replaces one that is stuck.
+ * and replaces one that is stuck. A member is one of the pool's actors. `RunningPool` calls this
+ * file after a failed call or a cancelled stream.
  *
  * The member may still compute, or be lost. So it gets no calls until it has answered a _probe_: a
  * request for its list of methods, which waits in its mailbox like any call.
@@ -63,8 +64,9 @@ export class StuckMembers {
   }
 
   /**
-   * Kills the member after a whole period in which no caller has waited, and else begins another.
-   * At the very end of a long call, the answer to the probe may still be on its way.
+   * Kills the member after `stuckMs`, unless a caller waits for it at the beginning or at the end
+   * of that period. In that case another period begins. The beginning counts too, because a long
+   * call may end just before the timer, while the answer to the probe is still on its way.
    */
   #startTimer(member: PoolMember): void {
     const wasAwaited = this.#isAwaited(member);
@@ -92,7 +94,8 @@ export class StuckMembers {
     );
     this.#cancelTimer(member);
     this.#supervisor.lose(member, reason);
-    // If the member is out of reach, it ends when the supervisor ends its anchor.
+    // If the member is out of reach, it ends when the supervisor ends its anchor, an actor in this
+    // process that the member's node watches (`pool_supervisor.ts`).
     member.ref.target.terminate?.("kill").catch(() => {});
     // A thread that is blocked after an `await` is given up only when all its actors are killed.
     for (const other of this.#neighboursOf(member)) {

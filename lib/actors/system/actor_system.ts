@@ -2,6 +2,10 @@
  * `ActorSystem`, the public API of one node: it spawns and finds actors, opens queues and topics,
  * and shuts the node down.
  *
+ * The class mostly checks arguments and passes each call on: `node_parts.ts` builds the parts that
+ * do the work, and `node_lifecycle.ts` starts and ends them. Each worker thread has a system of its
+ * own, which is a part of the same node.
+ *
  * @module
  */
 
@@ -110,6 +114,7 @@ export class ActorSystem implements AsyncDisposable {
   readonly #lifecycle: NodeLifecycle;
   readonly #resolver: Resolver;
   readonly #placement: Placement;
+  /** The node's worker threads or, in a worker, its main thread. */
   readonly #threads: OtherThreads;
   readonly #mounted: MountedActors;
   readonly #onShutdown: () => void;
@@ -207,7 +212,8 @@ export class ActorSystem implements AsyncDisposable {
   }
 
   /**
-   * The members of the cluster as this node sees them, itself included unless it is a visitor.
+   * The members of the cluster as this node sees them, itself included unless it is a visitor: a
+   * node that uses the cluster without joining it.
    *
    * Members that are dead or have left stay in the list for some minutes; see `Member.status`.
    */
@@ -219,8 +225,8 @@ export class ActorSystem implements AsyncDisposable {
    * Whether this node wants new work: what its `/ready` answers, for an app with its own server.
    *
    * It is `false` until the storages of the declared entities and workflows have been reached once,
-   * while it starts no work because it has never been able to read the holds, and from the start of
-   * a shutdown. A later outage of the storage does not change it.
+   * while it starts no work because it has never been able to read whether work is held (see
+   * `hold`), and from the start of a shutdown. A later outage of the storage does not change it.
    *
    * @throws {PulsingRuntimeError} Kind `"unsupported"` in a worker thread.
    */

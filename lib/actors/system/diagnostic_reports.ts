@@ -1,5 +1,6 @@
 /**
- * The parts of a node's report that help to find the cause of a problem.
+ * The parts of a node's monitoring report (`node_report.ts`) that help to find the cause of a
+ * problem: running work, blocks of the event loop, dead members, and the errors of actors.
  *
  * Times named `at` are milliseconds since 1970 on the clock of the reporting node.
  *
@@ -41,8 +42,9 @@ export interface RunningReport {
    */
   readonly waitsFor?: string | undefined;
   /**
-   * The node that reads the stream, if that is another node. Until the window is full, only that
-   * node knows whether the reader is idle. It then lists the stream's id in `unread`.
+   * The node that reads the stream, if that is another node. A producer sends some items ahead, so
+   * at first only the reading node knows that its reader is idle. That node lists the stream's id
+   * in `unread` of its own report.
    */
   readonly reader?: { readonly nodeId: NodeId; readonly streamId: number } | undefined;
   /** The items of a stream, the id and attempt of a job, or the messages that a call holds up. */

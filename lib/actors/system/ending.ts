@@ -2,8 +2,9 @@
  * Stops and kills actors, wherever they run: `$stop` and `$kill` of a proxy, and `system.stop` and
  * `system.kill`.
  *
- * An actor of this thread is ended directly. For any other, the request goes to the system actor of
- * its node (`system/core`), which ends it or passes the request to the worker that spawned it.
+ * An actor of this thread is ended directly, through its `ActorCell`, which has its mailbox and
+ * state. For any other, the request goes to the system actor of its node (`system/core`), which
+ * ends it or passes the request to the worker that spawned it.
  *
  * A _drain_ is a stop that lets the actor handle its waiting messages first. It must not overtake
  * the caller's earlier messages: after a tell and then `$stop({ drain: true })`, the tell is still
@@ -69,7 +70,7 @@ export class Ending {
   /**
    * Implements `$stop` and `$kill`.
    *
-   * @param options They limit the wait, but do not take the request back.
+   * @param options A timeout or signal ends only the caller's wait, not the stop itself.
    */
   endTarget(target: ActorTarget, mode: EndMode, options: CallOptions | undefined): Promise<void> {
     const endNow = () =>
@@ -129,11 +130,15 @@ export class Ending {
     return cell === undefined ? this.#threads.end(actorId, mode) : this.#endUsersCell(cell, mode);
   }
 
-  /** Whether a drain in this thread could overtake the caller's messages in an interceptor. */
+  /**
+   * Whether a drain in this thread could overtake the caller's messages, because an interceptor
+   * (`system.use`) may still be delaying them. The drain then takes the route of a remote one.
+   */
   #mustFlush(mode: EndMode): boolean {
     return mode === "drain" && this.#node.interceptors !== undefined;
   }
 
+  /** Ends an actor of this thread, but refuses entities and the runtime's own actors. */
   #endUsersCell(cell: ActorCell, mode: EndMode): Promise<void> {
     const isOfRuntime = cell.entity !== undefined || isRuntimeActor(cell) ||
       isRuntimeClass(cell.className ?? "");
@@ -160,6 +165,7 @@ export class Ending {
     return Promise.resolve(this.#threads.onStopped(cell)); // an idle actor stops synchronously
   }
 
+  /** Ends an actor through its node's system actor. One that is gone already counts as ended. */
   async #endElsewhere(
     target: ActorTarget,
     mode: EndMode,
@@ -182,7 +188,8 @@ export class Ending {
 
   /**
    * Resolves with `from` if the handler of that message awaits the actor's end, which is known only
-   * after a turn of the event loop.
+   * after a turn of the event loop. Only an awaited stop can be part of a deadlock
+   * (`await_detection.ts`).
    */
   async #ifAwaited(from: Envelope): Promise<Envelope | undefined> {
     const wait = beginWait(from);
@@ -197,8 +204,8 @@ export class Ending {
     if (mode === "stop") return await core.ask("stop", [actorId], options);
     // Ask `has` first: a node of 0.4.0 refuses it, but would deliver `FLUSH` to the actor.
     if (await core.ask("has", [actorId], options) === false) return;
-    // Wait until earlier messages have arrived. The stop could otherwise overtake large ones, and
-    // those on a worker's own channel.
+    // Wait until earlier messages have arrived: `FLUSH` is answered on arrival. The stop could
+    // otherwise overtake large ones, and those on a worker's own channel.
     await target.ask(FLUSH, [], { ...options, timeoutMs: Infinity });
     return await core.ask("stop", [actorId, { drain: true }], options);
   }

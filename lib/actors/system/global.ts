@@ -3,6 +3,10 @@
  * functions use. This file starts, finds and ends it: `init`, `getSystem` and `shutdown`. It also
  * has `actorSystem` for further systems, and `context`.
  *
+ * A second `init` returns the running system if its options are equal or absent, and rejects
+ * otherwise. In a worker thread or a simulated test, the system of that thread or simulated node
+ * stands in for the global one.
+ *
  * @module
  */
 
@@ -45,7 +49,7 @@ const REPLACED =
 let global: GlobalSystem | undefined;
 let nextShutdown = new AbortController();
 
-/** Code that runs in a simulation: that of a node, or that of the scenario. */
+/** Code that runs in a simulation: on a simulated node, or in the test that drives the nodes. */
 export interface SimulatedCode {
   /** Whether it must not see the real global system, which other tests may share. */
   readonly isIsolated: boolean;
@@ -82,8 +86,8 @@ export function setWorkerSystem(system: ActorSystem): void {
  * @returns Resolves when the system has started, and has joined the cluster if the options name
  * other nodes.
  * @throws {PulsingRuntimeError} Kind `"already-initialized"`: it runs with other options. Kind
- * `"join-failed"`: no seed answered in time, or the head did not. Kind `"listen-failed"`: the node
- * cannot listen on its address.
+ *   `"join-failed"`: no seed answered in time, or the node at `headAddr` did not. Kind
+ *   `"listen-failed"`: the node cannot listen on its address.
  * @category Getting started
  *
  * @example Start a node that others can join
@@ -247,6 +251,9 @@ export function context(): ActorContext {
 }
 
 function startGlobal(options: InitOptions): Promise<ActorSystem> {
+  // The package can be loaded several times in one thread (`other_copies.ts`). `bun --hot` loads it
+  // anew at each save, so a copy may be "earlier" or "later" than this one. Any other copy, such as
+  // a bundled one, is "separate".
   if (hasCopy("later")) {
     const text = `Cannot initialize the global system: ${REPLACED}`;
     return Promise.reject(new PulsingRuntimeError(text, { kind: "shutdown" }));
@@ -309,6 +316,7 @@ function end(ending: GlobalSystem): Promise<void> {
   if (ending.ending !== undefined) return ending.ending;
   ending.joining.abort(shutDownMeanwhile());
   const { promise, resolve } = Promise.withResolvers<void>();
+  // Set before the shutdown begins: it calls `onShutdown`, which reads this and calls `end` again.
   ending.ending = promise.finally(() => forget(ending)); // first, since the next line looks at it
   resolve(
     ending.system?.shutdown() ??

@@ -2,6 +2,8 @@
  * The package's top-level functions that spawn, mount and find actors, such as `spawn` and
  * `resolve`. They use the global system, which `init` starts.
  *
+ * The deprecated `stop` is here too. It stops nothing, and only makes the action of a behaviour.
+ *
  * @module
  */
 

@@ -1,4 +1,7 @@
-/** The contract of meeting points: how nodes find each other without knowing any address. */
+/**
+ * The contract of meeting points: how nodes find each other without knowing any address. The option
+ * `meetingPoint` of `init` takes one, and `meeting_point_client.ts` calls it.
+ */
 
 import type { NodeId } from "../../base/address.ts";
 import type { Member } from "../cluster/membership/member.ts";

@@ -12,7 +12,10 @@ import type { Links } from "../link/links.ts";
 import { endsWithin } from "../../base/platform/clock.ts";
 import type { MeetingPoint, Newcomer } from "./meeting_point.ts";
 
-/** Implements {@link Newcomer.meet}. */
+/**
+ * Implements {@link Newcomer.meet}. A handshake that fails without a refusal from the peer is
+ * reported as an unreachable node: another program is taken to have its address.
+ */
 export async function meetNode(links: Links, nodeId: NodeId, address: string): Promise<void> {
   try {
     await links.probe(nodeId, address);

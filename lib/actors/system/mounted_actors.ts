@@ -2,6 +2,9 @@
  * Implements `mount` and `unmount`, which make an existing object a named actor of a node and stop
  * that actor again.
  *
+ * `ActorSystem` calls it. `unmount` stops only what was mounted: for a spawned actor it logs a
+ * warning.
+ *
  * @module
  */
 

@@ -2,6 +2,9 @@
  * The adapter through which the runtime calls an object that `mount` has made an actor. An object
  * may mount itself in its constructor, so its hooks have to wait until that has returned.
  *
+ * `spawning.ts` wraps the object's ordinary adapter, its `ActorBody`, in this one. Calls pass
+ * through unchanged.
+ *
  * @module
  */
 

@@ -1,9 +1,10 @@
 /**
  * What a system needs to reach other nodes.
  *
- * A member or a visitor of a cluster has a `ClusterNetwork`. Any other system has a `LoneNetwork`,
- * and does not load the code for links, handshakes and gossip, which is larger than the code for
- * local actors.
+ * A member of a cluster has a `ClusterNetwork`, and so has a visitor, which uses a cluster without
+ * joining it. Any other system has a `LoneNetwork`, and does not load the code for links
+ * (connections to other nodes), handshakes and gossip, which is larger than the code for local
+ * actors.
  *
  * @module
  */
@@ -71,13 +72,16 @@ export interface Network {
    */
   listen(readiness: () => Readiness): Promise<void> | undefined;
   /**
-   * Joins the cluster through the meeting point, the head or the seeds of the options.
+   * Joins the cluster in the way that the options name, such as `seeds` or `meetingPoint`.
    *
    * @throws {PulsingRuntimeError} Kind `"join-failed"`.
    * @throws What the meeting point throws.
    */
   join(): Promise<void> | undefined;
-  /** Takes the node off its meeting point, if it has one. */
+  /**
+   * Takes the node off its meeting point, if it has one: a shared place, such as a database, in
+   * which nodes find each other.
+   */
   leaveMeetingPoint(timeoutMs: number): Promise<void> | undefined;
   /** Closes links and port. */
   close(timeoutMs: number): Promise<void>;

@@ -3,6 +3,10 @@
  * finish, stops the user's actors, hands data in memory to other nodes, and stops the runtime's own
  * actors. `node_lifecycle.ts` calls these steps.
  *
+ * `ThreadShutdown` does each step for the main thread. This file adds the waits for the workers,
+ * and the hand-over. The runtime's actors, such as those of queues, stop last because the user's
+ * actors may still call them.
+ *
  * @module
  */
 
@@ -69,6 +73,7 @@ export class NodeDrain {
   }
 
   async #finishAll(working: Promise<unknown> | undefined): Promise<void> {
+    // Tells the other nodes that this one shuts down, and withdraws its names from them.
     this.#parts.cluster.drain();
     const { deadline } = this;
     let own = working;

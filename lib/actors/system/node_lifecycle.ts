@@ -2,6 +2,10 @@
  * The start and the end of a node: it listens and joins the cluster, and later leaves it and
  * closes.
  *
+ * `ActorSystem` calls it. It also handles SIGTERM and Ctrl+C, and knows whether the node is ready
+ * for work, which `/ready` and `isReady()` report. `NodeDrain` does the first steps of the
+ * shutdown.
+ *
  * @module
  */
 
@@ -46,7 +50,10 @@ export class NodeLifecycle {
     this.#logIfReady();
   }
 
-  /** Whether {@link endOnSignal} is needed. Process 1 ignores a signal that has no handler. */
+  /**
+   * Whether {@link endOnSignal} is needed. Without `shutdownOnSignal` it is needed only in process
+   * 1, as in a container, since that process ignores a signal that has no handler.
+   */
   get handlesSignals(): boolean {
     const { shutdownOnSignal, clock } = this.#options;
     return shutdownOnSignal || (machineOf(clock) === undefined && isFirstProcess());
@@ -81,7 +88,7 @@ export class NodeLifecycle {
   }
 
   /**
-   * Joins the cluster through the meeting point, the head or the seeds of the options.
+   * Joins the cluster in the way that the options name, such as `seeds` or `meetingPoint`.
    *
    * @throws {PulsingRuntimeError} Kind `"join-failed"`.
    * @throws What the meeting point throws.

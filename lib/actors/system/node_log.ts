@@ -2,6 +2,10 @@
  * The logging of a node. Adds the current actor and trace to each entry, offers a JSON logger, and
  * remembers the latest warnings, dead letters and other problems for the node's reports.
  *
+ * A dead letter is a message that reached no actor. The other problems are members that have died,
+ * and blocks: times in which the event loop could not run. This file also decides which blocks
+ * deserve a warning.
+ *
  * @module
  */
 
@@ -152,6 +156,7 @@ export function shorten<T>(items: readonly T[], most: number, kindOf: (item: T) 
 export class NodeLog {
   /** Set once the node has an id. */
   nodeId: NodeId | undefined = undefined;
+  /** The sequence number of the latest remembered item. A report asks for those after one. */
   cursor = 0;
   readonly logger: Logger;
   readonly warnings: Recent<WarningReport> = new Recent(REMEMBERED, this, (one) => one.message);
@@ -239,7 +244,10 @@ export class NodeLog {
   }
 }
 
-/** Whether a block that has happened this many times deserves a warning. */
+/**
+ * Whether a block that has happened this many times deserves a warning. `isCertain` means that the
+ * blamed code was timed, and was not merely the first to run after the block.
+ */
 export function isLongBlock({ ms, isCertain }: BlockReport, times: number): boolean {
   const { certainMs, guessedMs, repeats } = LONG_BLOCK;
   return times >= repeats || ms >= (isCertain ? certainMs : guessedMs);

@@ -41,7 +41,7 @@ const monitorCode = new LateModule(
   "in simulations too",
 );
 
-/** The code of `hold` and `resume`. */
+/** The code of `hold` and `resume`, with which an operator keeps work from starting. */
 export const holdCode: LateModule<typeof import("./holds/holding.ts")> = new LateModule(
   () => import("./holds/holding.ts"),
   "in simulations too",
@@ -68,7 +68,7 @@ export interface NodePlan<N extends Network> {
 
 /** Makes the parts of a node. None of them listens or dials yet. */
 export class NodeParts<N extends Network = Network> {
-  /** The actors of this thread. */
+  /** The actors of this thread. Each has an `ActorCell`, with its id, mailbox and state. */
   readonly node: LocalNode;
   readonly spawning: Spawning;
   /** Turns references into records for messages, and back. */
@@ -169,7 +169,9 @@ export class NodeParts<N extends Network = Network> {
 
   #localNode({ options, threads, system, log }: NodePlan<N>): LocalNode {
     const { clock, logger, limits, random, zeroCopy, isolate, callTimeoutMs } = options;
-    // A worker leaves the warning to the main thread, which has a cell for each of its names.
+    // A visitor uses a cluster without joining it, so no other node learns its names. Giving an
+    // actor a public name there gets a warning. Only the main thread logs it, since the names of
+    // the workers' actors are registered there too.
     const unheard = options.isVisitor && threads.nodeId === undefined
       ? new RateLimitedWarnings(clock, logger)
       : undefined;
@@ -209,8 +211,8 @@ export class NodeParts<N extends Network = Network> {
 }
 
 /**
- * Returns a function that applies the default timeout. Calls to runtime actors get none, since they
- * may last as long as a reader waits.
+ * Returns a function that applies the default timeout. Calls to the runtime's own actors, such as
+ * those of queues, get none, since they may last as long as a reader waits.
  */
 function defaultTimeout(timeoutMs: number): WithTimeout {
   return ({ path, className }, options) => {
@@ -221,8 +223,8 @@ function defaultTimeout(timeoutMs: number): WithTimeout {
 }
 
 /**
- * Logs that the event loop was blocked. Runtime actors are always active, so they are named only if
- * they are the certain cause.
+ * Logs that the event loop was blocked. Unless `isCertain`, the actor in `by` is only a guess. The
+ * runtime's own actors are always active, so they are named only if they are the certain cause.
  */
 function noteBlock(log: NodeLog, { ms, by, isCertain, cpuMs }: Block): void {
   const isOfRuntime = by?.cell instanceof ActorCell && isRuntimeActor(by.cell);

@@ -232,7 +232,7 @@ export interface DeadLetterReport {
 }
 
 /**
- * A call of a followed actor, or one that such a call led to.
+ * A call of an actor that {@link ReportQuery.follow} names, or one that such a call led to.
  *
  * @category Monitoring
  */
@@ -262,7 +262,8 @@ export interface FollowedCall {
 }
 
 /**
- * The buckets of a queue that one node owns. The sum over all nodes describes the queue.
+ * The buckets (partitions) of a queue that one node owns. The sum over all nodes describes the
+ * queue.
  *
  * @category Monitoring
  */
@@ -290,7 +291,7 @@ export interface QueueFigures {
 }
 
 /**
- * A topic whose broker is on the node.
+ * A topic whose broker, the actor that passes its messages to the readers, is on the node.
  *
  * @category Monitoring
  */
@@ -318,7 +319,8 @@ export interface EntityFigures {
 }
 
 /**
- * One model on one server, as one router has seen it. Counts begin when the router finds it.
+ * One model on one server, as one router of `@pulsing/core/openai` has seen it. Counts begin when
+ * the router finds it.
  *
  * @category Monitoring
  */
@@ -403,7 +405,10 @@ export interface NodeReport extends ServiceFigures {
   readonly at: number;
   /** Whether the node is shutting down. */
   readonly isDraining: boolean;
-  /** The stored holds, as the node knows them; absent if there are none. */
+  /**
+   * The stored holds of `system.hold`, which keep work from starting, as the node knows them;
+   * absent if there are none.
+   */
   readonly holds?: readonly Hold[];
   /** Set if the node's process has `PULSING_HOLD`. */
   readonly isProcessHeld?: true;

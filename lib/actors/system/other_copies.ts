@@ -20,7 +20,10 @@ interface Copy {
   readonly order: number;
 }
 
-/** How another copy relates to this one: the same files before or after a reload, or neither. */
+/**
+ * How another copy relates to this one. `"earlier"` and `"later"` are the same files, loaded by
+ * `bun --hot` before or after this copy. Any other copy is `"separate"`.
+ */
 type Relation = "earlier" | "later" | "separate";
 
 const copies = sharedByCopies("global-systems", () => ({

@@ -1,4 +1,7 @@
-/** The types of `Class.pool`: several actors of one class behind one proxy. */
+/**
+ * The types of `Class.pool`: several actors of one class, the pool's members, behind one proxy. The
+ * implementation is in `lib/actors/pool/`.
+ */
 
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { ActorProxy, MethodName, ProxyMethod } from "../actor/classes/proxy.ts";
@@ -49,8 +52,8 @@ export interface PoolOptions<A extends readonly unknown[]>
    * They begin when a caller gives up, by a timeout, a signal or cancelling a stream, and the
    * member gets no calls until it answers again. It is not killed while another caller waits for
    * it, or for a member that may share its thread. If such a member stays silent for another
-   * `stuckMs`, it is replaced too. Nobody waits for a tell, so that protects no member. `Infinity`
-   * kills none.
+   * `stuckMs`, it is replaced too. A tell has no waiting caller, so it does not keep a member from
+   * being killed. `Infinity` kills none.
    *
    * Calls through `$members()` keep a member from being killed, but do not start `stuckMs`. The
    * pool does not see the calls of a member's proxy that was sent to another thread or node.
@@ -115,7 +118,7 @@ export interface MapOptions {
 }
 
 /**
- * The members of every pool besides the methods of its class.
+ * The methods that every pool has, besides those of its class.
  *
  * @category Pools
  */
@@ -132,8 +135,9 @@ export interface PoolOperations<T> extends AsyncDisposable {
    *
    * @param items Of any length. If they throw, the loop does so after the results of earlier items.
    * @param work Has its member until its promise settles, so it should read a stream to the end.
-   * Its calls of the pool, and the items of a nested `$map`, get a free member or else this one.
-   * To have its item repeated, it must let the error of a lost member through, or be its `cause`.
+   *   Its calls of the pool, and the items of a nested `$map`, get a free member or else this one.
+   *   To have its item repeated, it must throw the error of a lost member, or one with that
+   *   `cause`.
    * @throws {PulsingRuntimeError} Kind `"node-lost"`: an item has used up its attempts.
    */
   $map<I, R>(

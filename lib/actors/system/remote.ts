@@ -1,4 +1,8 @@
-/** `remote` and `python`, which declare a class as an actor class. */
+/**
+ * `remote` and `python`, which declare a class as an actor class. They register it by name, so that
+ * other nodes can spawn it, and give it `spawn`, `resolve` and `pool`. These use the global system
+ * unless the option `system` names another.
+ */
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { observeWait } from "../actor/calls/await_detection.ts";

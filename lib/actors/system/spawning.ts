@@ -153,7 +153,10 @@ export class Spawning {
     return this.#node.spawn(() => new MountedBody(body), cellOptions);
   }
 
-  /** Allows an actor of the runtime to start while a shutdown is stopping the user's actors. */
+  /**
+   * Allows one of the runtime's own actors, such as those of queues, to start while a shutdown is
+   * stopping the user's actors.
+   */
   #evenLate(actor: unknown, options: SpawnCellOptions): SpawnCellOptions {
     if (!this.#node.isStopping || !isDeclaredRuntimeActor(actor)) return options;
     return { ...options, isNeededToStop: true };
@@ -191,7 +194,7 @@ export function checkIsSpawnOptions(owner: OptionsOwner, given: unknown): void {
   }
 }
 
-/** Makes the proxy that a spawn returns, which owns its actor. */
+/** Makes the proxy that a spawn returns. It owns its actor: disposing it stops the actor. */
 export function ownerOf<C extends ActorClass>(
   cls: C,
   { methods }: RemoteClassDefinition,

@@ -1,6 +1,10 @@
 /**
  * The system actor, `system/core`, which every node has. Tools ask it for the node's state, and
- * other nodes ask it to spawn or stop actors there.
+ * other nodes ask it to spawn or stop actors there, to lock a name for a `unique` spawn, or to
+ * apply `system.hold`.
+ *
+ * `SystemActor` only passes each request to an `ObservedNode`, which `observe` builds from the
+ * node's parts. Nodes of other releases call its methods by name.
  *
  * @module
  */
@@ -186,8 +190,8 @@ export class SystemActor {
   }
 
   /**
-   * Whether an actor of the node may have an id. A running worker is not asked, since it may be
-   * busy: all ids that it can have given out count.
+   * Whether the node may have an actor with this id. A worker thread is not asked, since it may be
+   * busy. So any id that a running worker could have given to an actor counts as present.
    *
    * @param actorId 32 hex digits.
    */

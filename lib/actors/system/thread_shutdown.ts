@@ -10,6 +10,9 @@
  *
  * A stream that is read outside of any call ends at once, since no running call waits for it.
  *
+ * `NodeDrain` calls these steps in the main thread, and `ParentNode` in a worker. The actors of the
+ * runtime are the library's own, such as those of queues.
+ *
  * @module
  */
 
@@ -44,7 +47,8 @@ export class ThreadShutdown {
     this.deadline = new ShutdownDeadline(node.clock, timeoutMs);
     node.drain(this.deadline);
     host.abort("draining");
-    // In this phase, services let the bodies of their readers' loops end.
+    // Services, such as queues and topics, register tasks for the phases of a shutdown
+    // (`ShutdownPhase`). In this one, they wait for the running bodies of their readers' loops.
     this.#loops = host.runPhase("finish", timeoutMs)?.finally(() => this.#loops = undefined);
     const { reason } = host.draining;
     for (const cell of node.cells()) {
@@ -108,8 +112,8 @@ export class ThreadShutdown {
   }
 
   /**
-   * Waits for the messages that hooks have sent, since services may have to resend them. It leaves
-   * time for the steps after it.
+   * Waits for the messages that `onStop` hooks have sent, since services may have to resend them.
+   * It leaves time for the steps after it.
    */
   #deliver(): Promise<unknown> | undefined {
     const timeoutMs = this.deadline.hookMs / 2;

@@ -31,6 +31,7 @@ export interface Visitor extends AsyncDisposable {
 export async function visit(options: InitOptions, signal: AbortSignal): Promise<Visitor> {
   const { addr: _, joinTimeoutMs = DEFAULT_TIMEOUT_MS, ...others } = options;
   const system = await ActorSystem.start({ ...others, joinTimeoutMs: 0 }, defaultTransport);
+  // A visitor gets no gossip, and polls a member instead. `search` waits for the first answer.
   const polling = hostOf(system).cluster.polling as VisitorPolling; // every visitor has one
   try {
     await untilAborted(polling.search(joinTimeoutMs), signal);

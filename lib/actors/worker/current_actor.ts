@@ -1,8 +1,9 @@
 /**
- * Shared memory in which a worker notes which actor's code it runs.
+ * Shared memory in which a worker thread notes which actor's code it runs.
  *
- * A busy worker answers no messages. The node reads this memory instead, to find out whether the
- * worker is running the code of a killed actor.
+ * A busy worker answers no messages. The node's main thread (`pool_worker.ts`) reads this memory
+ * instead, to find out whether the worker is running the code of a killed actor. Such code may
+ * never return, and the thread is then abandoned.
  *
  * Only the synchronous part of a message, or of a constructor, is noted. Code that runs after an
  * `await` or in a timer could belong to any actor of the worker.
@@ -18,7 +19,7 @@ const DIGITS = 2 * WORD_BYTES;
 /** The index of the word with the last 8 digits of the current actor's id, or 0 if none runs. */
 const CURRENT = 0;
 
-/** The index of the word with the number of actors that the worker had when the last returned. */
+/** The index of the word with the number of actors that the worker had at the last `clear`. */
 const ACTORS = 1;
 
 /** Names the actor whose code a worker runs; the worker writes it, the node reads it. */

@@ -2,6 +2,9 @@
  * A worker thread's read-only copy of the cluster's members and actor names. Workers do not gossip,
  * so the node's main thread keeps this copy up to date.
  *
+ * It stands in for the view that gossip maintains in the main thread. `view_feed.ts` sends the
+ * updates. The methods of `ClusterView` that serve gossip do nothing here.
+ *
  * @module
  */
 
@@ -20,6 +23,7 @@ import type { RegistryEntry } from "../cluster/gossip/owned_names.ts";
  */
 export class MirroredView implements ClusterView {
   readonly #nodeId: NodeId;
+  /** Whether the node uses the cluster without joining it, and so is not among the members. */
   readonly #isVisitor: boolean;
   readonly #members = new Map<NodeId, MemberRecord>();
   readonly #byPath = new Map<ActorPath, Map<NodeId, RegistryEntry>>();
@@ -124,7 +128,10 @@ export class MirroredView implements ClusterView {
   refute(): void {}
   tick(): void {}
 
-  /** Applies an update about a member. One that has left and has no address is forgotten. */
+  /**
+   * Applies an update about a member. `ViewFeed` marks a member that is to be forgotten with the
+   * status `"left"` and an empty address.
+   */
   #takeMember({ by: _, ...member }: MemberUpdate): void {
     const { nodeId, addr, status } = member;
     this.#changed.addAll();

@@ -2,6 +2,10 @@
  * The main thread's handle for one of the node's worker threads: the link to it, the actors that
  * run in it, and whether it still answers. `WorkerPool` keeps one for each worker.
  *
+ * A kill cannot interrupt an actor's code, so a killed actor may block its thread for ever. This
+ * class tells whether that may be so. `WorkerPool` gives a worker that is stuck in this way no new
+ * actors, and `WorkerMonitor` has it abandoned if the code can only be that of killed actors.
+ *
  * @module
  */
 
@@ -19,7 +23,10 @@ import type { WorkerId } from "./worker_id.ts";
 import { SERVICE, type WorkerRequests } from "./worker_requests.ts";
 import type { LaunchedThread, WorkerThread } from "../../base/contracts/worker_thread.ts";
 
-/** An actor whose instance runs in a worker, while callers reach it through a cell on the node. */
+/**
+ * An actor whose instance runs in a worker, while callers reach it through a mailbox in the main
+ * thread, which relays its messages (`relay_body.ts`).
+ */
 export interface RelayedActor {
   /** Called when the actor has ended in the worker. */
   ended(end: Pick<Terminated, "reason" | "error">): void;
@@ -48,7 +55,10 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   readonly relayed: Map<ActorId, RelayedActor> = new Map();
   /** The workers that this one has a channel to. */
   readonly peers: Set<WorkerId> = new Set();
-  /** Resolves when a new worker has been sent all names, or is gone; `undefined` after that. */
+  /**
+   * Resolves when a new worker has been sent all actor names of the cluster (`view_feed.ts`), or is
+   * gone; `undefined` after that.
+   */
   preparing: Promise<void> | undefined = undefined;
   /** Why its link is down; `undefined` while it is up. */
   loss: Error | undefined = undefined;
@@ -57,6 +67,7 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   /** Whether it failed to answer in time when it was probed for a new actor. */
   isLate = false;
   #answer: Promise<void> | undefined = undefined;
+  /** The state of the periodic probes, which a worker answers when its event loop is free. */
   probeState: ProbeState = ANSWERED;
   /** Whether it has left `limits.workerSilentProbes` probes unanswered. */
   isSilent = false;
@@ -103,6 +114,8 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   /** Whether the code that it runs, if any, can only belong to actors that were killed. */
   get runsOnlyKilled(): boolean {
     const { current } = this.#parts;
+    // `current` names an actor only until its first `await`. If it names none, the code could be
+    // any actor's, so all actors of the worker must have been killed.
     return this.mayRunKilled && (current.isSet || current.actors <= this.#killed.size);
   }
 
@@ -163,8 +176,9 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
   /** Stops an actor in the worker after the messages that were sent to it. */
   async drain(actorId: ActorId): Promise<void> {
     this.onSend();
-    // Flush first, since the drain request could overtake large messages to the actor. The flush
-    // fails if the actor has ended already, which does not matter here.
+    // Flush first, since the drain request could overtake large messages to the actor. `FLUSH` is
+    // answered on arrival, which proves that they are there. The flush fails if the actor has ended
+    // already, which does not matter here.
     await this.link.calls.ask({ target: actorId, method: FLUSH, payload: [] }).catch(() => {});
     await this.ask("drain", [actorId]);
   }

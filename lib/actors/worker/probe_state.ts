@@ -2,6 +2,9 @@
  * Decides when a node probes one of its worker threads, and when the worker counts as silent
  * because it has left a probe unanswered for too long. `WorkerMonitor` acts on the decision.
  *
+ * A probe is a ping that the worker answers when its event loop is free. One is sent only while
+ * something waits for the worker, and only after the previous one was answered.
+ *
  * @module
  */
 

@@ -7,8 +7,9 @@
  * caller ──► ActorCell ──► RelayBody ══ link ══► ActorCell ──► the instance
  * ```
  *
- * So the actor has a mailbox and a lifecycle in both threads. To the `ActorCell` in the main
- * thread, this class looks like any other adapter of a user's object (`ActorBody`).
+ * An `ActorCell`, or cell, holds an actor's id, mailbox and lifecycle, so the actor has these in
+ * both threads. To the `ActorCell` in the main thread, this class looks like any other adapter of a
+ * user's object (`ActorBody`).
  *
  * @module
  */
@@ -76,7 +77,10 @@ export class RelayBody implements ActorBody, RelayedActor {
     };
   }
 
-  /** While the link is congested, messages wait in the mailbox of the cell. */
+  /**
+   * Makes the cell hand over one message at a time while the link is congested, so that the others
+   * wait in its mailbox.
+   */
   get isSequential(): boolean {
     return this.#worker?.link.isCongested ?? false;
   }
@@ -154,7 +158,10 @@ export class RelayBody implements ActorBody, RelayedActor {
     if (this.#isUp) this.#flushEnd();
   }
 
-  /** Reports the end of an instance that ended right after its start, once the cell is running. */
+  /**
+   * Tells the cell of the instance's end, if there is one to report. An end during the cell's start
+   * is reported only when the cell is running.
+   */
   #flushEnd(): void {
     const cell = this.#host.cellOf(this.#actorId);
     if (cell !== undefined) this.#reportEnd?.(cell);

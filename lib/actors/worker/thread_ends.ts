@@ -2,6 +2,10 @@
  * Ends a node's worker threads: at shutdown, when the link to one is down, or when one is stuck in
  * the code of a killed actor. Also tracks which threads still run, and logs unexpected ends.
  *
+ * `WorkerPool` owns it. Deno cannot end a thread that is computing. There, a stuck worker is
+ * abandoned: its link is closed and its actors count as lost, but the thread runs on until its code
+ * returns.
+ *
  * @module
  */
 
@@ -99,7 +103,10 @@ export class ThreadEnds {
     await Promise.all([...this.#running.values()].map((worker) => this.#close(worker)));
   }
 
-  /** Probes all threads; {@link ThreadEnds.terminate} can then end those that did not answer. */
+  /**
+   * Sends all threads a probe, a ping that is answered when their event loop is free; {@link
+   * ThreadEnds.terminate} can then end those that did not answer.
+   */
   probe(): void {
     for (const worker of this.#running.values()) {
       worker.probeState = { missed: 0, isPending: true };

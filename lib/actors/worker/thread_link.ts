@@ -33,8 +33,9 @@ export function linkThreads(
   side: PeerSide,
 ): Link {
   const link = new Link(host, connection, introduction(host), side === "dialler", peerName);
-  // Below its high-water mark, a port may count bytes as buffered that the other thread has read.
-  // So it gets the lowest of all marks that the link compares `bufferedBytes` with.
+  // The second argument of `start` is the connection's high-water mark. Below it, `bufferedBytes`
+  // may still include bytes that the other thread has read. So the mark is the lowest of all limits
+  // that the link compares `bufferedBytes` with.
   const { outboxHighWaterBytes, outboxCapacityBytes, maxHeldBytes, chunkBytes } = host.limits;
   const marks = [outboxHighWaterBytes, outboxCapacityBytes, maxHeldBytes, chunkBytes];
   connection.start(new LinkReader(host, link, connection), Math.min(...marks));

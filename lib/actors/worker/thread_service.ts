@@ -2,6 +2,9 @@
  * Answers the control requests between a node's main thread and its workers, such as to spawn an
  * actor. They travel over the same link as calls, but address the thread and not an actor in it.
  *
+ * `worker_requests.ts` lists the requests. Each side gives its handlers to a `ThreadService`, which
+ * calls the one that a request names, and replies with its result or error.
+ *
  * @module
  */
 

@@ -2,6 +2,10 @@
  * Lets code watch an actor that runs in another thread of the same node, so that it is notified
  * when that actor ends or its thread is lost.
  *
+ * There is one `ThreadWatches` at each end of the link between the main thread and a worker: in
+ * `PoolWorker`, and in the worker's `WorkerRoutes`. A worker watches actors of other nodes through
+ * it too.
+ *
  * @module
  */
 

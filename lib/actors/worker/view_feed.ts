@@ -19,7 +19,7 @@ export interface FeedSource {
   members(): readonly Member[];
   /** All live names. */
   entries(): readonly RegistryEntry[];
-  /** The live instances of one name. */
+  /** The live instances of one name: the actors that have it, at most one on each node. */
   entriesOf(path: ActorPath): readonly RegistryEntry[];
   /** Calls back at each change, until the returned function is called. */
   onChange(callback: ChangeListener): () => void;
@@ -87,7 +87,8 @@ export class ViewFeed {
   changed(path: ActorPath | undefined): void {
     if (this.#links.size === 0 || path === undefined) return;
     const entries = this.#changesOfName(path);
-    // Other nodes' instances may have changed too. If not, comparing all members is wasted.
+    // One changed entry is this node's own. Further ones are of other nodes, so only then are the
+    // members compared and sent too.
     this.#send(this.#links, entries.length > 1 ? this.#changesOfMembers() : [], entries);
   }
 
@@ -143,8 +144,8 @@ export class ViewFeed {
   }
 
   /**
-   * Sends changed names. Members go with each portion, since a worker that loses a name checks
-   * whether its owner is draining.
+   * Sends changed names. Changed members go with each portion: when a name disappears, the worker
+   * checks whether the actor's node is shutting down, and so needs that node's current record.
    */
   #sendChangesOf(paths: readonly ActorPath[]): void {
     if (this.#links.size === 0) return;

@@ -11,10 +11,14 @@ export interface WorkerLoad {
   readonly actors: number;
   /** Whether it does not answer, briefly or for long. */
   readonly isBusy: boolean;
-  /** Whether it is busy with the code of a killed actor, which may never end. */
+  /**
+   * Whether it is busy, and perhaps with the code of a killed actor. A kill cannot interrupt code,
+   * so that may never end.
+   */
   readonly isStuck: boolean;
   /**
-   * Whether that code can only be a killed actor's, so that it is abandoned unless the code ends.
+   * Whether no live actor can be the cause of that. Such a worker is abandoned unless the code ends
+   * (`worker_monitor.ts`).
    */
   readonly runsOnlyKilled?: boolean;
 }

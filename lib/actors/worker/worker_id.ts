@@ -1,5 +1,6 @@
 /**
- * The ids of workers, and how the id of an actor names the worker that has spawned it.
+ * The ids of a node's worker threads, and how the id of an actor names the worker that has spawned
+ * it.
  *
  * ```text
  * actor id = 5 digits of the node | 5 digits of the worker, or zeros | 22 random digits

@@ -2,6 +2,10 @@
  * Detects worker threads that do not respond, by probing them while anything waits for them. It
  * logs a warning for such a worker, and has the pool abandon one that runs only killed actors.
  *
+ * A probe is a ping that a worker answers when its event loop is free. A worker is silent after
+ * `limits.workerSilentProbes` checks without an answer (`probe_state.ts`). A kill cannot interrupt
+ * an actor's code, so abandoning the thread is the only way to get rid of an endless loop.
+ *
  * @module
  */
 
@@ -67,8 +71,8 @@ export class WorkerMonitor {
     if (action === "probe") worker.thread.probe(() => this.#answered(worker));
     else if (action === "report") this.#reportSilent(worker);
     const runsOnlyKilled = worker.isSilent && worker.runsOnlyKilled;
-    // A single check could happen to see a short message of a killed actor, right after a long one
-    // of another actor.
+    // Two checks in a row must agree. A single check could happen to see a short message of a
+    // killed actor, right after a long one of another actor.
     const isSure = runsOnlyKilled && worker.ranOnlyKilled;
     worker.ranOnlyKilled = runsOnlyKilled;
     return isSure;

@@ -2,7 +2,9 @@
  * The worker threads of one node, which run the actors with `placement: "worker"`. They are started
  * on demand, and several actors can share one.
  *
- * {@link WorkerMonitor} notices workers that do not answer, {@link ThreadEnds} ends them.
+ * `node_pool.ts` calls `assign` for each such actor, and `chooseWorker` picks its thread. The pool
+ * also opens direct channels between workers. {@link WorkerMonitor} notices workers that do not
+ * answer, {@link ThreadEnds} ends them.
  *
  * @module
  */
@@ -57,7 +59,10 @@ export interface WorkerPoolHost {
 
 /** Starts workers and chooses one for each actor. */
 export class WorkerPool {
-  /** Ends the threads, also those of workers that were given up. */
+  /**
+   * Ends the threads, also those that were abandoned because they are stuck in the code of a killed
+   * actor.
+   */
   readonly threads: ThreadEnds;
   readonly #host: WorkerPoolHost;
   readonly #nodePrefix: string;
@@ -91,7 +96,8 @@ export class WorkerPool {
   /**
    * The worker whose code has spawned an actor; `undefined` when there is none, or it is gone.
    *
-   * Actors that the node has placed in a worker are found by their cells instead.
+   * Actors that the node has placed in a worker are not found here: their ids name no worker
+   * (`worker_id.ts`).
    */
   workerOf(actorId: ActorId): PoolWorker | undefined {
     const id = this.#workers.size === 0 ? undefined : workerIdIn(actorId, this.#nodePrefix);
@@ -123,6 +129,8 @@ export class WorkerPool {
       signal.throwIfAborted();
       if (this.#isShuttingDown) throw shutDown();
       const worker = this.#choose(launcher, max);
+      // Skip the probe where it would tell nothing: the worker is known to be busy and was chosen
+      // all the same, is the only one allowed, or is still starting.
       const isOnlyChoice = worker.isBusy ||
         (!worker.mayRunKilled && (max === 1 || !worker.hasStarted));
       worker.expectedActors++; // counts for actors that are assigned meanwhile

@@ -1,7 +1,9 @@
 /**
  * The control requests that a node's main thread and its worker threads send to each other.
  *
- * Each side answers them with a {@link ThreadService}.
+ * Each side answers them with a {@link ThreadService}. "The node" in this file is the main thread.
+ * The handlers are in `parent_node.ts` for a worker, and in `worker_request_handler.ts` for the
+ * node.
  *
  * @module
  */
@@ -32,7 +34,10 @@ export interface ForwardedOrder extends SpawnOrder {
   readonly classOptions: Omit<ClassOptions, "name" | "restartOn">;
 }
 
-/** A named actor that a worker is about to start. */
+/**
+ * A named actor that a worker is about to start. Only the node knows which names are free, so the
+ * worker reserves the name first.
+ */
 export interface Reservation {
   readonly actorId: ActorId;
   readonly path: ActorPath;
@@ -89,7 +94,7 @@ export interface NodeRequests {
   endActor(name: string, mode: EndMode): Promise<void>;
   /** Says that an actor restarts within its worker. */
   restarted(actorId: ActorId): void;
-  /** Says that such an actor runs again. */
+  /** Says that an actor runs again after a restart within its worker. */
   recovered(actorId: ActorId): void;
   /** Writes to the log of the node. */
   log(entry: LogEntry): void;

@@ -50,8 +50,15 @@ const MAX_LOCATED = 16_384;
 export class WorkerRoutes implements RemoteTargetNode {
   readonly local: CallingNode;
   readonly #host: WorkerRoutesHost;
-  /** What the ids of placed actors begin with; the node knows in which worker they are. */
+  /**
+   * What the ids of actors with `placement: "worker"` begin with (`worker_id.ts`). Only the node
+   * knows in which worker they are.
+   */
   readonly #placedPrefix: string;
+  /**
+   * Pending lookups of actors (by actor id) and pending channels (by worker id). Messages wait for
+   * them in order.
+   */
   readonly #dials: Dials;
   readonly #watches: ThreadWatches;
   readonly #peers = new Map<WorkerId, Link>();

@@ -92,7 +92,8 @@ export class ResolveBuilder {
   }
 
   /**
-   * Sets whether actors on suspect nodes are left out.
+   * Sets whether actors on suspect nodes, which may have failed but are not declared dead yet, are
+   * left out.
    *
    * @default false
    */
@@ -127,9 +128,10 @@ export class ResolveBuilder {
    *
    * If there is none, a call with `timeoutMs` waits for one, and others fail with `"no-instance"`.
    *
-   * As with any reference that follows a name, an inherited deadline does not make a call wait, so
-   * the calling actor has time to react. No call waits if the actor's node is unreachable, or if
-   * the reference is bound to a node that is gone.
+   * A deadline that a call only inherits from the message being handled does not make it wait. The
+   * call fails at once, so that the calling actor has time to react. This holds for any reference
+   * that follows a name. No call waits if the actor's node is unreachable, or if the reference is
+   * bound to a node that is gone.
    *
    * @param name A name, a path or an `actor://` address with one. No actor needs to have it yet.
    * @throws {TypeError} The name is malformed.

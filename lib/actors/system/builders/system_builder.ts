@@ -46,7 +46,10 @@ export class SystemBuilder<System> {
     return this.with({ seeds });
   }
 
-  /** Makes the node the head of its cluster; undoes {@link SystemBuilder.headAddr}. */
+  /**
+   * Makes the node the head of its cluster, which tells all other nodes the members and names in
+   * place of gossip; undoes {@link SystemBuilder.headAddr}.
+   */
   headNode(): SystemBuilder<System> {
     const { headAddr: _, ...others } = this.#options;
     return new SystemBuilder(this.#start, { ...others, isHeadNode: true });

@@ -10,7 +10,8 @@
  * backup. A change raises the version to at least its own time, so the later of two lists wins.
  *
  * While all work is held, a node that still runs some keeps raising the version. That is how
- * `backup --hold` waits for replicas, which it cannot ask.
+ * `backup --hold` waits for replicas: processes that share only the storage, and so cannot be
+ * asked.
  *
  * @module
  */

@@ -4,9 +4,11 @@
  *
  * The list is the metadata of a named actor, the notice, so it spreads with the cluster's names.
  *
- * Names reach new members before they begin to work, and also visitors and worker threads. So
- * these learn of holds without a storage or a request. A node that has never known a hold has no
- * such actor.
+ * Names reach new members before they begin to work, and also worker threads and visitors, which
+ * use the cluster without joining it. So these learn of holds without a storage or a request. A
+ * node that has never known a hold has no such actor.
+ *
+ * `node_holds.ts` publishes its list here, and reads those of the other members.
  *
  * @module
  */

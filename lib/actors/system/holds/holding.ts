@@ -62,8 +62,9 @@ export async function hold(host: ServiceHost, options: HoldOptions): Promise<Hol
 /** Lifts holds on all nodes, and returns the answers of the members. */
 export async function resume(host: ServiceHost, options: HoldOptions): Promise<HoldAnswer[]> {
   checkOptions("resume", options, OPTIONS);
-  // The list's version is a time that no known hold is later than, even one from a clock that is
-  // ahead of this one. So the resume is dated no earlier than that.
+  // A resume lifts only holds that began no later than its own time (`hold_list.ts`), and a hold
+  // may come from a clock that is ahead of this one. The list's version is at least the time of
+  // every known hold, so the resume is dated no earlier than that.
   const { version } = await host.service(NodeHolds).update((list) => list);
   const answers = await tellMembers(host, "resume", options, version);
   if (isTotal(options) || !answers.some(({ holds }) => holds.some(isTotal))) return answers;
@@ -102,6 +103,9 @@ export async function untilWorkHasEnded(
 
 /**
  * Holds all work, and waits until it has ended in every process of the storage, also in replicas.
+ *
+ * Replicas cannot be asked. But a process that still runs work keeps raising the version of the
+ * stored list of holds (`stored_holds.ts`). So this waits until the version stops rising.
  *
  * @param onBusy Called now and then while work is running.
  */
@@ -156,6 +160,7 @@ async function tell(
   { nodeId, addr: address }: MemberRecord,
   change: HoldChange,
 ): Promise<HoldAnswer> {
+  // A worker thread has no `nodeOptions`. It asks its own node like any other.
   const isOwn = nodeId === host.nodeId && host.nodeOptions !== undefined;
   if (isOwn) return await changeOwnHolds(host, change);
   const core = { actorId: nodeId, nodeId, address, path: SYSTEM_ACTOR_PATH };

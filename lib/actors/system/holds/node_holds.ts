@@ -11,6 +11,9 @@
  * list spreads with the cluster's names, also to visitors, which use the cluster without joining
  * it.
  *
+ * A member with a storage other than memory follows the stored list (`stored_holds.ts`), and holds
+ * all work until it has read that once. The other systems follow the notices (`hold_notice.ts`).
+ *
  * @module
  */
 
@@ -48,7 +51,7 @@ export interface HoldAnswer {
   readonly isStored: boolean;
   /** Whether the node's process has `PULSING_HOLD`. */
   readonly isProcessHeld: boolean;
-  /** The steps and timers that run on the node, and the jobs that its buckets have handed out. */
+  /** The steps and timers that run on the node, and the jobs that its queues have handed out. */
   readonly running: number;
   /**
    * The version of the list. It rises with each change of the holds. While all work is held, it
@@ -60,6 +63,7 @@ export interface HoldAnswer {
 /** The holds of one system. Get it with `host.service(NodeHolds)`. */
 export class NodeHolds {
   readonly #host: ServiceHost;
+  /** Whether this is the main thread of a member. `nodeOptions` is absent in a worker. */
   readonly #isMember: boolean;
   readonly #listeners = new Set<() => void>();
   readonly #counters = new Set<() => number>();
@@ -181,6 +185,7 @@ export class NodeHolds {
   }
 
   #followNotices(): void {
+    // During a restore into memory, keep the own list: those of the notices have no `restore`.
     const isRestoringMemory = this.#list.restore !== undefined;
     if (this.#stored !== undefined || isRestoringMemory) return;
     const list = published(this.#host);

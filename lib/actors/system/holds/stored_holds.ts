@@ -1,7 +1,11 @@
 /**
  * Keeps a node's list of holds in step with its storage. A _hold_ is an operator's order that keeps
  * steps, jobs, timers and schedules from starting. All holds are in one stored record, which this
- * file polls and updates.
+ * file polls and updates for `NodeHolds`.
+ *
+ * No work starts before the first successful read, and the node is not ready if that read takes
+ * over a second. While all work is held and some still runs here, each poll raises the list's
+ * version, so that a backup in another process knows to wait.
  *
  * @module
  */
@@ -28,7 +32,7 @@ const POLL_MS = 1_500;
 const RETRY_MS = 500;
 /** How long the first reading may take before the node stops being ready. */
 const LATE_MS = 1_000;
-/** The subject under which `status` lists such failures. */
+/** The subject under which `pulsing status` lists failures to read or store the holds. */
 const SUBJECT = "the holds";
 
 /** What {@link StoredHolds} works with. */

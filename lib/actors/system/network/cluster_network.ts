@@ -2,6 +2,10 @@
  * The networking of a system that takes part in a cluster: its port, its links to other nodes, and
  * its view of the members. It serves both members and visitors, which call actors without joining.
  *
+ * It builds `Links` and `Cluster`, listens, and joins in the way that the options name: through
+ * `seeds`, through a head (one node that tracks all members, in place of gossip), or through a
+ * meeting point (a shared place, such as the database of `discovery`).
+ *
  * @module
  */
 
@@ -143,6 +147,7 @@ export class ClusterNetwork implements Network {
     logger.warn(warning, { address });
   }
 
+  /** Joins as a visitor: the node learns the cluster from a member, and does not become one. */
   async #visit(): Promise<void> {
     const { seeds, headAddr, discovery, joinTimeoutMs, clock, logger } = this.#options;
     const { nodeId } = this.node;
@@ -165,6 +170,7 @@ export class ClusterNetwork implements Network {
     return meetingPointOf(discovery, this.#isThroughStorage ? `storage:${cluster}` : cluster);
   }
 
+  /** Asks a linked node's system actor, which has the id of its node, for the members. */
   async #membersOf({ nodeId, peer }: Link, signal: AbortSignal): Promise<readonly Member[]> {
     const core = { actorId: nodeId, nodeId, path: SYSTEM_ACTOR_PATH, address: peer.addr };
     const { target } = this.#refs.refTo({ ...core, className: "SystemActor" });

@@ -1,6 +1,7 @@
 /**
- * Stands in for the cluster in a system without an address. Its only member is the node itself, and
- * its only names are the node's own, so no gossip code has to be loaded.
+ * Stands in for the cluster in a system that neither listens nor uses a cluster; see
+ * `lone_network.ts`. Its only member is the node itself, and its only names are the node's own, so
+ * no gossip code has to be loaded.
  *
  * Names are kept as the entries of a registry, by path. The `revision` rises with every change of
  * the names or of the node's status, so that callers know when to look again.

@@ -1,5 +1,7 @@
 /**
- * The network of a system without an address.
+ * The network of a system that has no address and names no cluster to use. `network_choice.ts`
+ * chooses it, so that such a system does not load the code for gossip and links (connections to
+ * other nodes) at its start.
  *
  * Such a system is a member of no cluster. It can still get a reference to an actor of another
  * node, in a copied message or through a worker. Its links are made when it first uses one.

@@ -20,7 +20,9 @@ import { ClusterNetwork } from "./cluster_network.ts";
 const HOST_DIGITS = 12;
 
 /**
- * Loads the transport. The nodes find each other as with `discovery`.
+ * Loads the transport. The nodes find each other as with `discovery`: each member lists itself in
+ * the database. The rest of the code expects `host:port`, so a member gets a made-up address,
+ * `storage-<start of its id>:1`. A visitor, which uses the cluster without joining it, gets none.
  *
  * @throws {TypeError} The storage is not PostgreSQL.
  */

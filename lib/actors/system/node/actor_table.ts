@@ -2,6 +2,9 @@
  * The table in which a node looks up its own actors by id and by name. It also remembers how recent
  * actors ended, for watchers that come too late.
  *
+ * `LocalNode` owns it. Each actor is an `ActorCell`, which has its id, mailbox and state. A path is
+ * a name in its full form, such as `actors/counter`.
+ *
  * @module
  */
 

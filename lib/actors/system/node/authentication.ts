@@ -1,4 +1,8 @@
-/** Turns a passphrase into a node's proofs for handshakes and its certificates for TLS. */
+/**
+ * Turns a passphrase into a node's proofs for handshakes and its certificates for TLS. With a
+ * proof, a node shows that it knows the passphrase without sending it. This runs once, when a
+ * system with a `passphrase` starts.
+ */
 
 import type { NodeId } from "../../../base/address.ts";
 import {

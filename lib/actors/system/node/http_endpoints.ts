@@ -2,6 +2,9 @@
  * The HTTP endpoints on a node's port: `/health`, `/ready` and `/metrics`. `/pulsing` is kept for
  * links over WebSocket. Other paths go to the user's handler of the option `http`, if there is one.
  *
+ * `/health` and `/ready` are open to everybody. `/metrics` needs the bearer token if one is set,
+ * and a node with a passphrase but no token refuses it. `cluster_network.ts` installs the handlers.
+ *
  * @module
  */
 

@@ -28,7 +28,8 @@ export function keepArguments(
   const shared: object[] = [];
   const share = (value: object) => shared.push(value) - 1;
   const hooks: CodecHooks = {
-    // Only arguments on their way to a worker can still have a `[zerocopy]` method.
+    // An object can offer its buffers through a `[zerocopy]` method, which is told how far they
+    // travel. Only arguments on their way to a worker can still have that method.
     zeroCopy: { mode: zeroCopy, context: { distance: "worker" } },
     hasValueForms: true,
     sendsStacks: true,

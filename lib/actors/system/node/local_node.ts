@@ -89,17 +89,23 @@ export interface LocalNodeOptions {
    * Called when an actor with `public: false` starts or ends, and when the node drains and closes.
    */
   onLocalChange(path?: ActorPath): void;
-  /** Called for messages that reached no actor; of a large burst, only for the last ones. */
+  /**
+   * Called for dead letters, the messages that reached no actor; of a large burst, only for the
+   * last ones.
+   */
   readonly onDeadLetter?: (letter: DeadLetter) => void;
   /** Called when the thread was blocked; absent in workers, which are there to compute. */
   readonly onBlock?: (block: Block) => void;
-  /** Whether an actor belongs to the runtime; absent: none does. */
+  /** Whether an actor is one of the runtime's own, such as a queue's; absent: none is. */
   readonly isRuntimeActor?: (cell: ActorCell) => boolean;
   /** Starts an actor as the child of another one. */
   spawnChild: CellNode["spawnChild"];
   /** Ends an actor, wherever it runs. */
   terminate: CellNode["terminate"];
-  /** Makes the system actor; absent in workers, which have none. */
+  /**
+   * Makes the system actor, `system/core`, which answers tools and other nodes; absent in workers,
+   * which have none.
+   */
   readonly systemActor?: () => ActorBody;
 }
 
@@ -111,6 +117,7 @@ export class LocalNode implements CellNode {
   readonly limits: Limits;
   readonly random: Random;
   readonly dispatcher: Dispatcher;
+  /** Notices when the event loop is blocked. */
   readonly loop: LoopWatch;
   /**
    * Functions that count data held only in this node's memory, so that other nodes can report what
@@ -182,6 +189,7 @@ export class LocalNode implements CellNode {
     return this.#roughTime;
   }
 
+  /** How long the parts of an actor's stop may take; see `shutdown_deadline.ts`. */
   get stopTime(): StopTime {
     return this.#stopTime;
   }
@@ -371,6 +379,7 @@ export class LocalNode implements CellNode {
     return await this.#announce(cell);
   }
 
+  /** Removes an actor from the table, and frees its name. */
   release(cell: ActorCell): void {
     if (this.#actors.removeId(cell.actorId)) this.counters.ended++;
     const name = this.#actors.removeName(cell);
@@ -437,6 +446,7 @@ export class LocalNode implements CellNode {
     return started instanceof Promise ? undefined : started; // no promise: it has no `onStart`
   }
 
+  /** Makes the name of a started actor known: a public one to the cluster, with its metadata. */
   #announce(cell: ActorCell): ActorCell | Promise<ActorCell> {
     if (cell.path === undefined || !isServed(cell)) return cell;
     if (this.#actors.isPrivate(cell)) {

@@ -4,6 +4,9 @@
  * It encodes and decodes them as a connection would, so that the actors share no objects.
  * References arrive as they would from another node. Streams are passed on without a copy.
  *
+ * `RefTable.copy` calls it. That also makes the snapshot of a message that has to wait, since its
+ * sender may go on changing the original.
+ *
  * @module
  */
 
@@ -51,9 +54,9 @@ export class MessageCopier {
   /**
    * Copies a message as if it had crossed the network.
    *
-   * Streams are not copied, nor is a `Message` that is a stream; a link would take them only when
-   * it writes them. Large buffers that were given away are not copied either. The method is not
-   * reentrant: a getter of the message must not call it.
+   * Streams are not copied, nor is a `Message` that is a stream: the copy refers to the same ones.
+   * Large buffers that the sender has marked as transferred are not copied either. The method is
+   * not reentrant: a getter of the message must not call it.
    */
   copy(message: unknown, role?: "arguments"): unknown {
     const writer = this.#writer;

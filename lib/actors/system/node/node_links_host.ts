@@ -2,6 +2,9 @@
  * The adapter through which a node's links (its connections to other nodes) use the rest of the
  * node. They look up actors in it, and report connections and gossip to the cluster.
  *
+ * It also supplies what the node says of itself in a handshake, and updates the node's address when
+ * a peer tells it from which host it connects.
+ *
  * @module
  */
 
@@ -81,7 +84,9 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
       ...roleOf(cluster()),
     }),
     judge: (theirs) => cluster().judge(theirs),
+    // A peer takes this node for dead, so the node tells the cluster that it is alive.
     onDeclaredDead: (incarnation) => cluster().refute(incarnation),
+    // A node that listens on all interfaces learns its host from how its peers see it.
     onSeenAs: (host) => {
       const address = ownAddress.seenAs(host, node.address);
       if (address === undefined) return;

@@ -6,6 +6,8 @@
  * wherever its actor is: in this thread, in another thread, or on another node. If it was an actor
  * of this node that has ended, its calls fail.
  *
+ * `RefTable.copy` also copies whole messages, with their references, as if they had been sent.
+ *
  * @module
  */
 
@@ -27,8 +29,8 @@ import type { LocalNode } from "./local_node.ts";
 import { MessageCopier } from "./message_copier.ts";
 
 /**
- * The actor id and node id in the record of an entity reference, which has the key in place of the
- * class name.
+ * Marks the record of an entity reference. An entity is addressed by its key and not by an id. So
+ * the record has these zeros as its actor id and node id, and the key in `className`.
  */
 export const ENTITY_ID = "00000000000000000000000000000000";
 

@@ -2,6 +2,10 @@
  * The adapter through which references to actors of other nodes use this node: its links, watches,
  * clock and interceptors.
  *
+ * Such a reference sends through a `RemoteTarget` (`remote_target.ts`). A link is the connection to
+ * one other node, and a watch asks to be told when an actor ends. Worker threads use `WorkerRoutes`
+ * instead.
+ *
  * @module
  */
 

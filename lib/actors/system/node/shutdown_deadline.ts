@@ -7,6 +7,10 @@
  *    │ ── nothing runs any more ──► hooks, links and port ──────────────► │
  * ```
  *
+ * A stop first waits for the actor's running calls, and then for its `onStop` hook. Alone, each
+ * part gets the whole timeout. In a shutdown, all actors and parts share one timeout. If the calls
+ * use it up, the hooks still get a grace period of at most 400 ms: the last moment in the diagram.
+ *
  * @module
  */
 
@@ -55,6 +59,7 @@ export class ShutdownDeadline implements StopTime {
     return Math.max(0, this.#endsAt - this.#clock.now());
   }
 
+  /** The time for an actor in a worker thread to stop. After it, the threads are ended by force. */
   get workerMs(): number {
     return this.hookMs + this.#gracePeriodMs;
   }

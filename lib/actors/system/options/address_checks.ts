@@ -2,6 +2,10 @@
  * Checks the options of `init` that say where a node listens and how it finds its cluster, such as
  * `addr`, `seeds` and `discovery`, and refuses combinations that contradict each other.
  *
+ * `init_option_checks.ts` calls it. Nodes find each other through `seeds`, through a head (one node
+ * that tracks all members, at `headAddr`), or in a shared place (`discovery`, `meetingPoint`). With
+ * the address `"storage"` they open no port, and talk through their database.
+ *
  * @module
  */
 
@@ -82,7 +86,7 @@ function checkDialable(name: string, address: unknown): void {
   throw new TypeError(`Cannot set option "${name}" to "${address}": nobody listens on port 0`);
 }
 
-/** @throws {TypeError} The node is to follow itself. */
+/** @throws {TypeError} `headAddr` is the node's own address. */
 export function checkHead({ addr, advertise, headAddr }: InitOptions): void {
   if (headAddr === undefined || (headAddr !== addr && headAddr !== advertise)) return;
   throw new TypeError(

@@ -73,8 +73,11 @@ export async function storageOf(options: InitOptions, logger: Logger): Promise<S
 }
 
 /**
- * Why a storage with its own schema does not go with a URL in `discovery`. Staging would join
- * production there, and the cluster would keep the data of both in the storage of its first node.
+ * Explains the conflict if the storage has its own PostgreSQL schema and `discovery` is a URL.
+ *
+ * Such a URL always finds the nodes of the default schema. So a staging app with its own schema
+ * would join production, and the cluster would keep the data of both in the storage of its first
+ * node.
  */
 export function discoveryFault(
   { backendOptions: { schema = "pulsing" } = {} }: StorageOptions,

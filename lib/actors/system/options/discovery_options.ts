@@ -21,7 +21,10 @@ export type Discovery = string | {
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 };
 
-/** The list of nodes in the database of `discovery`. Members register; visitors only read it. */
+/**
+ * The list of nodes in the database of `discovery`. Members register in it. Visitors, which use the
+ * cluster without joining it, only read it.
+ */
 export interface NodeDirectory extends MeetingPoint {
   /** The addresses of the running members. */
   addresses(reader: Pick<Newcomer, "nodeId" | "clock" | "logger" | "signal">): Promise<string[]>;
@@ -40,7 +43,7 @@ export const DISCOVERY: Check<Discovery> = secret(check(
 /** The module `lib/actors/bootstrap/discovery.ts`. */
 export const discoveryCode: HigherModule<DiscoveryCode> = new HigherModule('use "discovery"');
 
-/** Loads the meeting point for a value of the option. */
+/** Loads the code of discovery, and makes the list of nodes for a value of the option. */
 export async function meetingPointOf(
   discovery: Discovery,
   cluster: string,

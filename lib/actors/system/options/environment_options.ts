@@ -1,4 +1,7 @@
-/** Reads the environment variables, such as `PULSING_ADDR`, that set options of `init`. */
+/**
+ * Reads the environment variables, such as `PULSING_ADDR`, that set options of `init`, and merges
+ * them with the program's options, which win. `global.ts` calls it; `actorSystem` does not.
+ */
 
 import { hostPortOf, withListenHost, withoutLogin } from "../../../base/address.ts";
 import { labelsIn } from "../../link/handshake/labels.ts";
@@ -70,7 +73,8 @@ export function variableOptions(environment: Environment): VariableOptions {
  * Adds the options of the variables to those of the program.
  *
  * An option of the program overrides its variable. `PULSING_SEEDS` and `PULSING_DISCOVERY` are
- * ignored if the program uses a head or a meeting point instead.
+ * ignored if the program finds its cluster in another way: with `headAddr`, `isHeadNode` or
+ * `meetingPoint`.
  *
  * @throws {TypeError} As {@link variableOptions}. Also if `PULSING_ADVERTISE` is set, and nothing
  * sets `addr`.

@@ -1,4 +1,7 @@
-/** Checks the options of `init`, and fills in their defaults. */
+/**
+ * Checks the options of `init`, and fills in their defaults, for `ActorSystem.start`. It also
+ * compares two sets of options, for a second `init`. `init_options.ts` explains each option.
+ */
 
 import { withListenHost } from "../../../base/address.ts";
 import { propertiesOf } from "../../../base/properties.ts";
@@ -178,7 +181,10 @@ function isUncalled(value: unknown, method: string): boolean {
   return typeof value === "function" && !(method in value);
 }
 
-/** An unclear value is refused, since whoever sets it relies on nothing being executed. */
+/**
+ * Reads `PULSING_HOLD`, which keeps the process from starting steps, jobs, timers and schedules. An
+ * unclear value is refused, since whoever sets it relies on nothing being executed.
+ */
 function hasHoldVariable(environment: Environment): boolean {
   const value = settingOf(environment, "PULSING_HOLD");
   if (/^(?:true|false|1|0|)$/i.test(value)) return /true|1/i.test(value);
@@ -215,6 +221,7 @@ function defaultWorkers(clock: Clock): number {
   return navigator.hardwareConcurrency;
 }
 
+/** What other nodes learn of this one and never changes: its labels, threads and release. */
 function traitsOf(labels: Labels | undefined, workers: number): NodeTraits {
   const traits = { cores: Math.min(workers, MAX_CORES), release: VERSION };
   if (labels === undefined || Object.keys(labels).length === 0) return traits;
@@ -242,7 +249,10 @@ function overridesOf(limits: Partial<Limits> = {}): Partial<Limits> {
   return Object.fromEntries(Object.entries(limits).filter(([, value]) => value !== undefined));
 }
 
-/** Whether a node is the head or a follower. */
+/**
+ * Whether a node is the head or a follower. In a cluster with a head, that node tells all others,
+ * its followers, the members and names in place of gossip.
+ */
 function roleOf({ isHeadNode = false, headAddr, seeds = [] }: InitOptions): NodeRole | undefined {
   if (isHeadNode && headAddr !== undefined) {
     throw new TypeError('Cannot set both "headAddr" and "isHeadNode": a node is one or the other');

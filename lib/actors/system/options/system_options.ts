@@ -1,4 +1,7 @@
-/** The options of `init` after their check, in the form in which the parts of a node read them. */
+/**
+ * The options of `init` after their check, in the form in which the parts of a node read them.
+ * `init_option_checks.ts` makes them, and `init_options.ts` explains each.
+ */
 
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
 import type { ClusterSettings } from "../../cluster/settings.ts";
@@ -22,10 +25,14 @@ export interface SystemOptions {
   readonly seeds: readonly string[];
   readonly discovery?: Discovery | undefined;
   readonly meetingPoint?: MeetingPoint | undefined;
-  /** Whether it is the head or a follower; `undefined` in a cluster without a head. */
+  /**
+   * Whether it is the head, which tracks all members in place of gossip, or a follower of it;
+   * `undefined` in a cluster without a head.
+   */
   readonly role: NodeRole | undefined;
   /** Whether the node is a visitor: it uses a cluster without being a member. */
   readonly isVisitor: boolean;
+  /** What other nodes learn of this one and never changes: its labels, threads and release. */
   readonly traits: NodeTraits;
   readonly headAddr?: string | undefined;
   readonly advertise?: string | undefined;
@@ -38,7 +45,10 @@ export interface SystemOptions {
   readonly transport?: Transport | TransportName | undefined;
   readonly workers: number;
   readonly storage?: StorageOptions | undefined;
-  /** Whether the environment variable `PULSING_HOLD` holds all work of this process. */
+  /**
+   * Whether the environment variable `PULSING_HOLD` keeps this process from starting steps, jobs,
+   * timers and schedules.
+   */
   readonly isHeld: boolean;
   readonly isolate: "reference" | "clone";
   readonly logger: Logger;

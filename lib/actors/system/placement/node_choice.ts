@@ -13,7 +13,10 @@ import { type PulsingError, PulsingRuntimeError } from "../../../base/errors.ts"
 /** How many nodes or labels an error message lists at most. */
 const SHOWN = 8;
 
-/** A placement that chooses among the members. */
+/**
+ * A placement that chooses among the members: `"remote"` is any node but this one, and a rule asks
+ * for labels, a node id, or both.
+ */
 export type NodeQuery = "remote" | PlacementRule;
 
 /** Whether a placement puts the actor into a worker thread. */

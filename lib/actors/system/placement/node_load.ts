@@ -6,6 +6,8 @@
  * counts as empty. The actors that this node has spawned there since the last report are added.
  * Without them a burst of spawns would all go to the node that was the emptiest before it.
  *
+ * `placement.ts` keeps the counts. The functions here have no state.
+ *
  * @module
  */
 

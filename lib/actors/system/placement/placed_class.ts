@@ -104,7 +104,7 @@ export function checkForOtherNode(cls: PlacedClass, options: PlacedOptions): voi
 /**
  * Starts an actor on this node: in this thread, in a worker or in a Python process.
  *
- * @param asker Who has asked. The arguments of another node belong to the actor alone.
+ * @param asker Who has asked. For another node, restarts get a snapshot of the arguments.
  * @param pool Set if the actor is to be a member of a pool.
  */
 export async function startHere(

@@ -2,6 +2,11 @@
  * Implements the option `placement` of `spawn`: starts an actor in a worker thread, on a given
  * node, or on the least loaded of the nodes that match.
  *
+ * Another node is asked through its system actor, `system/core`; `spawn_requests.ts` is the
+ * receiving side. A further node is tried only if it is certain that nothing has run. If no other
+ * node is left, `"remote"` spawns here with a warning, except on a visitor, which uses the cluster
+ * without joining it.
+ *
  * @module
  */
 
@@ -181,12 +186,14 @@ export class Placement {
         { kind: "spawn-failed", nodeId },
       );
     }
+    // Lets this node resolve the name at once, before gossip brings it.
     if (options.public ?? true) resolver.spawned.add(ref.target);
     return ref;
   }
 
   /**
-   * Sends the request on behalf of a handler, so that call cycles can be detected.
+   * Sends the request on behalf of an actor's handler, so that a deadlock can be detected: the new
+   * actor's start may call the actor that awaits its spawn.
    *
    * The other node is told which actors wait for the spawn. Whether the handler awaits the spawn is
    * known only in the next turn of the event loop.

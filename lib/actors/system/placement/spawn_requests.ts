@@ -2,6 +2,9 @@
  * The receiving side of the option `placement`: checks another node's request to spawn an actor
  * here, finds the class by its name, and starts the actor.
  *
+ * The request arrives at the node's system actor, and `placement.ts` sends it. A node that shuts
+ * down refuses the user's classes, but still starts the runtime's own, such as those of queues.
+ *
  * @module
  */
 

@@ -2,6 +2,8 @@
  * Counts the unfinished calls that this node has sent to each actor of a name. Load-balancing
  * policies use the counts to choose among those actors.
  *
+ * `named_target.ts` counts the calls, and `resolver.ts` gives the counts to the policy.
+ *
  * @module
  */
 

@@ -5,6 +5,9 @@
  * Several nodes can each have an actor of one name. A load-balancing policy then chooses among
  * them, once or for each call.
  *
+ * `Resolver` makes these references. A message goes to another actor only if the first has refused
+ * it, which proves that it was not handled.
+ *
  * @module
  */
 
@@ -42,6 +45,7 @@ interface Attempt {
   /** The payload as it was when the call began to wait; `undefined` if it has not waited. */
   readonly copy: unknown;
   readonly options: CallOptions | undefined;
+  /** The caller's context and deadline, which later attempts keep. */
   readonly sender: Sender;
   readonly onRefused: OnRefused | undefined;
   /** The actors that have refused the message. */
@@ -67,15 +71,21 @@ interface Attempt {
  * that has the name but cannot be reached: later calls would overtake it once the link is back.
  */
 export class NamedTarget extends GatedTarget implements ActorTarget {
-  /** The first actor, or the name if a policy chooses one for each call. */
+  /** The id of the first actor, or the name if a policy chooses an actor for each call. */
   readonly identity: string;
   readonly #resolver: Resolver;
   readonly #query: NameQuery;
-  /** The actor that gets all messages, or that the reference stands for when it is sent. */
+  /**
+   * With `"once"`, the actor that gets all messages. With `"each-call"`, only the actor that the
+   * reference stands for when it is watched, or sent in a message.
+   */
   #current: ActorTarget | undefined;
   /** The last value of `#current`. The reference still stands for it when no actor has the name. */
   #last: ActorTarget | undefined;
-  /** The revision of the registry when `#current` was last checked. */
+  /**
+   * The revision when `#current` was last checked. The revision is a number that changes whenever
+   * the cluster's registry of names may have changed.
+   */
   #revision: number;
 
   /**

@@ -4,6 +4,10 @@
  *
  * Several nodes can each have an actor of one name, and a load-balancing policy chooses among them.
  *
+ * Names come from three places. An actor of this thread with `public: false` hides all others of
+ * its name. Otherwise they come from the registry, the cluster's gossiped list of names, and from
+ * `SpawnedNames`, for actors that this node has spawned elsewhere and gossip has not brought yet.
+ *
  * @module
  */
 
@@ -38,7 +42,10 @@ import { WaitingCalls } from "./waiting_calls.ts";
 import type { NodeCluster } from "../network.ts";
 import type { CallObserver } from "../../actor/call_observer.ts";
 
-/** These avoid an actor that restarts. Other policies may tie keys, and so state, to an actor. */
+/**
+ * The policies that only spread load, and so may pass over an actor that is restarting. Any other
+ * policy may tie a key to one actor and its state, so it is offered all actors.
+ */
 const BALANCING = [RoundRobinPolicy, RandomPolicy, PowerOfTwoPolicy, CacheAwarePolicy];
 
 /** An actor of a name, with the fields that policies use. */
@@ -159,7 +166,9 @@ export class Resolver implements Resolving {
 
   /**
    * Returns the payload to deliver for a message that has waited, or that another actor has
-   * refused.
+   * refused. An actor of this thread that shares objects with its callers gets the original, unless
+   * an earlier encoding has used up an iterator in it. Any other actor gets the copy, if there is
+   * one.
    *
    * @param copy The message as it was when it began to wait; `undefined` if it has not waited.
    * @throws {PulsingRuntimeError} Kind `"not-encodable"`: it needs a copy, and cannot be copied.
@@ -283,7 +292,7 @@ export class Resolver implements Resolving {
     return this.#refs.refTo(actor).target;
   }
 
-  /** The system actor of a node. */
+  /** The system actor of a node, `system/core`. It has the id of its node. */
   systemActorOf(nodeId: NodeId): RemoteActor {
     const address = this.#cluster.addressOf(nodeId);
     return { actorId: nodeId, nodeId, path: SYSTEM_ACTOR_PATH, address, className: "SystemActor" };
@@ -298,7 +307,8 @@ export class Resolver implements Resolving {
   async #find(path: ActorPath, request: ResolveRequest): Promise<RemoteActor> {
     const { nodeId = this.#node.nodeId } = request;
     if (path === SYSTEM_ACTOR_PATH) {
-      // A visitor is not among the members, but it has a system actor too.
+      // A visitor, which uses the cluster without joining it, is not among the members, but it has
+      // a system actor too.
       if (request.nodeId === this.#node.nodeId) return this.systemActorOf(nodeId);
       const [actor] = this.candidates(path, { nodeId });
       if (actor !== undefined) return actor;
@@ -325,13 +335,17 @@ export class Resolver implements Resolving {
       const reachable = choices.filter((_, index) => answers[index]);
       const leftMs = deadline - this.clock.now();
       if (reachable.length > 0 || leftMs <= 0 || !this.canGetActor(path, steps)) return reachable;
-      // A new link is no change of the name, and the next dial needs another look.
+      // Poll as well: a new link does not count as a change of the name, and only `#mayReach`
+      // triggers the next dial.
       const stepMs = Math.min(leftMs, this.#node.limits.reconnectMinMs);
       await this.#cluster.until(() => true, stepMs, steps.signal, path);
     }
   }
 
-  /** Whether nothing is known to keep calls from an actor. */
+  /**
+   * Whether an actor seems reachable: its node is not suspected of having failed, and this node has
+   * not failed to reach it. If it has, this also dials that node again.
+   */
   async #mayReach({ nodeId }: RemoteActor): Promise<boolean> {
     if (nodeId === this.#node.nodeId) return true;
     const isSuspect = this.#cluster.standing(nodeId) === "member" && !this.#cluster.isAlive(nodeId);

@@ -15,7 +15,10 @@ import { isPulsingError } from "../../../base/errors.ts";
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
 import type { NodeCluster } from "../network.ts";
 
-/** Adds what this node knows first-hand to the names of the registry. */
+/**
+ * Adds what this node knows first-hand to the registry, the cluster's gossiped list of names.
+ * `Resolver` owns it.
+ */
 export class SpawnedNames {
   readonly #cluster: NodeCluster;
   readonly #byPath = new Map<ActorPath, readonly ActorTarget[]>();

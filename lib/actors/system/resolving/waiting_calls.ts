@@ -2,6 +2,9 @@
  * Keeps the calls to a name that no actor has at the moment. Each waits until an actor gets the
  * name, or until its deadline passes.
  *
+ * `named_target.ts` adds the calls, but only those that have a timeout. Their number is limited for
+ * the whole system.
+ *
  * @module
  */
 

@@ -22,8 +22,8 @@ import { HigherModule } from "../../../base/platform/late_module.ts";
 import type { ServiceHost } from "./service_host.ts";
 
 /**
- * The class name of the actor that backs up and restores for visitors and worker threads. It is
- * registered only when the code of backups is loaded.
+ * The class name of the actor that backs up and restores for worker threads and for visitors, which
+ * use a cluster without joining it. It is registered only when the code of backups is loaded.
  */
 export const BACKUP_CLASS = "pulsing-backup";
 

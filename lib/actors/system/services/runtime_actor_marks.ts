@@ -1,8 +1,11 @@
 /**
- * The actors that belong to the runtime, such as those of queues and topics.
+ * Marks and recognizes the actors that belong to the runtime, such as those of queues and topics.
  *
  * Users' actors use them until they have stopped. So a shutdown stops them last, and does not wait
  * for calls to them: some of these last for as long as somebody reads a queue or a topic.
+ *
+ * `$stop` and `$kill` refuse these actors, `callTimeoutMs` does not apply to them, and reports
+ * leave them out by default.
  *
  * @module
  */
@@ -33,7 +36,7 @@ export function isRuntimeClass(className: string): boolean {
   return isDeclaredRuntimeActor(definitionNamed(className)?.cls);
 }
 
-/** Whether an actor belongs to the runtime. */
+/** Whether an actor belongs to the runtime. Its `hooks` are the object that was spawned. */
 export function isRuntimeActor({ hooks }: ActorCell): boolean {
   return isDeclaredRuntimeActor(hooks) || isDeclaredRuntimeActor(hooks?.constructor);
 }

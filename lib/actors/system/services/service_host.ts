@@ -6,6 +6,9 @@
  * A service gets the host in its constructor. Only public entry points, which are given a system,
  * look it up with {@link hostOf}.
  *
+ * The file also lists the running nodes of this thread, so that a declared entity class or workflow
+ * can be hosted on each of them (`onEachNode`).
+ *
  * @module
  */
 
@@ -80,7 +83,10 @@ export type ReadFigures = () =>
     readonly storageTroubles?: NodeReport["storageTroubles"];
   };
 
-/** The slots and the queue of a workflow with limits. One node of the cluster has them. */
+/**
+ * How many runs of a workflow with a concurrency limit hold a slot, and how many wait for one. Only
+ * the node that runs the workflow's limiter reports them.
+ */
 export interface SlotFigures {
   readonly name: string;
   readonly held: number;
@@ -145,7 +151,7 @@ const nodeListeners = new Set<(host: ServiceHost) => unknown>();
 export class ServiceHost {
   readonly system: HostedSystem;
   readonly nodeId: NodeId;
-  /** The actors of this thread, for services that make cells of their own. */
+  /** The actors of this thread, for services that start actors without `system.spawn`. */
   readonly node: LocalNode;
   readonly refs: RefTable;
   readonly cluster: Pick<
@@ -171,7 +177,7 @@ export class ServiceHost {
   readonly storage: StorageOptions | undefined;
   /**
    * Whether an entity class or a workflow uses SQLite's default folder. If the system has no
-   * `storage`, the holds are then stored there.
+   * `storage`, the holds of `system.hold`, which keep work from starting, are then stored there.
    */
   usesDefaultFolder = false;
   /** Whether the variable `PULSING_HOLD` holds all work. For the other holds, see `NodeHolds`. */
@@ -329,7 +335,10 @@ export function hostOf(system: HostedSystem): ServiceHost {
   throw new TypeError("Cannot use system: it was not made by this copy of the library");
 }
 
-/** Announces a system that has started and can own keys: it listens, or is alone. */
+/**
+ * Announces a system that has started and can host entities and workflows. That is any but a
+ * visitor, which uses a cluster without joining it.
+ */
 export function addNode(host: ServiceHost): void {
   runningNodes(); // forgets those that have ended
   nodes.add(new WeakRef(host));

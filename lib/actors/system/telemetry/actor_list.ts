@@ -2,6 +2,10 @@
  * Counts the calls of each actor of a node, and makes the sorted list of actors in the node's
  * report. Tools such as `pulsing top` and the dashboard show that list.
  *
+ * `NodeMonitor` keeps one while reports are requested. Rates cover a period, which a report closes
+ * if it is at least 500 ms long. An actor is represented by its `ActorCell`, with its mailbox and
+ * state.
+ *
  * @module
  */
 

@@ -3,6 +3,10 @@
  * when the call reached the node, and its place in a tree of calls that a tool is following. The
  * receiver removes the header.
  *
+ * A tool follows an actor to record a sample of its calls, and all calls that these lead to
+ * (`followed_actors.ts`). The header has three fields with spaces between them, each of which may
+ * be empty: the time of arrival, the depth in the tree, and the id of the parent call.
+ *
  * @module
  */
 
@@ -25,7 +29,10 @@ export interface CallNotes {
   readonly mark: FollowMark | undefined;
 }
 
-/** Adds the notes, unless the other headers and the user leave no room for them. */
+/**
+ * Adds the notes, unless the headers would exceed their limit. The user on whose behalf the call
+ * runs (`userJson`) is sent as a header too, so `withUser` is called only for its check.
+ */
 export function withNotes(
   headers: CallHeaders | undefined,
   { arrivedAt, mark }: CallNotes,

@@ -2,6 +2,10 @@
  * Counts the calls of one actor or one node, and turns the counts into the rates and mean times in
  * the node's report.
  *
+ * `actor_list.ts` adds each call, and closes a period when a report is made. Rates and means cover
+ * the last closed period. The share of time for which an actor kept the thread busy fades over
+ * about ten seconds instead.
+ *
  * @module
  */
 

@@ -50,6 +50,7 @@ export function listServices(
       room.bytes -= FIGURE_BYTES + 3 * name.length; // up to 3 bytes of UTF-8 per code unit
       return room.bytes >= 0;
     });
+  // A queue's `groups` are its consumer groups. Their `lag` is the records yet to finish.
   const queues = matching(failingFirst(all.queues, ({ groups }) => groups));
   const topics = matching(all.topics);
   const entities = matching(all.entities);

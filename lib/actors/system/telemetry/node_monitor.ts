@@ -7,7 +7,8 @@
  *         those of workers, in batches ──┘        └─► ActorList ───► SystemActor.report
  * ```
  *
- * Nothing in this folder is loaded until reports, metrics or traces are requested.
+ * `NodeParts` loads the monitor only when reports, metrics or traces are requested. A measurement
+ * is the record of one finished call or other piece of work (`measurement.ts`).
  *
  * Calls are measured only on demand. Each report renews a lease, which keeps the counts by actor
  * going for a minute. Once metrics have been requested, measuring goes on until the node ends.
@@ -76,7 +77,9 @@ export class NodeMonitor implements MeasurementSink {
   readonly #parts: MonitorParts;
   readonly #observer: ThreadObserver;
   readonly #work: WorkMetrics;
+  /** The actors whose calls a tool has asked to see one by one, with `follow` in its query. */
   readonly #following = new FollowedActors();
+  /** The latest calls that were recorded for such tools. */
   readonly #followed: Recent<FollowedCall>;
   readonly #exported: Disposable | undefined;
   /** Absent on a simulated clock, where the real process must not show. */
@@ -123,6 +126,7 @@ export class NodeMonitor implements MeasurementSink {
     const { node, log, observed, host } = this.#parts;
     const { after = 0, follow } = query;
     const now = node.clock.now();
+    // The holds with which an operator keeps work from starting; see `node_holds.ts`.
     const { answer, list } = host.service(NodeHolds);
     const { holds, isProcessHeld } = answer;
     if (follow !== undefined) this.#following.follow(follow, now);
@@ -212,8 +216,8 @@ export class NodeMonitor implements MeasurementSink {
   }
 
   /**
-   * Returns the longest recent delay. Blocks count too, since they are recorded even before the
-   * first report.
+   * Returns the longest recent delay. The long delays in the node's log (blocks) count too, since
+   * they are recorded even before the first report.
    */
   #longestDelay(now: number): number {
     const { log, node: { clock, loop } } = this.#parts;

@@ -2,9 +2,9 @@
  * Works out which actors a running call or job is waiting for, from the node's unanswered asks.
  * `pulsing calls` shows the result in its column WAITS FOR.
  *
- * The asks are found in the mailboxes and running calls of this node's actors, and on its links to
- * other nodes. Each names the message whose handler sent it (`from`), and that is the call which
- * waits for it.
+ * An ask is a call that expects an answer. The asks are found in the mailboxes and running calls of
+ * this node's actors, and on its links to other nodes. Each names the message whose handler sent it
+ * (`from`), and that is the call which waits for it.
  *
  * @module
  */
@@ -51,7 +51,8 @@ export class OpenAsks {
    * The calls of a job record no sender, because that would make each of them slower.
    */
   ofJob(beganAt: number): string | undefined {
-    // The recorded start of a call can be one period of the `LoopWatch` too early.
+    // Calls take their start time from the periodic timer of `LoopWatch`, so it can be one period
+    // too early.
     const later = [...this.#ofOthers].filter(([, at]) => at + PERIOD_MS >= beganAt);
     const text = named(later.map(([name]) => name));
     return text && `perhaps ${text}`;

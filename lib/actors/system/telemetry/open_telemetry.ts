@@ -1,5 +1,6 @@
 /**
- * The only file that imports `@opentelemetry/api`; loaded only with the option `telemetry`.
+ * Sends a node's spans and metrics to OpenTelemetry. This is the only file that imports
+ * `@opentelemetry/api`, and it is loaded only with the option `telemetry`.
  *
  * The dependency is kept at an old minor version on purpose. A copy of the API works with the SDKs
  * of its own and of later minor versions, and silently does nothing with earlier ones.
@@ -107,7 +108,8 @@ export class ApiInstruments implements Instruments {
     let gauges = new Map<string, Point>();
     const collect: api.BatchObservableCallback = (result) => {
       const points = pointsOf(source?.() ?? [], nodeId);
-      // An SDK repeats the last value of a series forever, even for a node that has ended.
+      // An SDK repeats the last value of a series forever, even for a node that has ended. So a
+      // gauge that has disappeared is reported once more, as 0.
       const ended = [...gauges].filter(([key]) => !points.has(key))
         .map(([, point]) => ({ ...point, value: 0 }));
       for (const { metric, value, labels } of [...points.values(), ...ended]) {
@@ -171,6 +173,7 @@ function endSpan(span: api.Span, error: unknown): void {
   span.end();
 }
 
+/** A span's `TracePoint`: the trace id, span id, flags and state that calls carry along. */
 function pointOf(span: api.Span | undefined): TracePoint | undefined {
   if (span === undefined) return undefined;
   const { traceId, spanId, traceFlags, traceState } = span.spanContext();

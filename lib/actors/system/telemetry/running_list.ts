@@ -136,6 +136,10 @@ function readersOn(links: Iterable<Link>): ReadonlyMap<LocalStream, RunningRepor
   return readers;
 }
 
+/**
+ * The streams from other nodes that nobody reads here at the moment. Their producers cannot tell,
+ * so a tool matches these ids with the `reader` in the producers' reports.
+ */
 function unreadOn(links: Iterable<Link>): Record<NodeId, number[]> {
   const unread: Record<NodeId, number[]> = {};
   let room = MAX_LISTED;

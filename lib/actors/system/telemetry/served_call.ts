@@ -5,6 +5,9 @@
  * A monitoring tool can _follow_ an actor: the node then also records a sample of its calls one by
  * one, together with the tree of calls that each leads to.
  *
+ * `ThreadObserver` makes a `ServedCall` for each message that it observes. A call to an actor in a
+ * worker thread has one in both threads. The worker's one is recorded, unless the worker is lost.
+ *
  * @module
  */
 
@@ -36,7 +39,10 @@ export interface MeasurementSink {
 
 /** How a message is observed. */
 export interface Observation {
-  /** `undefined` for runtime actors, which only pass on the trace and the follow mark. */
+  /**
+   * `undefined` for the runtime's own actors, such as those of queues. They are not measured, and
+   * only pass on the trace and `mark`.
+   */
   readonly sink: MeasurementSink | undefined;
   readonly span: OpenSpan | undefined;
   /** For a followed call: its depth and its parent in the tree of followed calls. */

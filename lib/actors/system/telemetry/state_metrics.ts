@@ -3,6 +3,9 @@
  * export, such as mailbox lengths and queue lag. Those in `work_metrics.ts` are recorded as work
  * ends instead.
  *
+ * `NodeMonitor` collects a `NodeState`, and each metric here picks its values from that.
+ * `node_report.ts` explains the figures.
+ *
  * @module
  */
 
@@ -28,6 +31,7 @@ export interface NodeState extends AllFigures {
   readonly members: readonly Member[];
   readonly links: readonly LinkReport[];
   readonly logged: Readonly<Record<"warn" | "error" | "deaths", number>>;
+  /** The holds with which an operator keeps steps, jobs, timers and schedules from starting. */
   readonly held: HoldAnswer;
   readonly usage: ProcessUsage | undefined;
 }

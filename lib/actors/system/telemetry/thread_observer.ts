@@ -2,8 +2,9 @@
  * Turns the calls of one thread into measurements for metrics and reports, and into spans for
  * tracing. It implements the hooks of `CallObserver`.
  *
- * Actors of the runtime get neither: their calls are long polls and batches of many senders. Queues
- * and topics describe their work with {@link ThreadObserver.begin} instead.
+ * The runtime's own actors, such as those of queues, get neither: their calls are long polls and
+ * batches of many senders. Queues and topics describe their work with {@link ThreadObserver.begin}
+ * instead.
  *
  * A monitoring tool can _follow_ an actor, to record its calls and those that they lead to. Each of
  * these calls carries its place in that tree, between threads and nodes in a reserved header
@@ -200,8 +201,8 @@ export class ThreadObserver implements CallObserver {
 }
 
 /**
- * Whether a call goes to a user's actor. For an actor without class and name, only its own node
- * knows.
+ * Whether a call goes to a user's actor. An actor without class and name does not count, since only
+ * its own node knows whose it is.
  */
 function isOfUser({ target: { path, className }, options }: SentCall): boolean {
   // The actor that hosts entities has their class name, but only calls with a key go to an entity.
@@ -251,7 +252,9 @@ function serverSpan(
 
 function parentOf(tracing: Tracing, envelope: Envelope): TracePoint | undefined {
   const { chain, from } = envelope;
-  // The code that reads a link runs in the context of whoever has opened it.
+  // For a call from another node or thread, trust only the span that came with it (`origin`). The
+  // active span is of no use there: the code that reads a link runs in the context of whoever has
+  // opened it. A local call that has a trace of its own keeps that too.
   const isGiven = envelope instanceof InboundCall || (chain.origin && chain !== from?.chain);
   return isGiven ? chain.origin : tracing.active() ?? chain.origin;
 }

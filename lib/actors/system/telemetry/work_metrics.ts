@@ -3,6 +3,9 @@
  * queue or topic, a workflow's step or run, or a request to a model. They are exported to
  * Prometheus and OpenTelemetry.
  *
+ * `NodeMonitor` passes each finished piece of work to `WorkMetrics.record`. A `Family` is one
+ * metric, with a `Series` for each set of labels (`metric.ts`).
+ *
  * @module
  */
 
@@ -202,7 +205,10 @@ export class WorkMetrics {
   }
 }
 
-/** Returns the source label for an error. The business error of a call does not count as one. */
+/**
+ * Returns the source label for an error. A `PulsingBusinessError` is a call's expected refusal, and
+ * does not count as an error.
+ */
 function sourceOfError(work: Measurement): typeof SOURCES[number] | undefined {
   if (work.kind === "unreached") return work.kind;
   if (work.kind === "model-request") return undefined; // the request's calls are counted

@@ -38,7 +38,10 @@ class Batches implements MeasurementSink {
     this.#options = options;
   }
 
-  /** Never follows a call, since the node chooses which calls to follow. */
+  /**
+   * Whether to record this call singly, for a tool that follows its actor. Only the main thread
+   * makes that choice, so this is always `false`.
+   */
   onArrival(): boolean {
     return false;
   }

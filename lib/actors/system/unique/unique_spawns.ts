@@ -7,10 +7,13 @@
  *                                                     └──► spawn it ──► unlock
  * ```
  *
- * A single owner for each name would not do: while nodes join, callers disagree on who that is. So
- * a caller locks the name on every member that it knows, or that those members know. Two callers
- * then take turns, unless the cluster is partitioned. All lock in the order of the node ids, so
- * they cannot deadlock. The caller itself spawns, so the actor and its options need not travel.
+ * It would not do to let one node decide for each name: while nodes join, callers disagree on which
+ * node that is. So a caller locks the name on every member that it knows, or that those members
+ * know. Two callers then take turns, unless the cluster is partitioned. All lock in the order of
+ * the node ids, so they cannot deadlock. The caller itself spawns, so the actor and its options
+ * need not travel.
+ *
+ * Members answer through their system actor; see `unique_name_responder.ts`.
  *
  * @module
  */
@@ -47,7 +50,7 @@ const UNREACHED_MS = 60_000;
 /** The result of a search: the actor, `"free"` if there is none, or `"changing"` to look again. */
 type Found = ActorRef | "free" | "changing";
 
-/** The search of one call, over all its attempts. */
+/** The state of one spawn's search, over all its attempts. */
 interface Search {
   readonly path: ActorPath;
   readonly signal: AbortSignal;
@@ -82,7 +85,10 @@ export class UniqueSpawns {
     this.#cluster = placement.parts.cluster;
   }
 
-  /** Like {@link UniqueSpawns.get}, for a class. A visitor places it on a member by default. */
+  /**
+   * Like {@link UniqueSpawns.get}, for a class. A visitor, which uses the cluster without joining
+   * it, places the actor on a member by default.
+   */
   ofClass(cls: PlacedClass, options: PlacedOptions): Promise<ActorRef> {
     const { placement = this.#cluster.isVisitor ? "remote" : "local" } = options;
     return this.get({ ...options, placement }, (own) => this.#placement.spawn(cls, own));

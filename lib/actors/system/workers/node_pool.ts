@@ -85,13 +85,16 @@ export class NodePool {
     order: SpawnOrder,
   ): Promise<StartedInstance> {
     const worker = await this.pool.assign(actorId, actor, signal);
-    // Do this at once, so that the next actor is not placed in a worker that is busy with this one.
+    // On an abort, kill the actor at once, so that the next actor is not placed in a worker that is
+    // busy with this one.
     const kill = () => {
       worker.relayed.delete(actorId);
       worker.kill(actorId); // the actor may have started meanwhile
     };
     try {
       const { node } = this.#parts;
+      // `waits` is set if an actor's handler has begun this spawn. Deadlock detection must know
+      // whether that handler awaits it (`await_detection.ts`).
       if (node.cellWithId(actorId)?.waits !== undefined) {
         // After one turn of the event loop it is known whether the spawn is awaited.
         await new Promise<void>((resolve) => node.clock.defer(resolve));
@@ -125,7 +128,10 @@ export class NodePool {
     };
   }
 
-  /** Finds the target of a message from a worker; for other nodes it names the address as well. */
+  /**
+   * Finds the receiver of a message from a worker. `target` is an actor id for an actor of this
+   * node. For one of another node, it is a text that also has that node's id and address.
+   */
   #targetNamed(target: string): Addressee | undefined {
     const known = this.#parts.node.cellWithId(target);
     if (known !== undefined || isId(target)) return known ?? this.#workers.addressee(target);

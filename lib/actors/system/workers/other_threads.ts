@@ -5,6 +5,9 @@
  * has an `ActorSystem`. In the first thread this interface is implemented by {@link Workers}, in a
  * worker by {@link ParentNode}.
  *
+ * "The node" below is the first thread. Only it has links to other nodes, and knows which names are
+ * free.
+ *
  * @module
  */
 
@@ -42,7 +45,9 @@ export interface ThreadParts {
 
 /** How many workers a node has. */
 export interface WorkerCounts {
-  /** All running threads, including abandoned ones. */
+  /**
+   * All running threads, including those that were abandoned while stuck in a killed actor's code.
+   */
   readonly workers: number;
   /** The threads that are too busy to answer. */
   readonly silentWorkers: number;

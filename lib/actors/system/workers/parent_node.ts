@@ -3,6 +3,9 @@
  * "the node". It spawns and stops actors on the node's request, and asks the node for what a worker
  * cannot do itself, such as reserving a name.
  *
+ * `OtherThreads` documents the methods that the system calls, and `worker_requests.ts` the requests
+ * in both directions. `worker_request_handler.ts` is the node's side.
+ *
  * @module
  */
 
@@ -59,16 +62,22 @@ export class ParentNode implements OtherThreads {
   readonly counts: WorkerCounts = { workers: 0, silentWorkers: 0 };
   readonly #settings: WorkerSettings;
   readonly #host: WorkerHost;
-  /** Shows the node, in shared memory, whose code this thread is running. */
+  /** Shared memory that tells the node which actor's code this thread is running. */
   readonly #current: CurrentActor;
-  /** Metadata of actors that the node places here, until it is sent with the answer. */
+  /**
+   * The actors that are starting here on the node's request. The node registers their names itself,
+   * so their metadata is kept here until it is sent with the answer to that request.
+   */
   readonly #placed = new Map<ActorId, Metadata>();
   #openParts: ThreadParts | undefined = undefined;
   /** Sends each call through the node, or straight to another worker. Made on first use. */
   #openRoutes: WorkerRoutes | undefined = undefined;
   #parent: Link | undefined = undefined;
   #shutdown: ThreadShutdown | undefined = undefined;
-  /** Resolves when the last `observe` request has taken effect. */
+  /**
+   * Resolves when the node's last `observe` request, which switches the measuring of calls on or
+   * off, has taken effect.
+   */
   #observing: Promise<void> | undefined = undefined;
   /** Modules that are being imported. */
   readonly #imports = new Map<string, Promise<unknown>>();

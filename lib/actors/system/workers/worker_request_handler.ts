@@ -4,8 +4,8 @@
  *
  * Only the main thread knows which names are free. So a worker that spawns an actor with a public
  * name sends `reserve` first, and then `started`, or `release` if the start has failed. The
- * reservation makes an `ActorCell` here, which holds the name and relays messages to the user's
- * object in the worker.
+ * reservation makes an `ActorCell` (an actor's id, mailbox and state) here, which holds the name
+ * and relays messages to the user's object in the worker.
  *
  * @module
  */
@@ -69,9 +69,10 @@ export class WorkerRequestHandler {
     const { actorId, path, className, mailboxCapacity, mailboxOverflow } = reservation;
     const { node } = this.#parts;
     const former = node.cellAt(path);
-    // The former cell's instance has ended already.
+    // A cell that still has the name may be stopping, after its object in the worker has ended.
+    // Wait until it frees the name.
     if (former?.state === "stopping") await former.stop();
-    // The worker's loss would not be reported to the cell.
+    // If the worker is lost already, nothing would tell the new cell, and it would keep the name.
     if (!this.#worker.link.isOpen) throw notStarted();
     const instance = Promise.withResolvers<StartedInstance>();
     const start = async (id: ActorId, actor: RelayedActor) => {

@@ -1,8 +1,10 @@
 /**
- * The module that a worker runs: it makes the worker's `ActorSystem`.
+ * The module that a worker thread runs: it makes the worker's `ActorSystem`.
  *
  * The thread imports this file and calls {@link beginWorker}. The system is a part of the node: it
- * has the node's id, and reaches other nodes through it.
+ * has the node's id, and reaches other nodes through the node's main thread. `ParentNode` is its
+ * connection to that thread. The system becomes the thread's global one, so that `spawn` and
+ * `resolve` work in a worker.
  *
  * @module
  */

@@ -108,7 +108,10 @@ export class Workers implements OtherThreads {
     this.#unregister(this.#markOf(actorId));
   }
 
-  /** The _mark_ of a restart: an extra name that is registered while the actor restarts. */
+  /**
+   * The _mark_ of a restart: an extra name that is registered while the actor restarts. It spreads
+   * like any name, so that callers can prefer another actor meanwhile.
+   */
   #markOf(actorId: ActorId): NamedCell {
     const { nodeId } = this.#parts.node;
     return { path: restartMarkOf(actorId), actorId: nodeId, nodeId, className: undefined };
@@ -196,7 +199,9 @@ export class Workers implements OtherThreads {
     if (pool === undefined) return;
     const { clock } = this.#parts.node;
     pool.beginShutdown();
-    // A worker that answers waits for its actors, whose stop has a time limit of its own.
+    // Probe the threads halfway, and end those that have not answered when the time for hooks is
+    // over. A worker that answers gets a little longer: it waits for its actors, whose stop has a
+    // time limit of its own.
     this.#shutdownTimers = [
       clock.setTimer(() => pool.threads.probe(), hookMs / 2),
       clock.setTimer(() => pool.threads.terminate("silent"), hookMs),
