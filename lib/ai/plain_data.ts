@@ -1,7 +1,11 @@
 /**
  * Converts the inputs and outputs of an AI agent's tools into plain data that a workflow step can
- * store. It also compares such data, and restores a stored input in a replay. The steps of tools
- * (`tools/tool_step.ts`) and of their approvals (`tools/approvals.ts`) use it.
+ * store. It also compares such data, and restores a stored input in a replay.
+ *
+ * The steps of tools (`tools/tool_step.ts`), their approvals (`tools/approvals.ts`) and the tool
+ * calls in a model's stream (`model/model_output.ts`) use the conversions. The comparison also
+ * serves a chat, to recognize a question that is sent again (`chat/admission.ts`,
+ * `chat/routes.ts`), and `model_parts.ts`, to compare the metadata of two streamed parts.
  *
  * @module
  */
@@ -17,8 +21,8 @@ export function plainData(value: unknown): unknown {
 }
 
 /**
- * Like {@link plainData}, but keeps the items of a `Set` or a `Map`, which an approval has to
- * cover.
+ * Like {@link plainData}, but keeps the items of a `Set` or a `Map`, where JSON would show `{}`. A
+ * user approves a call by its stored input, so inputs with different items must not look the same.
  */
 export function plainInput(value: unknown): unknown {
   if (value instanceof Set) return new Set([...value].map(plainInput));

@@ -1,6 +1,7 @@
 /**
  * Encodes which entity a call is for, in the message that carries the call. No other file knows
- * this form.
+ * this form. Senders use `askHost` (see `calls/lane.ts`), and the receiver uses `takeAddress` and
+ * remembers which addresses it has refused.
  *
  * A call to an entity travels as an ask to the host actor, which runs the entities of the class on
  * one node. The _address_ of the call is `<lane token> <key>`. It is sent as the header `:key`, or

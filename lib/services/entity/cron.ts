@@ -1,6 +1,7 @@
 /**
  * Computes the times of a cron expression, for the timers of entities and the schedules of
- * workflows. The library is loaded when the first cron timer is set or runs.
+ * workflows. It also warns of expressions in the dialect of AWS, which mean something else here.
+ * The library `croner` is loaded when the first cron timer is set or runs.
  *
  * @module
  */
@@ -48,8 +49,10 @@ export function nextCronTime(cron: string, timeZone: string, after: number): num
 
 /**
  * Warns if an expression has the form of AWS: minute, hour, day, month, weekday and year, with a
- * `?` as the day or the weekday. Here those places are the hour and the month, where no dialect has
- * a `?`.
+ * `?` as the day or the weekday.
+ *
+ * This package reads six fields as second, minute, hour, day, month and weekday. The `?` is then in
+ * the hour or the month, where no dialect has one, so the form is unambiguous.
  */
 export function warnOfAwsCron(
   cron: string,

@@ -1,9 +1,10 @@
 /**
  * `entity`, which declares a class with one actor per key.
  *
- * Every program loads this file. It has only what must work synchronously: the checks of options
- * and keys, and the proxies. The rest of the folder is loaded on demand, through
- * `node_entities.ts`.
+ * Every program loads this file. It has what must work synchronously: the checks of options and
+ * keys, and the proxies. It also has a few internal queries, for chats and the gateway, about a
+ * class's hosts: the nodes that have declared the class, and share its keys. The rest of the folder
+ * is loaded on demand, through `node_entities.ts`.
  *
  * @module
  */
@@ -84,7 +85,10 @@ export const LATEST_VERSION: unique symbol = Symbol();
 export const ON_REQUEST: unique symbol = Symbol();
 /** The static field through which a workflow's class sets `EntityDefinition.keepSchedule`. */
 export const KEEP_SCHEDULE: unique symbol = Symbol();
-/** The static field of a workflow's class that has its backend if nothing else names one. */
+/**
+ * The static field that gives a class of the runtime, such as that of a workflow or a chat, another
+ * default backend than `"memory"`.
+ */
 export const DEFAULT_BACKEND: unique symbol = Symbol();
 /** The static field through which a workflow's class sets `EntityDefinition.selfChecking`. */
 export const SELF_CHECKING: unique symbol = Symbol();
@@ -150,6 +154,7 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
     (code.loaded ?? await code.load()).host(node, hosted);
   };
   const hosting = onEachNode((node) => (system ?? node.system) === node.system && host(node));
+  // `onEachNode` has called `host` for the running systems, and goes on doing so for later ones.
   if (system !== undefined) hosting[Symbol.dispose](); // systems that start later do not host it
   const management = Object.entries(managementOf(name, (given) => servicesOf(given, system)))
     .filter(([method]) => !(method in cls)); // a static method of the class stays
@@ -228,9 +233,12 @@ export async function hasReplicas(services: ServiceHost, className: string): Pro
 }
 
 /**
- * Like `$changes`, but the owner of the key polls its storage only while the class is known to have
- * replicas. So a write of an unknown replica is seen only when the owner loads or writes, or the
- * hosts change.
+ * Streams the stored state of an entity as `$changes` does, with fewer reads of the storage.
+ *
+ * For `$changes`, the owner of the key keeps polling the storage, to see what other nodes write.
+ * For this stream it polls only while it knows of such writers (see {@link hasReplicas}), and for a
+ * while after the hosts have changed. So a write of an unknown replica is seen only when the owner
+ * loads or writes the key, or the hosts change.
  */
 export async function quietChanges<State>(
   services: ServiceHost,

@@ -55,6 +55,10 @@ export class EntityTarget extends GatedTarget implements ActorTarget {
     this.#router = router;
   }
 
+  /**
+   * Sends an ask. `GatedTarget` calls this and `tellNow`. If the sender is an entity itself, it
+   * first waits until the sender's changes are stored; see `instance/gate.ts`.
+   */
   askNow(
     ...[method, payload, options, onRefused]: Parameters<ActorOperations["ask"]>
   ): Promise<unknown> {

@@ -254,7 +254,9 @@ export interface EntityDefinition
   /** Identifies the call of `entity`, also in those copies. */
   readonly declaration: symbol;
   /**
-   * The highest version of a record that it reads as it is. Only for runs is that above `version`.
+   * The highest version of a stored record that the class reads without converting it. It equals
+   * `version`, except for a workflow: a run that uses a newer feature raises the version of its own
+   * record, so that older nodes refuse to load it.
    */
   readonly latestVersion: number;
   /**
@@ -263,13 +265,16 @@ export interface EntityDefinition
    */
   readonly isWorkflow: boolean;
   /**
-   * For the class of a workflow: the methods that need no check of the revision before they run.
-   * Each must return a promise, unless an outdated answer does no harm. The call then ends with a
-   * write or a check, and is repeated after a conflict.
+   * For the class of a workflow: the methods that skip the usual check, before a call, that no
+   * other node has written the entity's record; see `host/key_activator.ts`.
+   *
+   * Each must return a promise, unless an outdated answer does no harm. A call that returns a
+   * promise ends with a write or with that check, and is repeated if another node has written.
    */
   readonly selfChecking?: ReadonlySet<string | undefined> | undefined;
   /**
-   * For the class of a workflow: the `RequestHandler` of what other programs leave in its storage.
+   * For the class of a workflow: carries out a start or an event that a program without a node has
+   * left in the storage; see `workflow/stored_requests.ts`.
    */
   readonly onRequest?:
     | ((request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>)

@@ -47,7 +47,10 @@ export function isOwnConflict(error: unknown, actor: string): error is PulsingRu
   return isPulsingError(error, "not-owner") && error.actor === actor;
 }
 
-/** Fails the calls of an instance that has a later revision than its storage. */
+/**
+ * Fails the calls of an instance whose storage has gone back to an earlier revision of its record,
+ * as it may in a failover of the database.
+ */
 export function writesLost(actor: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
     `Cannot finish the call to ${actor}: its storage has lost confirmed writes, call it again`,

@@ -24,14 +24,15 @@ export const SCHEDULE_KEY = "$pulsing:schedule";
 export const RESERVED_KEYS: readonly unknown[] = [SLOTS_KEY, SCHEDULE_KEY];
 
 /**
- * The class name under which a storage keeps the operator's holds. It is no class of the app, and
- * no node hosts it.
+ * The class name under which a storage keeps the operator's holds, which suspend steps, jobs and
+ * timers (`storage/hold_record.ts`). It is no class of the app, and no node hosts it.
  */
 export const HOLDS_CLASS = "pulsing-holds";
 
 /**
- * The second argument of a run's `start`, if the caller has just made up the run's id. The host
- * then inserts the run with its first attempts, and without a load. Hosts of 0.4.0 ignore it.
+ * The second argument of a run's `start`, if the caller has just made up the run's id. The node
+ * that owns the key then does not look for a stored run first; see `host/activation.ts`. Nodes of
+ * 0.4.0 ignore it.
  */
 export const NEW_RUN = "new";
 
@@ -57,8 +58,8 @@ export function keyText(key: unknown): string {
 }
 
 /**
- * Returns a prefix as JSON without its last character. An array keeps the quote that ends its last
- * part.
+ * Returns the text with which the JSON of all keys with this prefix begins: `"ab` for `"ab"`, and
+ * `["ab"` for `["ab"]`. So an array matches only whole parts.
  */
 export function prefixText(prefix: string | readonly string[] | undefined): string {
   return prefix === undefined ? "" : JSON.stringify(prefix).slice(0, -1);

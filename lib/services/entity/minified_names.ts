@@ -1,8 +1,10 @@
 /**
  * Keeps entity classes apart when a minifier has given them the same name.
  *
- * A second declaration of a name counts as a reload, and gets the states of the first. This is
- * checked at the declaration, so that a build which evaluates its modules already fails.
+ * A second declaration of a name normally counts as a reload, and gets the states of the first. So
+ * if a minifier has named both `Cart` and `Room` `e`, they would share their states, and `entity`
+ * throws instead. It checks at the declaration, so that the mistake already shows in a build that
+ * evaluates its modules.
  *
  * @module
  */

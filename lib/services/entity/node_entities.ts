@@ -47,7 +47,10 @@ export function routerOf(services: ServiceHost, name: string): Router {
   return router;
 }
 
-/** Runs the entities of a class on a system, in place of an earlier class of the same name. */
+/**
+ * Runs the entities of a class on a system, in place of an earlier class of the same name. `entity`
+ * calls this for each system that is to host the class.
+ */
 export function host(services: ServiceHost, definition: EntityDefinition): void {
   if (services.draining.aborted) return;
   const { name } = definition;
@@ -55,6 +58,7 @@ export function host(services: ServiceHost, definition: EntityDefinition): void 
   const router = routerOf(services, name);
   const earlier = lifecycles.get(name);
   if (earlier?.redefine(definition)) return;
+  // The same services, with a logger that marks its entries as coming from entities.
   const room = services.inRoom("entity");
   lifecycles.set(name, new HostLifecycle(room, definition, router, earlier, unhosted.get(name)));
   unhosted.delete(name);

@@ -1,6 +1,7 @@
 /**
  * The messages that nodes exchange with a host actor, which runs the entities of one class on a
- * node. All of them are ordinary calls.
+ * node. All of them are ordinary calls of its methods, such as `watch`, `handover` and `inspect`,
+ * which `host/host_actor.ts` implements.
  *
  * `call_address.ts` has the form of a call that is for an entity.
  *
@@ -13,7 +14,8 @@ import type { CollectionHead } from "./storage/record_codec.ts";
 import type { EntityRecord, ItemChange, StoredEntity } from "./storage/entity_storage.ts";
 
 /**
- * A method of every entity that does nothing. Like any call, it is refused if it closes a cycle.
+ * A method of every entity that does nothing. Like any call, it is refused with `"call-cycle"` if
+ * the entity is waiting for the caller. So it tests for a deadlock without any other effect.
  *
  * Its argument may name the method of the call that it checks for a cycle. If the argument is an
  * object, the host answers instead of the entity: see `instance/entity_waits.ts`.
@@ -31,14 +33,17 @@ export const QUIET = "quiet";
 /** The longest time for which `watch` waits for a change, for a reader marked {@link QUIET}. */
 export const QUIET_WATCH_MS = 60_000;
 
-/** The answer to `watch`. */
+/** The answer to `watch`, the long poll behind an entity's `$changes` stream. */
 export interface Watched {
   readonly revision: number;
   /** The encoded state; absent if the revision is the one that the caller has seen. */
   readonly state?: Uint8Array;
 }
 
-/** The answer to `handover`: which keys of other hosts a host has not released yet. */
+/**
+ * The answer to `handover`: which keys of other hosts a host has not released yet. A new owner asks
+ * this before it starts the entities that it has gained; see `host/handover.ts`.
+ */
 export interface HandoverStatus {
   /** The nodes that own keys in this host's view, sorted. */
   readonly owners: readonly NodeId[];
@@ -53,7 +58,7 @@ export interface MovedRecord extends EntityRecord, StoredEntity {
   readonly key: string;
 }
 
-/** An item of such a record. */
+/** An item of a stored list or map of such a record. */
 export type MovedItem = ItemChange & { readonly kind: "put" };
 
 /** Identifies the items that `adoptItems` has sent ahead of their records. */
@@ -71,7 +76,7 @@ export interface HostCounters {
   readonly awakeBytes: number;
   readonly wakes: number;
   readonly writes: number;
-  /** Instances that ended because another one had stored. */
+  /** Instances that ended because another instance of the same key had written the record. */
   readonly conflicts: number;
 }
 

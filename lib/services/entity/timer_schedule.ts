@@ -1,4 +1,15 @@
-/** Decides when the stored timers of an entity run. All times are milliseconds since 1970. */
+/**
+ * Decides when the stored timers of an entity run. These pure functions check the options of
+ * `context().schedule`, and compute an entity's list of timers after one was set
+ * (`instance/instance_context.ts`), or has run or failed (`instance/timer_run.ts`).
+ *
+ * A repeating timer that is set again with the same schedule keeps its next run. So an `onStart`
+ * that sets an hourly timer does not postpone it each time that the entity is loaded.
+ *
+ * All times are milliseconds since 1970.
+ *
+ * @module
+ */
 
 import type { EntityTimer, ScheduleOptions } from "../../actors/actor/entity_context.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
@@ -140,7 +151,8 @@ function isSameSchedule(old: StoredTimer, timer: StoredTimer, { now, isFixed }: 
   // Each run is rounded up to a whole millisecond.
   const slackMs = Number.isInteger(everyMs) ? 0 : Math.abs(periods);
   if (Math.abs(planned + periods * everyMs - at) > slackMs) return false;
-  // Within one schedule, `at` moves the timer only if it skips runs or undoes such a skip.
+  // `at` is one of the times of the old schedule. It moves the timer only if it or the old time is
+  // more than a period ahead: that is, to skip runs, or to undo such a skip.
   return at === planned || Math.max(at, planned) <= now + everyMs;
 }
 

@@ -73,7 +73,9 @@ export interface EntityInstance {
   readonly isLastHost: boolean;
   /** The nodes that own keys of the class. */
   readonly hosts: WorkflowHosts;
-  /** Whether its record has a later version than its class, as after {@link raiseVersion}. */
+  /**
+   * Whether its stored record has a later version than its class, as after {@link raiseVersion}.
+   */
   readonly hasRaisedVersion: boolean;
   /**
    * Makes the context for code of this instance. A message that is sent in this context leaves only
@@ -81,7 +83,10 @@ export interface EntityInstance {
    * could undo.
    */
   envelope(user: string | undefined): Envelope;
-  /** Makes the context for work that may outlive this instance. Its messages wait for nothing. */
+  /**
+   * Makes the context for work that may outlive this instance, such as the attempt of a step. Its
+   * messages are sent at once, without waiting for the instance's writes.
+   */
   backgroundEnvelope(
     method: string,
     payload: unknown,
@@ -135,7 +140,9 @@ export interface EntityInstance {
    * replaces it by an import. Both can happen while the key has no instance.
    */
   onRecordGone(listener: (key: string) => void): void;
-  /** Lets the entity sleep now, unless it has something to do. */
+  /**
+   * Lets the entity sleep (leave memory until its next call) now, unless it has something to do.
+   */
   sleepIfIdle(): void;
   /** Ends the instance without another write. */
   fail(): void;

@@ -2,8 +2,9 @@
  * The caller's side of an entity's `$changes`: the stream that yields the entity's state when it
  * has changed.
  *
- * Each read asks the node that owns the key for a revision that the reader has not seen. So nothing
- * is buffered for a slow reader, and a new owner needs to know nothing of the readers.
+ * `router.ts` opens the stream. Each read is a long poll: it asks the node that owns the key for a
+ * revision of the stored record that the reader has not seen (`host/change_watchers.ts` answers).
+ * So nothing is buffered for a slow reader, and a new owner needs to know nothing of the readers.
  *
  * @module
  */
@@ -60,12 +61,17 @@ class Changes implements StreamSource<unknown> {
   readonly #owners: KnownHosts;
   readonly #codec: RecordCodec;
   readonly #key: string;
+  /**
+   * Whether the owner may skip polling its storage for this reader; see `quietChanges` in
+   * `entity.ts`.
+   */
   readonly #isQuiet: boolean;
   readonly #cancelled = new AbortController();
   readonly #options: CallOptions & { readonly signal: AbortSignal };
   /** Carries the user of the call that opened the stream, but not its deadline. */
   readonly #sender = new Envelope(undefined, undefined);
   #target: ActorTarget | undefined = undefined;
+  /** The revision that the reader has seen. With -1, the owner answers at once. */
   #revision = -1;
   #state: Uint8Array | undefined = undefined;
   #first: Step | undefined = undefined;

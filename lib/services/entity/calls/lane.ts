@@ -1,10 +1,11 @@
 /**
  * Sends the calls of one node to one entity, and keeps them in order while the entity's key moves
- * to another node. This queue for one key is called a _lane_.
+ * to another node. This queue for one key is called a _lane_. `router.ts` makes the lanes, and
+ * passes the calls to them.
  *
  * Calls go straight to the key's owner without waiting for each other. When one is refused, or the
- * owner changes, later calls wait until all calls in flight have returned. Only a refused call is
- * sent again, so none runs twice.
+ * owner changes, later calls wait until all calls in flight have returned. A node refuses a call if
+ * it does not own the key, for example. Only a refused call is sent again, so none runs twice.
  *
  * Each call carries a random token. A node that has refused a call refuses all later calls to that
  * key with the same token, so none overtakes the refused one. For example, if a node refuses call 1
@@ -26,7 +27,10 @@ import type { EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
 
-/** What the lanes of one class share. */
+/**
+ * What the lanes of one class share. `owners` tracks the class's hosts (the nodes that run its
+ * entities), and which of them owns each key.
+ */
 export interface LaneRouter {
   readonly services: ServiceHost;
   readonly owners: KnownHosts;
@@ -53,7 +57,10 @@ interface OpenCall {
   isCounted: boolean;
   /** The time of its first retry. */
   retriedAt: number | undefined;
-  /** The host to which the last refusal has redirected a read-only call. */
+  /**
+   * The host to which the last refusal has redirected a read-only call: the key's former owner,
+   * which can answer it while it still finishes another call.
+   */
   formerOwner?: ActorTarget | undefined;
 }
 

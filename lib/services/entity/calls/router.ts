@@ -3,6 +3,9 @@
  * key). It passes each call to the `Lane` of its key: a queue that sends the calls to the node that
  * owns the key, and keeps them in order while the key moves.
  *
+ * It also opens `$changes` streams, sends tells, and makes a shutdown wait for unanswered calls.
+ * `node_entities.ts` makes one router for each class and actor system.
+ *
  * @module
  */
 
@@ -29,6 +32,7 @@ const KEPT_LANES = 256;
 /** Keeps a lane for each key with calls in flight. */
 export class Router implements CallRouter, LaneRouter {
   readonly services: ServiceHost;
+  /** The nodes that host the class, and which of them owns each key. */
   readonly owners: KnownHosts;
   laneToken = "";
   heldCalls = 0;
@@ -53,7 +57,8 @@ export class Router implements CallRouter, LaneRouter {
   ask(call: EntityCall): Promise<unknown> {
     const machine = machineOf(this.services.clock);
     if (machine === undefined) return this.#ask(call);
-    // A proxy has no system before its call, so the simulator gets a target for this one call.
+    // This is a simulated node. A proxy has no system before its call, so the simulator gets a
+    // target for this one call.
     const { key } = call;
     const target: Pick<ActorOperations, "ask" | "tell"> & { path: string } = {
       path: labelOf(this.owners.name, key),
@@ -74,7 +79,8 @@ export class Router implements CallRouter, LaneRouter {
     }
     if (method === DELETE) this.owners.requireRelease("0.2.0", "deletes");
     if (method === PROBE && Array.isArray(payload) && typeof payload[0] === "object") {
-      // A probe bypasses the lane, which may be holding calls behind the one that is stuck.
+      // A deadlock probe (see `instance/entity_waits.ts`) bypasses the lane, which may be holding
+      // calls behind the one that is stuck.
       const owner = this.owners.of(key)?.target;
       if (owner === undefined) return Promise.reject(this.owners.noHost());
       return askHost(node, owner, addressOf(PROBE, key), { method, payload, options, onRefused });
@@ -100,7 +106,10 @@ export class Router implements CallRouter, LaneRouter {
     return lane;
   }
 
-  /** A tell travels as an ask, because only a refusal shows that the key has moved. */
+  /**
+   * Sends a tell. It travels as an ask, because only a refusal shows that the key has moved. The
+   * sender waits for the answer only if too many tells are unanswered, as backpressure.
+   */
   async tell(call: EntityCall): Promise<void> {
     const { key, method, options } = call;
     const { logger, limits } = this.services.node;

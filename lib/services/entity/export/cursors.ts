@@ -1,6 +1,7 @@
 /**
  * Cursors: long work that a node does for a caller on another node, such as listing or exporting
- * entities. The work advances by one step for each call.
+ * entities. The work is a generator, which advances by one step for each call. `host/host_actor.ts`
+ * keeps the cursors, and `host_calls.ts` is the caller's side.
  *
  * Unlike a stream, a cursor does not delay a shutdown, and it expires when its caller stops
  * calling.
@@ -12,7 +13,10 @@ import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Clock, Timer } from "../../../base/platform/clock.ts";
 import type { Step } from "./transfer.ts";
 
-/** How long a cursor waits for its next call. It may be holding the writes of a key. */
+/**
+ * How long a cursor waits for its next call. The writes of an entity that it exports or imports may
+ * be waiting for it.
+ */
 const IDLE_MS = 30_000;
 /** Above this many, the least recently used cursor ends. */
 const MAX_CURSORS = 64;

@@ -2,8 +2,9 @@
  * Writes and reads the bytes that `export` makes of the entities of a class: the line
  * `pulsing entities 1`, and then the checksummed frames of `frames.ts`, each with one part.
  *
- * The parts are `head (entity items* done?)* end`. An entity without `done` is ignored: its copy
- * was interrupted, and starts again later.
+ * The parts are `head (entity items* done?)* end`. `head` names the class, `entity` has a key with
+ * its stored record, and `items` a batch from its stored lists and maps; see `transfer.ts`. An
+ * entity without `done` is ignored: its copy was interrupted, and starts again later.
  *
  * @module
  */

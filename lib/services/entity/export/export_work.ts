@@ -1,6 +1,7 @@
 /**
  * Carries out `keys`, `export` and `import` of an entity class on a node that hosts the class. They
- * work directly on the storage, and wake no entity.
+ * work directly on the storage, and wake no entity. Most are generators, which the caller advances
+ * with one call for each `yield`; see `cursors.ts`.
  *
  * An entity is stored as one record, with the items of its lists and maps beside it. The record
  * names the id under which the items of each collection are stored. An import _stages_ large
@@ -55,6 +56,7 @@ export async function* listKeys(
   const checkSettled = () => {
     const isSame = host.owners.current === seen &&
       `${seen.map((one) => one.nodeId)}` === `${owners}`;
+    // `mover` is set only for the backend `"memory"`.
     if (host.mover && !(isSame && host.handover.isSettled)) throw notHere(name, nodeId);
   };
   checkSettled();
@@ -172,6 +174,7 @@ export async function* importEntity(
   const heads = given.collections?.map((head) => ({ ...head, id: randomId(random) }));
   const content = { ...given, ...heads && { collections: heads } };
   const feature = newFeatureOf(content);
+  // Older hosts cannot read a record with stored collections or cron timers.
   if (feature !== undefined) host.owners.requireRelease("0.2.0", feature);
   if (heads) assertMethods(storage, ["commit", "readItems", "stageItems"], "stored collections");
   const lock = await lockOwn(host, key);
@@ -318,8 +321,8 @@ function headsIn({ codec }: ExportHost, record: Uint8Array): readonly Collection
 }
 
 /**
- * Makes the writes of a key wait until the result is disposed. Throws if this node is not the
- * owner.
+ * Waits until the former owner of a key has released it, and then makes the key's writes wait until
+ * the result is disposed. Throws if this node is not the owner.
  */
 async function lockOwn(host: ExportHost, key: string): Promise<Disposable> {
   if (!isKeyText(key)) throw malformedKey();

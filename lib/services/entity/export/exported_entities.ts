@@ -41,6 +41,7 @@ export async function* exportedEntities(
   const chunks = chunksOf(source);
   const reader = new ExportReader(codec, () => nextChunk(chunks, signal, "read"), "read");
   try {
+    // An export is a sequence of parts, `head (entity items* done?)* end`; see `export_format.ts`.
     const head = await reader.read();
     if (head.kind !== "head") throw reader.damaged();
     if (head.name !== from) throw otherClass(from, head.name);

@@ -1,7 +1,11 @@
 /**
  * Staging: when a large entity is imported, the items of its stored lists and maps are written in
  * batches, before the record that refers to them. This file tracks those items, so that an import
- * that fails can discard them.
+ * that fails can discard them. `export_work.ts` uses it.
+ *
+ * What a crashed import has staged is dropped by a periodic sweep, once it is `ABANDONED_MS` old.
+ * So an import that has stood still for long fails, rather than commit a record whose items may be
+ * gone.
  *
  * @module
  */

@@ -71,7 +71,10 @@ export interface Imported {
 /** What has become of an entity in an import. */
 export type Outcome = "stored" | "skipped";
 
-/** One step of a cursor. `cursor` continues it, and is absent after the last step. */
+/**
+ * One step of long work on a host, which the caller advances call by call (`cursors.ts`). `cursor`
+ * continues it, and is absent after the last step.
+ */
 export interface Step<T> {
   readonly value: T;
   readonly cursor?: number;

@@ -1,6 +1,7 @@
 /**
  * Wakes an entity on the node that owns its key: loads its stored record, and starts an instance of
- * its class with that state.
+ * its class with that state. These are the single steps, with the check that the class can read the
+ * record's version. `key_activator.ts`, which queues the calls of a key, decides when to take them.
  *
  * @module
  */
@@ -16,7 +17,10 @@ import { revisionOf } from "../instance/record_writer.ts";
 import { NEW_RUN } from "../key.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
 
-/** A record that was loaded. A key that was never stored has revision 0 and no content. */
+/**
+ * A record that was loaded. Its revision rises with each write. A key that was never stored has
+ * revision 0 and no content.
+ */
 export interface Loaded {
   readonly revision: number;
   readonly content: RecordContent | undefined;
@@ -40,15 +44,19 @@ export class InitialStateCall extends LocalAsk {
  * Whether a call starts a run whose id its caller has just made up. Its key then needs no load,
  * since the storage refuses the first write if there is a record after all.
  *
- * Any other `start` has to load. The workflow runs up to its first step before that write, and must
- * not do so with the arguments of a start that is a repeat.
+ * Any other `start` has to load, since it may repeat the start of a stored run. Without a load, the
+ * workflow's code would run up to its first step, with the new arguments, before the write is
+ * refused.
  */
 export function startsNewRun({ definition }: InstanceHost, { method, payload }: Envelope): boolean {
   if (!definition.isWorkflow || method !== "start") return false;
   return Array.isArray(payload) && payload[1] === NEW_RUN;
 }
 
-/** Makes the next write of any other instance fail, if the storage can do that. */
+/**
+ * Raises the revision of a key's record, if the storage can do that. The next write of any other
+ * instance then fails, since it expects the old revision.
+ */
 export async function fence({ storage, definition }: InstanceHost, key: string): Promise<void> {
   try {
     await storage.fence?.(key);
@@ -92,7 +100,9 @@ export async function load(
 
 /**
  * Whether a sleeping entity has to be woken for a `$delete`, so that its instance can refuse it.
- * That is so if its record has a version above the class's `version`, up to `latestVersion`.
+ * That is so if its record has a version above the class's `version`, up to `latestVersion`. Only
+ * the entities of a workflow have such records: they raise their version when they use a newer
+ * feature, such as child runs. See `BackgroundWork.beforeDelete`.
  */
 export async function wakesToDelete(host: InstanceHost, key: string): Promise<boolean> {
   try {

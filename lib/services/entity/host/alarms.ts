@@ -35,7 +35,10 @@ const MAX_BACKOFFS = 16_384;
 
 /** The alarms of one host, at most one for each key. */
 export class Alarms {
-  /** How many scans were called for since the storage last answered one. */
+  /**
+   * How many scans were called for since the storage last answered one. The host calls for one each
+   * second, and suspects an outage of the storage if this grows.
+   */
   unansweredScans = 0;
   readonly #host: EntityHost;
   /** The alarms that have not fired yet, by key. */
@@ -47,8 +50,12 @@ export class Alarms {
   /** How many of the ringing alarms are slow, and the encoded size of their states. */
   #slow = 0;
   #slowBytes = 0;
-  /** When this node last may have taken over keys, by the wall clock. */
+  /**
+   * When this node last may have taken over keys, by the wall clock. A timer that was due before
+   * then may have crashed the former owner; see `instance/timer_run.ts`.
+   */
   #ownedSince = Infinity;
+  /** For each key whose last alarm has failed: the failures in a row, and when to try again. */
   readonly #backoffs = new Map<string, { readonly failures: number; readonly until: number }>();
   #isScanning = false;
   /** Whether a due timer got no alarm because of a limit. The next scan then starts early. */
@@ -138,6 +145,10 @@ export class Alarms {
     if (this.#isBehind && this.#alarms < MAX_ALARMS / 2) void this.scan();
   }
 
+  /**
+   * Sends a key a call that runs its earliest timer, and then sets its next alarm. The key's
+   * activator, the queue of its calls, loads the entity if it is not in memory.
+   */
   async #ring(key: string): Promise<void> {
     this.#set.delete(key);
     if (!this.#host.owners.isOwn(key) || this.#host.isHeld) return;

@@ -5,9 +5,9 @@
  * used ones sleep earlier. An entity with a running call or an open stream never sleeps, so the
  * limits can be exceeded for a while.
  *
- * The entities' caches of list and map items get the bytes that the states leave. When those run
- * out, the caches that were written to longest ago are dropped, so no entity sleeps for the sake of
- * a cache.
+ * Each entity may also cache items of its stored lists and maps. States and caches share the limit
+ * `maxAwakeBytes`. Above it, the caches that were written to longest ago are dropped first, so no
+ * entity sleeps for the sake of a cache.
  *
  * @module
  */
@@ -32,7 +32,10 @@ export interface AwakeEntity {
 
 type Bounds = Pick<EntityDefinition, "idleMs" | "maxAwake" | "maxAwakeBytes">;
 
-/** The awake entities of one class, in the order of their last use. One timer serves them all. */
+/**
+ * The awake entities of one class, in the order of their last use. `EntityHost` owns it. One timer
+ * serves them all.
+ */
 export class AwakeEntities {
   bounds: Bounds;
   readonly #clock: Clock;

@@ -1,10 +1,12 @@
 /**
- * The owner's side of an entity's `$changes` stream. Readers long-poll the node that owns the key,
- * which answers when the stored state has a new revision. They do not keep the entity awake.
+ * The owner's side of an entity's `$changes` stream. Readers (`calls/changes.ts`) long-poll the
+ * node that owns the key, which answers when the stored state has a new revision. They do not keep
+ * the entity awake.
  *
- * The node also polls the storage for these readers, to see the writes of other nodes. A _quiet_
- * reader has asked to do without that polling, and the node skips it as long as it knows of no
- * other writer.
+ * The node also polls the storage for these readers, to see the writes of other nodes: a former
+ * owner of the key, the other side of a partition, or another cluster on the same storage. A
+ * _quiet_ reader has asked to do without that polling, and the node skips it as long as it knows of
+ * no other writer.
  *
  * @module
  */
@@ -88,6 +90,7 @@ export class ChangeWatchers {
     if (this.#count >= node.limits.runningCalls / 2) throw tooManyReaders(name);
     this.#count++;
     try {
+      // A key that has just moved here is read only once its former owner has released it.
       if (!await handover.untilFree(key)) throw notHere(name, node.nodeId);
       if (watch.seen < 0) return await this.#read(key);
       return await this.#next(key, { ...watch, isQuiet: watch.isQuiet && this.#isOnlyWriter });
@@ -129,8 +132,11 @@ export class ChangeWatchers {
   }
 
   /**
-   * Lets quiet readers see what another host has stored, such as the other side of a partition.
-   * After a freeze of this node, only that other host may have seen the owners change.
+   * Polls the storage for quiet readers too for a while, so that they see what another host has
+   * stored, such as the other side of a partition.
+   *
+   * It is also called when another host asks for a handover of keys. If this node was frozen, that
+   * host may have owned the keys meanwhile, although this node has seen no change of the owners.
    */
   onOwnersChanged(): void {
     this.#othersWriteUntil = this.#host.services.clock.now() + AFTER_MOVE_MS;
@@ -230,7 +236,7 @@ export class ChangeWatchers {
     if (state === "running" && !isBare && writer?.revision === revision && body !== undefined) {
       return { revision, state: body.state.stored.state };
     }
-    // An open stream must not bring a deleted entity back.
+    // An open stream must not bring a deleted entity back, so `InitialStateCall` skips `onStart`.
     const call = entry !== undefined && revision === 0
       ? new InitialStateCall()
       : new LocalAsk(READ_ATTRIBUTE, ["state"]);

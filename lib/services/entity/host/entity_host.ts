@@ -3,8 +3,9 @@
  * node that has declared the class has one such _host_.
  *
  * The host passes each call to the `KeyActivator` of its key, which queues the call and loads the
- * entity into memory if it is not there. The host also fires stored timers, and gives up keys when
- * nodes join or leave.
+ * entity into memory if it is not there. The host also fires stored timers, serves the readers of
+ * `$changes`, gives up keys when nodes join or leave, and detects when it alone cannot reach the
+ * storage. `host_lifecycle.ts` starts and stops it, and calls arrive through `host_actor.ts`.
  *
  * @module
  */
@@ -47,7 +48,7 @@ import { KeyActivator } from "./key_activator.ts";
 import { ScheduleWatch } from "./schedule_watch.ts";
 import { ChangeWatchers } from "./change_watchers.ts";
 
-/** The time between two scans for due timers. */
+/** The time between two rounds of periodic work, such as the scan for due timers. */
 const TICK_MS = 1_000;
 /** The time before the first sweep for items that crashed imports have left behind. */
 const FIRST_SWEEP_MS = 60_000;
@@ -74,8 +75,13 @@ export class EntityHost implements InstanceHost, ExportHost {
   readonly owners: KnownHosts;
   /** One activator for each key that has waiting calls or an instance in memory. */
   readonly activators: Map<string, KeyActivator> = new Map();
+  /** Makes the writes of a key wait while an export or an import works on it. */
   readonly locks: WriteLocks = new WriteLocks();
-  /** For each key, the method whose next call interrupts a writer in another cluster. */
+  /**
+   * For each key, the method of a call that has lost a write conflict with another cluster on the
+   * same storage. When the call is repeated, the other cluster's next write is made to fail, so
+   * that the call does not lose again; see `#takeFence` in `key_activator.ts`.
+   */
   readonly keysToFence: Map<string, string | undefined> = new Map();
   /** The entities that are in memory. It decides when they leave memory. */
   readonly awake: AwakeEntities;
@@ -85,7 +91,7 @@ export class EntityHost implements InstanceHost, ExportHost {
   readonly watchers: ChangeWatchers = new ChangeWatchers(this);
   /** Moves records to their new owners. Set only for the backend `"memory"`. */
   readonly mover: RecordMover | undefined;
-  /** Set for a workflow whose storage has an index. */
+  /** Keeps the index by which runs are listed. Set for a workflow whose storage has one. */
   readonly indexer: RunIndexer | undefined;
   readonly counts = { wakes: 0, writes: 0, conflicts: 0 };
   isLeaving = false;
@@ -105,6 +111,10 @@ export class EntityHost implements InstanceHost, ExportHost {
   readonly #failures: StorageWatch;
   readonly #subject: string;
   readonly #warnedOnce = new Set<string>();
+  /**
+   * The senders whose calls to a key were refused. Their later calls are refused too, so that none
+   * overtakes an earlier one; see `call_address.ts`.
+   */
   readonly #refused = new RefusedAddresses();
   readonly #nodeHolds: NodeHolds;
   /** This class as an operator's hold names it. Only a hold of all work stops a plain class. */
@@ -181,6 +191,7 @@ export class EntityHost implements InstanceHost, ExportHost {
     if (takeProbe(this, key, envelope)) return;
     const known = this.activators.get(key);
     const isAccepted = !this.#refused.has(address) && this.owners.isOwn(key);
+    // An instance whose key has moved away still answers read-only calls during its last call.
     if (!isAccepted && !known?.canPass(envelope)) return this.turnAway([envelope]);
     if (known?.cell === undefined && this.sendBack(key, envelope)) return;
     const activator = known ?? (isKeyText(key) ? this.activatorOf(key) : undefined);
@@ -383,8 +394,8 @@ export class EntityHost implements InstanceHost, ExportHost {
   }
 
   /**
-   * The error for a refused call. If no host is eligible, it names the reason, since a retry cannot
-   * help.
+   * The error for a refused call. If no host gets keys, and this one has the wrong storage (see
+   * `ownership/known_storage.ts`), the error says so, since a search for another owner cannot help.
    */
   #whyNotHere(): PulsingRuntimeError {
     const { current, storage } = this.owners;

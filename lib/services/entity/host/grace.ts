@@ -1,6 +1,7 @@
 /**
  * The grace period in which the streams and read-only calls of an entity go on at its former node,
- * after its key has moved to another.
+ * after its key has moved to another. `key_activator.ts` begins it, and also does so when the class
+ * is declared again. The instance is stopped after `GRACE_MS` at the latest.
  *
  * The old instance can no longer store. It watches the new owner as a reader of `$changes` does, so
  * that its code still sees the stored state.
@@ -23,7 +24,8 @@ const GRACE_MS = 30_000;
 /** The pause after a new owner has not answered. */
 const PAUSE_MS = 250;
 /**
- * Attempts of one read. After them the reader must call the new owner, where writes wait for reads.
+ * How often a read of list or map items is tried while the new owner keeps writing. After that it
+ * fails, and the reader must call the new owner, where writes wait for reads.
  */
 const READ_TRIES = 8;
 
@@ -92,6 +94,8 @@ export class Grace {
     const answer = await target.ask("watch", [key, seen], options);
     const { revision, state } = answer as Watched; // see `HostActor`
     if (state === undefined) return revision;
+    // `mover` is set only for the backend `"memory"`, whose record is no longer on this node. There
+    // the state comes from the answer, and revision 0 means that the key was deleted.
     if (mover === undefined) await this.#reload();
     else if (revision === 0) this.#stop();
     else if (version === definition.version) body?.state.show({ ...body.state.stored, state });

@@ -8,8 +8,9 @@
  * skipped.
  *
  * The backend `"memory"` is the exception, because the silent host has the only copy of its
- * records. With that backend a host also sends its node id when it polls. The others then wait for
- * gossip about it before they leave or take keys.
+ * records. It is waited for as long as it is a member. With that backend a host also sends its node
+ * id when it polls, since gossip may not have announced it yet. The others then wait for that
+ * gossip before they leave or take keys.
  *
  * @module
  */
@@ -42,10 +43,16 @@ const FIRST_PAUSE_MS = 10;
 /** The longest pause between two polls. */
 const LAST_PAUSE_MS = 250;
 
-/** The keys that another host may still have. */
+/**
+ * The keys that another host may still have. `"any"` means that this is unknown, as before its
+ * first answer, or while it sees other owners than this node.
+ */
 type Kept = ReadonlySet<string> | "any";
 
-/** The handover as the host that takes over keys sees it. */
+/**
+ * The handover as the host that takes over keys sees it. `KeyActivator` waits for `untilFree`
+ * before it loads an entity, and `HostActor.handover` answers the polls.
+ */
 export class Handover {
   readonly #services: ServiceHost;
   readonly #owners: KnownHosts;
@@ -60,8 +67,9 @@ export class Handover {
    */
   readonly #newcomers = new Map<NodeId, number>();
   /**
-   * All owners since the last complete handover. A key that this node wins among them never left
-   * it.
+   * All hosts that have owned keys since the last complete handover. If the hash gives a key to
+   * this node even among all of them, no other host has owned that key meanwhile, so it need not
+   * wait.
    */
   #recent: readonly KnownHost[] | undefined = undefined;
   #round = new AbortController();

@@ -1,7 +1,8 @@
 /**
  * The actor `system/entities/<class>`, which runs on each node that hosts an entity class. Its name
  * announces the host to the cluster, and the calls for entities arrive through it. Its own methods
- * serve other hosts and tools: handing keys over, inspecting, listing, exporting and importing.
+ * serve other nodes and tools: handing keys over, watching a state for changes, statistics,
+ * inspecting, listing, exporting and importing. Their names and arguments are part of the protocol.
  *
  * @module
  */
@@ -98,6 +99,10 @@ class HostActor {
   readonly #backend: string;
   readonly #since: number;
   readonly #claims: Metadata;
+  /**
+   * Long work, such as an export, that its caller advances with one call of `resume` for each step;
+   * see `export/cursors.ts`.
+   */
   readonly #cursors: Cursors;
 
   constructor(host: EntityHost, onStop: () => Promise<void>) {
@@ -111,6 +116,10 @@ class HostActor {
     this.#cursors = new Cursors(node.clock, [host.closed, host.services.draining]);
   }
 
+  /**
+   * What this host announces with its name. From it, other nodes decide whether the host gets keys,
+   * and which release it runs; see `ownership/known_hosts.ts`.
+   */
   metadata(): Metadata {
     const { definition: { version, latestVersion, readOnly, live }, storage: { id = "" } } =
       this.#host;
@@ -204,6 +213,7 @@ class HostActor {
     return await itemPage(this.#host, keyText(key), request);
   }
 
+  /** The long poll behind `$changes`; see `change_watchers.ts`. */
   async watch(key: string, seen: number, mode?: typeof QUIET): Promise<Watched> {
     if (!isKeyText(key)) throw malformedKey();
     const { signal } = currentContext();
@@ -218,13 +228,15 @@ class HostActor {
     return await this.#cursors.start((await managing.load()).listKeys(this.#host, request));
   }
 
-  /** The last step has no value if there is no index. */
+  /**
+   * Lists a workflow's runs from the storage's index. Without an index, the last step has no value.
+   */
   async listRuns(query: RunQuery): Promise<Step<unknown>> {
     const { indexer } = this.#host;
     return indexer ? await this.#cursors.start(indexer.list(query)) : { value: undefined };
   }
 
-  /** The last step has no value if there is no index. */
+  /** Counts a workflow's runs by state. Without an index, the last step has no value. */
   async countRuns(prefix: string): Promise<Step<unknown>> {
     const { indexer } = this.#host;
     return indexer ? await this.#cursors.start(indexer.counts(prefix)) : { value: undefined };
@@ -255,6 +267,10 @@ class HostActor {
     return this.#cursors.end(cursor);
   }
 
+  /**
+   * Tells another host which keys this one still works on, although it no longer owns them; see
+   * `handover.ts`.
+   */
   handover(asker?: NodeId): HandoverStatus {
     const { owners, activators, mover, handover, watchers } = this.#host;
     this.#host.followOwners();
@@ -266,6 +282,9 @@ class HostActor {
     return { owners: owners.current.map(({ nodeId }) => nodeId), busy, hasMore };
   }
 
+  /**
+   * Takes over records of the backend `"memory"` from their former owner; see `record_mover.ts`.
+   */
   adopt(records: readonly MovedRecord[], sender: "leaving" | "staying", items?: Shipment): boolean {
     if (Array.isArray(records) && records.every(isMovedRecord)) {
       return this.#host.mover?.adopt(records, sender, items) ?? false;
@@ -273,7 +292,11 @@ class HostActor {
     throw malformed("records");
   }
 
-  /** @param items Each with the key of its entity. */
+  /**
+   * Takes the items of stored lists and maps, ahead of the `adopt` that brings their records.
+   *
+   * @param items Each with the key of its entity.
+   */
   adoptItems(shipment: string, items: readonly (readonly [string, MovedItem])[]): boolean {
     if (!Array.isArray(items) || !items.every(isKeyAndItem)) throw malformed("items");
     return this.#host.mover?.adoptItems(`${shipment}`, items) ?? false;

@@ -1,6 +1,7 @@
 /**
  * Starts and stops the `EntityHost` that runs the entities of one class on this node. A host opens
- * the storage, takes its share of the keys, hands them over, and closes.
+ * the storage, takes its share of the keys, hands them over, and closes. `node_entities.ts` makes a
+ * lifecycle when the class is declared.
  *
  * A node announces its host only when the storage is open, so a node that cannot reach it gets no
  * keys. If a host loses its storage while other hosts still reach it, the host ends so that they
@@ -154,7 +155,10 @@ export class HostLifecycle {
     await this.#start(undefined);
   }
 
-  /** Carries out what other programs leave in the storage, if the class is that of a workflow. */
+  /**
+   * If the class is that of a workflow, carries out the starts and events that programs without a
+   * node leave in the storage.
+   */
   #takeRequests({ storage, closed }: EntityHost): void {
     const { name, onRequest } = this.definition;
     const ended = AbortSignal.any([closed, this.#leaving.signal]);
@@ -185,9 +189,12 @@ export class HostLifecycle {
           storage = checked(await open(opening));
           this.#notReady?.[Symbol.dispose]();
         }
+        // Finds out whether this is the storage that the cluster uses for the class. If not, the
+        // host gets no keys; see `ownership/known_storage.ts`.
         if (storage) await this.#router.owners.storage.prepare(this.definition, storage);
         this.#router.owners.failure = undefined;
         failures.end(subjectOf(name));
+        // An operator may have suspended timers and steps with a hold, so the holds are read first.
         const reading = this.#services.service(NodeHolds).untilRead();
         if (reading !== undefined) await reading;
         return storage;

@@ -1,6 +1,7 @@
 /**
  * Reads pages of an entity's stored lists and maps for tools such as the dashboard. They come
- * straight from the storage, so the entity is neither woken nor waited for.
+ * straight from the storage, so the entity is neither woken nor waited for. The method `items` of
+ * `host_actor.ts` calls this.
  *
  * @module
  */
@@ -26,6 +27,8 @@ export async function itemPage(
 ): Promise<ItemPage> {
   const limit = Math.min(checkArgument("limit", request.limit, integer(1)), MAX_ITEMS);
   const { content, revision } = await load(host, key);
+  // The entity's record has a head for each collection: the id of its items and, for a list, its
+  // range of indexes.
   const head = content?.collections?.find(({ name }) => name === request.name);
   if (head === undefined) return { size: 0, items: [] };
   const read: Read = (query) => host.storage.readItems?.(key, query, revision) ?? [];

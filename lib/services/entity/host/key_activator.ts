@@ -4,10 +4,11 @@
  * the calls that still wait go to the next.
  *
  * Before a call reaches the instance, the activator checks that the storage still has the
- * instance's revision. The check begins after the call has arrived, and one check covers all
- * waiting calls. For example, this node freezes with revision 4 in memory, and another node takes
- * the key and stores revision 5. After the thaw, the check fails and the old instance ends before
- * it runs a call. The calls go to a new instance with the stored state.
+ * instance's revision of the record, which rises with each write. The check begins after the call
+ * has arrived, and one check covers all waiting calls. For example, this node freezes with revision
+ * 4 in memory, and another node takes the key and stores revision 5. After the thaw, the check
+ * fails and the old instance ends before it runs a call. The calls go to a new instance with the
+ * stored state.
  *
  * When the key moves or the class is declared again, the instance finishes its running call and
  * ends. Its streams and read-only calls may go on for a while; see `grace.ts`.
@@ -39,7 +40,10 @@ import {
 import type { EntityHost } from "./entity_host.ts";
 import { Grace } from "./grace.ts";
 
-/** One conflict is normal after a freeze or a partition. Only PostgreSQL shows another cluster. */
+/**
+ * The advice in the warning about a write conflict. One conflict is normal after a freeze or a
+ * partition. Repeated ones suggest a second cluster, which only the PostgreSQL backend can detect.
+ */
 const CONFLICT_REMEDY =
   "if this keeps coming, another cluster uses the same storage: join the two, or give each its own";
 
@@ -81,6 +85,10 @@ export class KeyActivator implements CellActivator, Runnable {
       !cell.backgroundWork?.isBusy;
   }
 
+  /**
+   * How many times `idleMs` the entity stays in memory. Its background work, such as that of a
+   * workflow run, may ask for more than 1.
+   */
   get idleFactor(): number {
     return this.cell?.backgroundWork?.idleFactor ?? 1;
   }
@@ -148,7 +156,10 @@ export class KeyActivator implements CellActivator, Runnable {
     this.host.turnAway(this.#takeAll());
   }
 
-  /** Ends the instance after its running call. Waiting calls go to a new one. */
+  /**
+   * Ends the instance after its running call, as when the class is declared again or the key is
+   * imported. Waiting calls go to a new one.
+   */
   renew(): void {
     this.requeue(this.cell?.takeQueued() ?? []);
     this.#isRetiring = this.cell !== undefined;
@@ -237,6 +248,11 @@ export class KeyActivator implements CellActivator, Runnable {
     });
   }
 
+  /**
+   * Loads the entity, starts an instance, and delivers the waiting calls. It first waits until the
+   * key's former owner has released it (`handover.ts`). Meanwhile, read-only calls are sent back to
+   * that owner.
+   */
   async #wake(): Promise<void> {
     const { host, key } = this;
     try {
@@ -277,8 +293,12 @@ export class KeyActivator implements CellActivator, Runnable {
 
   /**
    * Whether to raise the stored revision before the load, so that the next write of an instance in
-   * another cluster fails. That is done once, when a call that has lost a conflict with that
-   * instance is back. For any other call, such as a reader, it would be wasted.
+   * another cluster fails.
+   *
+   * Say that another cluster executes a workflow run and writes it all the time. A call from here
+   * loses the race for the write, and its sender repeats it. The repeated call would lose again, so
+   * the other cluster is interrupted for it, once. For any other call, such as a reader, that would
+   * be wasted.
    */
   #takeFence(): boolean {
     const { keysToFence } = this.host;
@@ -399,6 +419,10 @@ export class KeyActivator implements CellActivator, Runnable {
     return all;
   }
 
+  /**
+   * Whether all waiting calls are of methods that check the revision at their end, and so need no
+   * check now; see `EntityDefinition.selfChecking`.
+   */
   get #areAllSelfChecking(): boolean {
     const { selfChecking } = this.host.definition;
     return selfChecking !== undefined &&
@@ -409,6 +433,7 @@ export class KeyActivator implements CellActivator, Runnable {
     return this.host.services.node.isDraining ? "shutdown" : "stopped";
   }
 
+  /** Stands in for the instance in telemetry while the entity is not in memory. */
   get #sleeping(): Callee {
     const { services: { node }, definition: { name: className } } = this.host;
     return {

@@ -1,6 +1,7 @@
 /**
- * Delivers deadlock probes to an entity's instance, bypassing its mailbox. Entities send these
- * probes to find out whether they wait for each other's calls; see `instance/entity_waits.ts`.
+ * Delivers deadlock probes to an entity's instance, bypassing its mailbox, which is blocked in a
+ * deadlock. `EntityHost` offers each arriving call to `takeProbe` first. Entities send these probes
+ * to find out whether they wait for each other's calls; see `instance/entity_waits.ts`.
  *
  * @module
  */
@@ -14,7 +15,10 @@ import type { EntityHost } from "./entity_host.ts";
 /** The second argument of a probe that the owner has forwarded to the former owners. */
 const HERE = "here";
 
-/** Answers a call if it is a probe. Returns whether it was one. */
+/**
+ * Answers a call if it is a probe, and returns whether it was one. The answer lists the labels of
+ * the entities in the cycle, such as `Room("a")`, and is `undefined` if there is no cycle.
+ */
 export function takeProbe(host: EntityHost, key: string, envelope: Envelope): boolean {
   const { method, payload } = envelope;
   if (method !== PROBE || !Array.isArray(payload) || !isProbe(payload[0])) return false;
@@ -31,16 +35,18 @@ function cycleAt(
   key: string,
   { probe, where }: { probe: Probe; where: unknown },
 ): Promise<Cycle> | undefined {
+  // The cell is the entity's instance. There is none while the entity is not in memory here.
   const cell = host.activators.get(key)?.cell;
   if (cell === undefined) return where === HERE ? undefined : askFormerOwners(host, key, probe);
-  // A read-only call does not wait for the running call, but it does wait for a start.
+  // A read-only call does not wait for the running call, so it closes no cycle. But it does wait
+  // while the instance is starting, as during `onStart`.
   const passes = host.definition.readOnly.includes(probe.method ?? "") && cell.state === "running";
   return passes ? undefined : cell.entity.waits.receive(probe);
 }
 
 /**
  * Forwards a probe to the other hosts, since the running call of a moved key is on its former
- * owner.
+ * owner. That is not needed once the key is free: all other hosts have released it (`handover.ts`).
  */
 function askFormerOwners(host: EntityHost, key: string, probe: Probe): Promise<Cycle> | undefined {
   const { services: { node }, owners, handover, closed: signal } = host;

@@ -2,8 +2,9 @@
  * Moves the stored records of entities with the backend `"memory"` to their new owners when nodes
  * join and leave. The other backends need no such move, since all hosts share their storage.
  *
- * The items of collections are sent first, in as many messages as they need. The receiver sets them
- * aside until their records arrive, so a key never has only some of its items.
+ * The items of an entity's stored lists and maps are kept beside its record. They are sent first,
+ * in as many messages as they need. The receiver sets them aside until their records arrive, so a
+ * key never has only some of its items.
  *
  * A host of version 0.1 would drop such items. So they are packed into the record, which that host
  * cannot read but passes on unchanged. A record that is too large for this stays here, and that
@@ -49,13 +50,16 @@ interface Arrival {
 
 type Packed = RecordContent & { readonly items?: readonly MovedItem[] };
 
-/** The largest record that can move. The other half of a message is for its key and the head. */
+/**
+ * The largest record that can move. The other half of a message is for its key and the overhead.
+ */
 export function maxMovedBytes({ maxMessageBytes }: Limits): number {
   return Math.floor(maxMessageBytes / 2);
 }
 
 /**
- * Sends and receives records. The sender forgets a record only after its new owner has taken it.
+ * Sends and receives the records of one `EntityHost`, the part of a node that runs a class. The
+ * sender forgets a record only after its new owner has taken it.
  */
 export class RecordMover {
   /** Resolves when no record is left to send; `undefined` while there is nothing to send. */
@@ -82,7 +86,8 @@ export class RecordMover {
   }
 
   /**
-   * Takes over records from another node. Returns `false` if it refuses them.
+   * Takes over records from another node. Returns `false` if it refuses them. If this node has a
+   * record for one of the keys too, as after a partition, the one with the higher revision stays.
    *
    * While two nodes disagree about the owner, the records stay with the one that is not leaving.
    */

@@ -1,6 +1,8 @@
 /**
  * Makes the host of a workflow with a `schedule` compare the stored schedule with the declared one:
- * periodically, and whenever the hosts or the declaration change.
+ * periodically, and whenever the hosts or the declaration change. A host is a node that has
+ * declared the workflow. This file decides only when. The workflow's `keepSchedule` compares the
+ * two, and updates the stored one.
  *
  * Once at the start is not enough. In a rolling deploy, an old host may replace or remove the new
  * schedule and then leave. If that host is a replica, which shares only the storage, no other host
@@ -39,6 +41,7 @@ export class ScheduleWatch {
   onTick(): void {
     const { definition, owners, isLeaving, services: { clock } } = this.#host;
     if (definition.keepSchedule === undefined || isLeaving || this.#isRunning) return;
+    // An operator has suspended the workflow, as with `pulsing hold`.
     if (this.#host.isHeld) return; // a comparison would start a run that is due
     const isSame = owners.current === this.#seenOwners && definition === this.#seenDefinition;
     if (isSame && clock.now() < this.#dueAt) return;

@@ -3,7 +3,9 @@
  * with its steps. Such work keeps the entity awake, and can store changes without going through the
  * mailbox.
  *
- * It stores them in a transaction on the entity's state, like the one that each call runs in.
+ * It stores them in a transaction on the entity's state, like the one that each call runs in. This
+ * file also breaks deadlocks between such work and the entities that wait for it. Workflows use all
+ * this through `workflow_support.ts`.
  *
  * @module
  */
@@ -27,7 +29,10 @@ export interface BackgroundWork {
   readonly idleFactor?: number;
   /** Whether a replica (a node of another cluster on the same storage) does this work now. */
   readonly isLeasedByReplica?: boolean;
-  /** Whether a replica does this work now, and can afford to be interrupted. */
+  /**
+   * Whether a replica does this work now, and can afford to be interrupted. This node may then make
+   * the replica's next write fail, so that a call from here gets its own write through.
+   */
   readonly mayFence?: boolean;
   /**
    * Ends the work for good, because the key moves or the node shuts down. It may be called again.
@@ -40,7 +45,8 @@ export interface BackgroundWork {
   /**
    * Runs in the transaction of `$delete`, and refuses it by throwing.
    *
-   * A sleeping entity is woken for this only if its record has the latest version of its class.
+   * A sleeping entity is woken for this only if its record has a higher version than its class's
+   * `version`; see `wakesToDelete` in `host/activation.ts`.
    */
   beforeDelete?(): Promise<void> | undefined;
 }
@@ -53,6 +59,7 @@ interface OpenAsk {
 
 /** The context of work that does not depend on the writes of its instance, and may outlive it. */
 export class BackgroundEnvelope extends Envelope {
+  /** The unanswered calls that this work has made to entities, for {@link breakCycles}. */
   asks: Set<OpenAsk> | undefined = undefined;
 
   /** Notes a call until it is answered, and returns the promise for the caller. */
@@ -67,8 +74,9 @@ export class BackgroundEnvelope extends Envelope {
  * Breaks deadlocks between an instance's background work and the entities that read its streams.
  * For example, an entity awaits a workflow run while a step of that run calls the entity.
  *
- * Such an entity gets a probe in the name of the stream. The stream fails only if the probe shows
- * that the entity still waits for it.
+ * Such an entity gets a probe: an empty call, sent as if the stream's own code had made it. The
+ * runtime refuses that call with `"call-cycle"` if the entity still waits for the stream, and only
+ * then does the stream fail.
  */
 export function breakCycles(
   cell: EntityCell,

@@ -1,5 +1,6 @@
 /**
  * Finds out whether a call has changed the state of an entity, without encoding the state.
+ * `working_state.ts` uses this to decide whether there is anything to write.
  *
  * A snapshot lists every object of the state with its direct contents. The check after each call
  * compares these by identity, so it costs nothing for the length of texts, and allocates nothing
@@ -73,7 +74,10 @@ export class Snapshot {
     }
   }
 
-  /** Whether an optional comparison may run now. They take at most a few percent of the time. */
+  /**
+   * Whether an optional comparison may run now, such as the one that looks for the changes of stray
+   * callbacks (`late_changes.ts`). They are spaced to take at most a few percent of the time.
+   */
   allowsComparison(clock: Clock): boolean {
     if (this.size <= SMALL_SIZE) return true;
     const now = clock.now();

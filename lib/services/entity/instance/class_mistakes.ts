@@ -2,7 +2,9 @@
  * Warns of entity classes whose data would not come back as their author expects when an entity has
  * left memory and is loaded again.
  *
- * These are warnings and not errors, since each case can be intended.
+ * There are two cases: an initial state that differs at each start, and a stored list or map whose
+ * field seems to have been renamed. Both are checked when an instance is constructed. They are
+ * warnings and not errors, since each can be intended.
  *
  * @module
  */

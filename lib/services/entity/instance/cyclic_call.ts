@@ -2,9 +2,12 @@
  * Handles a call from one entity to another that is waiting for the caller, or to itself. Such a
  * call may deadlock.
  *
- * It is a cycle only if the caller awaits the answer. The call takes its place in the mailbox as
- * one that nobody waits for. If it is awaited, an empty second call finds out whether the cycle is
- * real.
+ * Say that A awaits a call to B, and B calls A. That is harmless if B does not await the answer. So
+ * B's call is queued in A's mailbox as one that nobody waits for, which the runtime does not check
+ * for cycles. If B does await it, an empty second call (`PROBE`) goes through that check. If the
+ * probe is refused with `"call-cycle"`, the first call is cancelled with that error.
+ *
+ * `gate.ts`, through which an entity sends all its calls, uses this.
  *
  * @module
  */

@@ -1,7 +1,11 @@
 /**
  * Connects the actor runtime with the user's object behind an entity. It runs the object's methods,
  * timers and hooks, each as one transaction on the entity's state: its changes are stored if it
- * returns, and undone if it throws.
+ * returns, and undone if it throws. Streams and read-only methods are no transactions, and see only
+ * the stored state.
+ *
+ * Before `onStart`, it converts a state of an older version with `migrate`, and adds the fields
+ * that the class has gained.
  *
  * @module
  */
@@ -46,6 +50,10 @@ export class EntityBody implements ActorBody, TransactionEnd {
   readonly transactions: Transactions;
   /** The call that has taken longer than `maxCallMs`. */
   overdue: Envelope | undefined = undefined;
+  /**
+   * The actor behind this object. It has the mailbox, and the `writer` of the entity's stored
+   * record, which is no longer open once the instance may not store; see `entity_cell.ts`.
+   */
   readonly #cell: EntityCell;
   readonly #instance: ActorHooks & { onIdle?(): unknown };
   readonly #methods: ClassBody;
@@ -82,7 +90,10 @@ export class EntityBody implements ActorBody, TransactionEnd {
     });
   }
 
-  /** True only during a call, so open streams hold nothing up. */
+  /**
+   * Whether the next message has to wait. That is so only during a call, so open streams hold
+   * nothing up.
+   */
   get isSequential(): boolean {
     return this.#exclusive !== undefined && !this.#exclusive.isDone;
   }
@@ -276,6 +287,7 @@ export class EntityBody implements ActorBody, TransactionEnd {
   }
 
   #hook<A extends unknown[]>(hook: ((...args: A) => unknown) | undefined, ...args: A): unknown {
+    // A bare instance is made without the stored state, as for `$delete`, and runs no hooks.
     if (typeof hook !== "function" || this.#cell.isBare) return undefined;
     const { writer, runner } = this.#cell;
     const body = () => hook.apply(this.#instance, args);

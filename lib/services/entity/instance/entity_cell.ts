@@ -48,8 +48,9 @@ export interface InstanceHost {
   readonly owners: KnownHosts;
   readonly locks: WriteLocks;
   /**
-   * For each key, the method whose next call interrupts a writer in another cluster. Emptied each
-   * second.
+   * For each key, the method of a call that has lost a write conflict with another cluster on the
+   * same storage. When the call is repeated, the other cluster's next write is made to fail; see
+   * `#takeFence` in `host/key_activator.ts`. Emptied each second.
    */
   readonly keysToFence: Map<string, string | undefined>;
   /** Whether the node shuts down, or has disposed of the class. */
@@ -96,8 +97,12 @@ export class EntityCell extends ActorCell {
   readonly key: string;
   readonly writer: RecordWriter;
   readonly collections: InstanceCollections = new InstanceCollections(this);
-  /** Whether the instance is made for one operation, without the stored state and without hooks. */
+  /**
+   * Whether the instance is made for one operation, such as `$delete`, without the stored state and
+   * without hooks.
+   */
   readonly isBare: boolean;
+  /** The second queue, for the calls of the methods in the option `readOnly`, if there are any. */
   readonly reads: ReadOnlyCalls | undefined;
   readonly #activator: CellActivator;
   #scope: InstanceContext | undefined = undefined;
@@ -229,7 +234,10 @@ export class EntityCell extends ActorCell {
     return this.writer.isOpen ? this.#activator.post(envelope) : this.#refuse(envelope);
   }
 
-  /** Takes a message that arrived before the storage last confirmed this instance. */
+  /**
+   * Queues a message. The activator calls this once it has checked that no other instance has
+   * written the entity's record.
+   */
   deliver(envelope: Envelope): void {
     if (this.reads?.takes(envelope)) return this.reads.post(envelope);
     const reply = envelope instanceof LocalAsk ? envelope.reply : undefined;
@@ -241,7 +249,8 @@ export class EntityCell extends ActorCell {
   /** Lets the sender of a failed call repeat it, if the call has certainly had no effect. */
   onCallFailed(envelope: Envelope, error: unknown): void {
     if (!this.#isRepeatedAfter(error)) return;
-    // A run that streams is written more often than it can be loaded, so the call would lose again.
+    // Another cluster may write a streaming workflow run more often than this node can load it. The
+    // repeated call would then lose again, unless that writer is interrupted.
     if (this.isBare || this.#backgroundWork?.mayFence) {
       this.host.keysToFence.set(this.key, envelope.method);
     }
@@ -265,8 +274,9 @@ export class EntityCell extends ActorCell {
   }
 
   /**
-   * Ends each `follow` and each live stream, so that its reader goes to the next owner. Background
-   * work finishes first.
+   * Called when the key leaves this instance. Ends the streams that never finish by themselves
+   * (each `follow` of a stored list, and those in the option `live`), so that their readers go to
+   * the next owner. Background work finishes first.
    */
   onMoved(): void {
     const finishing = this.#backgroundWork?.finish();
@@ -287,7 +297,11 @@ export class EntityCell extends ActorCell {
     if (this.#hasMoved) endLiveStreams(this, this.host.definition.live);
   }
 
-  /** Lets the remaining readers read items through `grace`, since the next owner may now write. */
+  /**
+   * Begins the grace period, in which streams and read-only calls go on after the key has moved;
+   * see `host/grace.ts`. They then read list and map items through `grace`, since the next owner
+   * may write.
+   */
   beginGrace(grace: ItemReader): void {
     this.#grace = grace;
     this.collections.cache = undefined;
@@ -332,7 +346,9 @@ export class EntityCell extends ActorCell {
   }
 
   /**
-   * A method of the user is never repeated: it may have had effects before its write was refused.
+   * Whether the sender should repeat a call after this error. That is so only for a workflow's call
+   * that has lost a write conflict. A method of the user is never repeated: it may have had effects
+   * before its write was refused.
    */
   #isRepeatedAfter(error: unknown): error is PulsingRuntimeError {
     return this.host.definition.isWorkflow && isOwnConflict(error, this.label);

@@ -28,7 +28,10 @@ import type { EntityCell } from "./entity_cell.ts";
 
 /** Ticks of the host, of a second each, between two probes for one call. */
 const PROBE_TICKS = 2;
-/** The timeout of a probe. An older node answers one only when its entity is free. */
+/**
+ * The timeout of a probe. An older node queues a probe like any call, and so answers only when its
+ * entity is free.
+ */
 export const PROBE_MS = 5_000;
 
 /** The argument of {@link PROBE}. */
@@ -59,7 +62,10 @@ interface OpenAsk {
 /** The answer to a probe: the labels of the entities on its way back, if it has found one. */
 export type Cycle = readonly string[] | undefined;
 
-/** The entities that one instance waits for. */
+/**
+ * The entities that one instance waits for. `gate.ts` passes the instance's calls to `ask`, and
+ * `host/probes.ts` passes arriving probes to `receive`.
+ */
 export class EntityWaits {
   readonly #cell: EntityCell;
   readonly #asks = new Set<OpenAsk>();
@@ -167,7 +173,10 @@ export class EntityWaits {
   }
 }
 
-/** The first answer with a cycle. An older node on another path may not answer for long. */
+/**
+ * Resolves with the first answer that has a cycle. It does not wait for the others, since an older
+ * node may not answer for long.
+ */
 export function firstCycle(answers: readonly Promise<unknown>[]): Promise<Cycle> {
   const cycles = answers.map((answer) =>
     answer.then((labels) => Array.isArray(labels) ? labels : Promise.reject())

@@ -2,6 +2,9 @@
  * The output gate of an entity. It delays the messages that the entity sends until its earlier
  * changes are stored, so that no receiver acts on a state that may yet be lost.
  *
+ * Sending a message commits the changes that the running call has made so far. The gate also hands
+ * each call to another entity to the detection of deadlocks.
+ *
  * @module
  */
 
@@ -31,6 +34,10 @@ export class Gate implements OutputGate {
     this.#commit = commit;
   }
 
+  /**
+   * Commits, and sends a copy of the message once the earlier writes are stored. Background work,
+   * such as a workflow's step, does not wait for them; see `background_work.ts`.
+   */
   pass<M, R>(message: M, send: (message: M) => Promise<R>): Promise<R> {
     try {
       // The message may hold parts of the state, which change and may be undone.
@@ -51,6 +58,11 @@ export class Gate implements OutputGate {
     }
   }
 
+  /**
+   * Sends an ask through the gate. If its target is an entity, the ask is also watched for a
+   * deadlock: by `CyclicCall` if the target already waits for this call, and otherwise by
+   * `background_work.ts` or `entity_waits.ts`.
+   */
   ask(
     target: ActorOperations,
     ...[method, payload, options, onRefused]: Parameters<ActorOperations["ask"]>

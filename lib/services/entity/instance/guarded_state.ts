@@ -2,7 +2,9 @@
  * The frozen state that the streams and read-only methods of an entity see, and the error for an
  * attempt to change it.
  *
- * It has no proxies or accessors, so it can be cloned, compared and printed like any other value.
+ * Such code runs beside the entity's calls and cannot store anything, so `working_state.ts` gives
+ * it a frozen copy of the stored state. The copy has no proxies or accessors, so it can be cloned,
+ * compared and printed like any other value.
  *
  * @module
  */

@@ -70,6 +70,10 @@ export class InstanceContext implements EntityScope {
     this.#cell.host.warn(message, { actor: this.#cell.label, ...fields });
   }
 
+  /**
+   * Replaces the engine's error about a frozen object with advice, if a stream or a read-only
+   * method may have tried to change the state; see `guarded_state.ts`.
+   */
   explain(error: unknown): unknown {
     return this.#cell.body?.state.hasFrozenView ? explainFrozen(error, this) : error;
   }
@@ -169,7 +173,11 @@ export class InstanceContext implements EntityScope {
     return this.#cell.collections.create(kind);
   }
 
-  /** The state, if the running code belongs to the transaction that may change it. */
+  /**
+   * The state, if the running code belongs to the transaction that may change it. Throws if that
+   * code has been given up, because it has passed `maxCallMs` (`overdue`) or its instance has ended
+   * (`isAbandoned`).
+   */
   get ownState(): WorkingState | undefined {
     const { body } = this.#cell;
     const running = body?.transactions.running;

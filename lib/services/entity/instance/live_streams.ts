@@ -1,8 +1,9 @@
 /**
  * Ends the _live streams_ of an entity when its key moves: those that the option `live` names.
  *
- * They never finish, so the grace period of other streams would only keep their readers from the
- * new instance, and hold up a shutdown.
+ * Other streams get a grace period to finish on the old instance (`host/grace.ts`). Live streams
+ * never finish, so that would only keep their readers from the new instance, and hold up a
+ * shutdown. `EntityCell` calls this.
  *
  * @module
  */

@@ -2,8 +2,10 @@
  * Adds top-level fields to the stored state of an entity, when its class has gained them since the
  * state was stored.
  *
- * A record lists the fields of all classes that have stored it. A listed field that is missing was
- * deleted by the entity. Nodes before 0.2.0 write no such list.
+ * For example, if the class changes from `state = { a: 1 }` to `state = { a: 1, b: 2 }`, a loaded
+ * state gets `b: 2`. But a field that the entity has deleted on purpose must not come back. So the
+ * stored record lists the fields of all versions of the class that have written it, and a listed
+ * field is never added. Nodes before 0.2.0 write no such list.
  *
  * @module
  */
@@ -14,7 +16,7 @@ import { isPlain } from "./change_check.ts";
 
 type Fields = Record<string, unknown>;
 
-/** The fields that the latest instance of each class began with. */
+/** The fields that the first instance of each class began with. */
 const declared = new WeakMap<object, readonly string[]>();
 
 /** What a record is missing. */

@@ -1,6 +1,7 @@
 /**
  * The second queue of an entity, beside its mailbox. It has the read-only calls, which wait neither
- * for the running call nor for the calls queued behind that.
+ * for the running call nor for the calls queued behind that. These are the calls of the methods in
+ * the class's option `readOnly`. They see the stored state, and cannot change it.
  *
  * @module
  */
@@ -39,7 +40,10 @@ export class ReadOnlyCalls implements Runnable {
     return this.#isScheduled;
   }
 
-  /** Whether a message is a read-only call, or asks whether such a call would wait. */
+  /**
+   * Whether a message is a read-only call, or a deadlock probe that stands in for one (see
+   * `cyclic_call.ts`). Such a probe must not wait for the running call either.
+   */
   takes({ method, payload }: Envelope): boolean {
     const isProbe = method === PROBE && Array.isArray(payload);
     return this.#methods.includes(isProbe ? payload[0] : method);

@@ -11,6 +11,9 @@
  * A thaws and stores                            expected 4: refused, and A ends
  * ```
  *
+ * It also orders the reads of list and map items, which are stored beside the record, between the
+ * writes.
+ *
  * @module
  */
 
@@ -76,10 +79,15 @@ const LAST_READ_MS = 1_000;
 
 const checkedReads = new WeakSet<object>();
 
-/** Runs the writes and checks of an instance, and what waits for them, one after the other. */
+/**
+ * Runs the writes and checks of an instance, and what waits for them, one after the other. Each of
+ * these is a step. A check reads the stored revision, and fails the instance if that is not its
+ * own.
+ */
 export class RecordWriter {
   readonly #access: RecordAccess;
   #revision: number;
+  /** Until this time no check is made, as the option `staleReadMs` allows. */
   #trustedUntil = -Infinity;
   #failure: Error | undefined = undefined;
   #isClosed = false;
@@ -147,8 +155,9 @@ export class RecordWriter {
    * items are valid at any later revision, so they can be read while another instance keeps
    * writing.
    *
-   * @param isCovered Is asked at the end of a read that did not need the storage: whether the check
-   * or the write of the reader's call stands in for a check of the read.
+   * @param isCovered Is asked at the end of a read that the cache has answered. It returns whether
+   * the reader is a call that is still running. Such a call has checks or a write of its own, so
+   * the read needs no check.
    */
   async read<R>(
     read: ItemRead<R>,
@@ -266,6 +275,8 @@ export class RecordWriter {
   async #delete(): Promise<NewRevision> {
     const { storage, key } = this.#access;
     if (this.#revision > 0) return await storage.delete?.(key, this.#revision) ? 0 : undefined;
+    // The key has no record. But an import writes items before their record, and may have left
+    // some.
     const staged = await storage.stagedCollections?.(key) ?? []; // by an import that has crashed
     if (await revisionOf(storage, key) > 0) return undefined;
     if (staged.length === 0) return 0;

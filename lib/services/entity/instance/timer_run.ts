@@ -2,6 +2,9 @@
  * Runs a stored timer of an entity once. The timer is removed or rescheduled in the same write that
  * stores what its method has changed. If the method fails, the timer is tried again later.
  *
+ * `host/alarms.ts` sends the entity a `TimerCall` when a timer is due, and `entity_body.ts` runs it
+ * as a transaction.
+ *
  * @module
  */
 
@@ -73,8 +76,9 @@ export class TimerRun implements TransactionEnd {
   /**
    * Returns what the method has to wait for, if anything.
    *
-   * A run that kills its process cannot store its failure, so the retry is stored in advance. That
-   * costs a second write, so it is done only if the timer has failed or was due on another host.
+   * A method that kills its process cannot store its failure, so the retry is stored in advance.
+   * That costs a second write. So it is done only if the timer has failed before, or was already
+   * due when the owners last changed (`ownedSince`), and may have crashed the former owner.
    */
   begin(ownedSince: number): Promise<unknown> | undefined {
     const { name, dueAt, failures, cron } = this.#due;

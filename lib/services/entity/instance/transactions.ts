@@ -92,6 +92,8 @@ export class Transactions {
     let isChecked = false;
     try {
       const value = await pending;
+      // A method that only returns a read of a stored list or map needs no further check, since
+      // that read has seen to it; see `checkedRead` in `record_writer.ts`.
       isChecked = this.#included === undefined && isCheckedRead(pending);
       if (this.#included !== undefined) await Promise.all(this.#included);
       const result = end.succeeded(value, envelope);

@@ -1,7 +1,8 @@
 /**
  * The data of an awake entity as its calls change it: the field `state`, the timers and the
- * collections. A commit hands the changes to the writer of the entity's record, and an undo goes
- * back to the last commit. Streams and read-only calls see a frozen copy of the stored state.
+ * collections (its stored lists and maps). A commit hands the changes to the writer of the entity's
+ * record, and an undo goes back to the last commit. Streams and read-only calls see a frozen copy
+ * of the stored state.
  *
  * @module
  */
@@ -45,6 +46,7 @@ export class WorkingState {
    */
   version: number;
   timers: Timers;
+  /** The name, id and range of each collection. Their items are stored beside the record. */
   collections: readonly CollectionHead[] | undefined;
   /** What was done to the collections since the last commit. */
   changes: ChangeSet | undefined = undefined;
@@ -55,8 +57,10 @@ export class WorkingState {
   readonly #fields: readonly string[];
   readonly #instance: { state?: unknown };
   readonly #store: StateStore;
+  /** The content of the last commit, whose write may still be under way. */
   #committed: RecordContent;
   #snapshot: Snapshot;
+  /** The latest content that is known to be in the storage. */
   #stored: RecordContent;
   /** The frozen copy that all readers share, and the stored bytes that it was decoded from. */
   #view: { readonly bytes: Uint8Array; readonly value: unknown } | undefined = undefined;
@@ -177,7 +181,10 @@ export class WorkingState {
     this.#snapshot = new Snapshot(this.value);
   }
 
-  /** Notes a change of the collections. Outside of a call it is a late change, as for the state. */
+  /**
+   * Notes a change of the collections. If a callback makes it outside of a call, `late_changes.ts`
+   * stores it, as it does for the state.
+   */
   change(collections: readonly CollectionHead[], changes: readonly ItemChange[]): void {
     this.#onUse?.();
     this.collections = collections;
@@ -200,7 +207,8 @@ export class WorkingState {
   }
 
   /**
-   * Calls a function whenever code other than a reader uses `state`, unless that is an accessor.
+   * Calls a function whenever code other than a stream or a read-only call uses `this.state`. That
+   * is not set up if the class defines `state` with a getter of its own.
    */
   watch(onUse: () => void): void {
     this.#onUse = onUse;

@@ -4,7 +4,8 @@
  * says since when it is in use.
  *
  * A node remembers the answer for each class that it has hosted or called, also after the hosts are
- * gone. New hosts ask for it at the actor `system/entity-storages`.
+ * gone. A node that begins to host the class asks for it at the actor `system/entity-storages`.
+ * `known_storage.ts` decides what follows from the answers.
  *
  * @module
  */
@@ -27,7 +28,10 @@ export const ANSWER_MS = 1_000;
 /** What a node knows about one class. */
 export interface ClaimReport {
   readonly claim: StorageClaim | undefined;
-  /** Set while the node hosts the class on that storage; empty if the storage names no machine. */
+  /**
+   * The machine that has the storage, by which a cloned disk is told from its original. Set while
+   * the node hosts the class on that storage; empty if the storage names no machine.
+   */
   readonly machine: string | undefined;
 }
 

@@ -1,7 +1,17 @@
 /**
  * Tracks which nodes host an entity class, that is, have declared it, as one node sees them in the
  * cluster's registry of names. Callers and hosts use this view to find the owner of a key, and to
- * check which releases the hosts run.
+ * check which releases the hosts run. It also decides when a call gives up its search for an owner.
+ *
+ * Not every host gets keys. Three rules select the owners, in this order:
+ *
+ * 1. A host must have the storage that the cluster uses for the class (`known_storage.ts`). With
+ *    another one, its entities would seem to have lost their states.
+ * 2. While this node is leaving, it gets keys only if no other host is left.
+ * 3. A host must have the highest `version` of the class among the rest, since an older one could
+ *    not read migrated records.
+ *
+ * A hash then assigns each key to one of the owners (`placement.ts`).
  *
  * @module
  */
@@ -27,7 +37,11 @@ const NO_HOST_MS = 5_000;
 /** How long a call without a deadline waits for a host to accept it. */
 const NO_OWNER_MS = 60_000;
 
-/** A host, with the target through which it is called. */
+/**
+ * A host, with the target through which it is called. The other fields come from the metadata that
+ * it announces: `Host` has what places keys, `Claimant` identifies its storage, and `HostSigns`
+ * shows its release.
+ */
 export interface KnownHost extends Host, Claimant, HostSigns {
   readonly target: ActorTarget;
   /** The methods in its option `live`. */
@@ -43,9 +57,11 @@ export class KnownHosts {
   /** Whether this node has declared the class, and has not opened its storage yet. */
   isOpening = false;
   readonly services: ServiceHost;
+  /** Knows which storage the cluster uses for the class, and which hosts have it. */
   readonly storage: KnownStorage = new KnownStorage(this);
   #own: KnownHost | undefined = undefined;
   #isLeaving = false;
+  /** The revision of the cluster's view from which the owners were selected; -1 to select again. */
   #revision = -1;
   #others: readonly KnownHost[] = [];
   #current: readonly KnownHost[] = [];
@@ -62,13 +78,15 @@ export class KnownHosts {
     return this.#current;
   }
 
-  /** The hosts of other nodes, including those that get no keys. */
+  /**
+   * The hosts of other nodes, including those that get no keys because of their storage or version.
+   */
   get others(): readonly KnownHost[] {
     this.#refresh();
     return this.#others;
   }
 
-  /** The owner of a key; `undefined` if no node hosts the class. */
+  /** The owner of a key; `undefined` if no host gets keys. */
   of(key: string): KnownHost | undefined {
     return ownerAmong(this.current, key);
   }
@@ -77,7 +95,11 @@ export class KnownHosts {
     return this.#own !== undefined && this.of(key) === this.#own;
   }
 
-  /** Returns the host that a `stillAt` refusal names. A draining host is not in the registry. */
+  /**
+   * Returns the host to which a refusal redirects a read-only call: the key's former owner, which
+   * is still running a call (`stillAt` in `errors.ts`). The target is built from the error, because
+   * a host that shuts down is no longer in the registry.
+   */
   namedIn(refusal: Error): ActorTarget | undefined {
     if (!(refusal instanceof PulsingRuntimeError) || refusal.kind !== "not-owner") return undefined;
     const { actor: actorId, nodeId, address } = refusal;
@@ -94,6 +116,8 @@ export class KnownHosts {
 
   /**
    * Returns the error that ends the search for an owner; `undefined` if the search should go on.
+   *
+   * @param refusal The error with which a host has last refused the call.
    */
   reasonToGiveUp(waitedMs: number, refusal: Error | undefined): Error | undefined {
     const { ended } = this.services;
@@ -109,6 +133,7 @@ export class KnownHosts {
   noHost(): Error {
     this.services.observer()?.countUnreached();
     const workflow = this.name.slice(WORKFLOW_PREFIX.length);
+    // A visitor uses the cluster without being a member of it.
     const node = this.services.cluster.isVisitor ? "member that this visitor reaches" : "node";
     return this.storage.refusal ?? this.failure ?? new PulsingRuntimeError(
       this.name.startsWith(WORKFLOW_PREFIX)
@@ -159,7 +184,10 @@ export class KnownHosts {
     this.#revision = -1;
   }
 
-  /** Makes the next lookup select the owners again, after news about storages. */
+  /**
+   * Makes the next lookup select the owners again. `KnownStorage` calls this when another node has
+   * told it which storage the class uses.
+   */
   reconsider(): void {
     this.#revision = -1;
   }
@@ -173,6 +201,7 @@ export class KnownHosts {
       .filter(({ actorId }) => node.cellWithId(actorId) === undefined)
       .map((one) => knownHost(refs.refTo({ ...one, className: this.name }).target, one.metadata));
     this.#others = others;
+    // The three rules at the top of this file: the right storage, not leaving, the highest version.
     const right = this.storage.select(this.#own === undefined ? others : [this.#own, ...others]);
     const staying = right.filter((host) => !this.#isLeaving || host !== this.#own);
     const next = eligible(staying.length > 0 ? staying : right);
@@ -185,7 +214,10 @@ export function searchPauses(): Backoff {
   return new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
 }
 
-/** Joins as many names of methods as fit into one metadata value. */
+/**
+ * Joins as many names of methods as fit into one metadata value. A host announces its options
+ * `readOnly` and `live` in this form, and `knownHost` reads them back.
+ */
 export function namesText(names: readonly string[]): string {
   const text = `${names.filter((name) => !name.includes(" ")).join(" ")} `;
   return text.slice(0, Math.max(0, text.lastIndexOf(" ", MAX_TEXT)));

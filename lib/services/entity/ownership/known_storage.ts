@@ -1,10 +1,12 @@
 /**
  * Keeps a node with a second, empty or copied storage from serving an entity class.
  *
- * Each node that hosts the class announces a `StorageClaim`, which identifies its storage. This
- * file remembers the highest-ranking claim that a node has heard, and selects the hosts that have
- * that storage. Only those get keys. For example, a node that joins with a new, empty SQLite file
- * gets none. Otherwise the entities that move to it would seem to have lost their states.
+ * Each node that hosts the class announces a `StorageClaim`, which identifies its storage. The
+ * storage that was used first ranks highest, unless another one was adopted with the option
+ * `adoptStorage`; see `storage_claim.ts`. This file remembers the highest-ranking claim that a node
+ * has heard, and selects the hosts that have that storage. Only those get keys. For example, a node
+ * that joins with a new, empty SQLite file gets none. Otherwise the entities that move to it would
+ * seem to have lost their states.
  *
  * @module
  */
@@ -92,7 +94,10 @@ export class KnownStorage {
     );
   }
 
-  /** Returns the hosts that have the right storage, and remembers the others. */
+  /**
+   * Returns the hosts that have the right storage, which is that of the highest-ranking claim, and
+   * remembers the others. `KnownHosts` calls this whenever it selects the owners of keys.
+   */
   select<H extends Claimant>(hosts: readonly H[]): H[] {
     const best = this.#strongestWith(hosts);
     this.#learn(best);
@@ -128,7 +133,8 @@ export class KnownStorage {
     const best = this.#strongestWith(others);
     const isClone = machine !== "" &&
       serving.some((host) => ![machine, before, ""].includes(host.machine));
-    // A snapshot of a disk keeps even the inodes, so only the machine shows that it is a copy.
+    // `disk` usually tells a copy of a storage from its original. But a snapshot of a disk keeps
+    // even the inodes. It shows only in that a running host reaches the storage on another machine.
     const own = {
       storage: storageName(typeof backend === "string" ? backend : "custom", storage.id ?? ""),
       disk: isClone ? `${disk} on ${hashOf(machine)}` : disk,

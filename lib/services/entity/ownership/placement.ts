@@ -3,8 +3,8 @@
  * class.
  *
  * Nothing stored depends on the result. But nodes of one cluster must agree on it, so the hash is
- * part of the protocol. It runs twice for each call, which is too often for the MD5 that queues
- * use.
+ * part of the protocol. It runs twice for each call, at the sender and at the owner, which is too
+ * often for the MD5 that queues use. `known_hosts.ts` calls this with the hosts that a node sees.
  *
  * @module
  */
@@ -17,6 +17,7 @@ export interface Host {
   readonly nodeId: NodeId;
   /** {@link hashOf} its node id. */
   readonly seed: number;
+  /** The option `version` of its class. */
   readonly version: number;
   /** Equal on the hosts that share their records. */
   readonly storage: string;

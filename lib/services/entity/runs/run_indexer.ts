@@ -1,6 +1,7 @@
 /**
  * Answers `list` and `counts` of a workflow on a node that hosts it. It keeps the storage's index
- * of the runs up to date, and reads it. `run_search.ts` is the caller's side.
+ * of the runs up to date, and reads it. The database marks each run that is written, and an update
+ * indexes the marked ones; see `storage/run_index.ts`. `run_search.ts` is the caller's side.
  *
  * The index is organized by tenant, which is the first element of an id that is an array: `"acme"`
  * in `["acme", "order-7"]`. A listing is a generator that the caller advances with one call for
@@ -34,7 +35,10 @@ const MAX_DELAY_MS = 30_000;
 /** A listing that waits for the index answers this often, so that its call does not time out. */
 const WAIT_MS = 5_000;
 
-/** The steps of a cursor. Its result is `undefined` if the index cannot be used. */
+/**
+ * A query that its caller advances step by step (`export/cursors.ts`). Its result is `undefined` if
+ * the index cannot be used.
+ */
 export type IndexWork<T> = AsyncGenerator<undefined, T | undefined>;
 
 type IndexHost = Pick<
@@ -53,6 +57,10 @@ export class RunIndexer {
   #last: Promise<boolean> | undefined = undefined;
   /** The update that has not begun, and that a new question can therefore share. */
   #next: Promise<boolean> | undefined = undefined;
+  /**
+   * `"filled"` once an update has succeeded, and `"refused"` after one has failed with an error
+   * that a retry cannot cure.
+   */
   #status: "unknown" | "filled" | "refused" = "unknown";
   #indexedWrites = 0;
   #updatedAt = -Infinity;
@@ -92,8 +100,10 @@ export class RunIndexer {
   /**
    * Finds the newest runs.
    *
-   * A prefix that is no tenant has no index of its own. Reading its runs by key is fast if they are
-   * few, and going back in time is fast if they are many. So the two take turns until one is done.
+   * A query may ask for the ids with some prefix. The index orders runs by age only for all runs
+   * and for each whole tenant, so any other prefix needs a search. Reading its runs by key is fast
+   * if they are few, and going back in time is fast if they are many. So the two take turns until
+   * one is done.
    */
   async *list(query: RunQuery): IndexWork<readonly IndexedRun[]> {
     if (!(yield* this.#untilCurrent())) return undefined;

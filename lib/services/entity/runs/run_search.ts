@@ -1,6 +1,7 @@
 /**
- * The caller's side of `list` and `counts` of a workflow. It asks a host for the index of the runs
- * (see `run_indexer.ts`), or else reads the stored record of each run. It wakes no run.
+ * The caller's side of `list` and `counts` of a workflow. It asks a host (a node that has declared
+ * the workflow) for the index of the runs; see `run_indexer.ts`. If there is no index, as with a
+ * storage other than SQLite or PostgreSQL, it reads the stored record of each run. It wakes no run.
  *
  * @module
  */
@@ -72,7 +73,10 @@ export class RunSearch {
     }
   }
 
-  /** Adds `stored` to a listed run, unless its record is gone or damaged. */
+  /**
+   * Adds `stored`, the whole state of its entity, to a listed run, unless its record is gone or
+   * damaged.
+   */
   async withStored(run: IndexedRun): Promise<IndexedRun> {
     return { ...run, stored: run.stored ?? (await this.#read(run.key))?.stored };
   }

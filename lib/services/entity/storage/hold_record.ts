@@ -2,9 +2,10 @@
  * Stores the operator's holds, which keep steps, jobs, timers and schedules from starting. They are
  * one text in UTF-8, in one record of the entity storage under the class name `HOLDS_CLASS`.
  *
- * An app that was never held gets no SQLite file and no NATS stream for the record. On PostgreSQL
- * the record has a due time while a hold is in force. The heartbeat's regular query for due timers
- * then reveals it, so an app without holds sends no extra statement for them.
+ * An app that was never held gets no SQLite file and no NATS stream for the record. While a hold is
+ * in force, the record is stored as if it had a timer that is due. A node on PostgreSQL asks for
+ * due timers each second anyway, and so learns of the hold. An app without holds therefore sends no
+ * extra statement for them.
  *
  * @module
  */

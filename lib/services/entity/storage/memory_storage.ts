@@ -1,5 +1,7 @@
 /**
- * The entity backend `"memory"`. Each node has the records of its own keys, which move with them.
+ * The entity backend `"memory"`. Each node has the records of its own keys, and the items of their
+ * stored lists and maps. They move with their key (`host/record_mover.ts`), and are lost if the
+ * node crashes. `entity_storage.ts` describes the methods.
  *
  * @module
  */
@@ -29,7 +31,10 @@ export class MemoryStorage implements EntityStorage {
   readonly #dueAt = new Map<string, number>();
   /** By key, then by id. */
   readonly #collections = new Map<string, Map<string, Collection>>();
-  /** The highest revision that was deleted. New records begin above it. */
+  /**
+   * The highest revision that was deleted. New records begin above it, so that a key that is
+   * deleted and created again never repeats a revision.
+   */
   #floor = 0;
   /** Called when a key gets its first record. */
   onNewRecord: (() => void) | undefined = undefined;

@@ -1,5 +1,6 @@
 /**
- * The bytes that are stored for an entity, the same in every backend.
+ * Encodes and decodes the record of an entity: the bytes that are stored for it, the same in every
+ * backend. The items of its stored lists and maps use the same encoding, without a head.
  *
  * ```text
  * 1 byte    the format, 1 or 2
@@ -59,12 +60,17 @@ export class RecordCodec {
   readonly #writer = new ByteWriter();
   readonly #encoder: Encoder;
   readonly #decoder: Decoder;
+  /**
+   * Finite only for the backend `"memory"`, whose records and items travel in messages when their
+   * key moves to another node.
+   */
   readonly #maxRecordBytes: number;
 
   constructor(refs: Pick<RefTable, "attach" | "detach">, maxRecordBytes: number = Infinity) {
     this.#maxRecordBytes = maxRecordBytes;
     const hooks: CodecHooks = {
-      // One would be decoded as a plain object, and its methods would vanish at the next wake.
+      // An instance of a class would be decoded as a plain object, and its methods would vanish at
+      // the next wake.
       refusesInstances: true,
       detach(value) {
         const record = refs.detach(value);
@@ -101,7 +107,8 @@ export class RecordCodec {
   }
 
   /**
-   * Like `encode`. Throws kind `"limit-exceeded"` if the item is too large to move with its key.
+   * Like `encode`, for an item of a stored list or map. Throws kind `"limit-exceeded"` if the item
+   * is too large to move with its key.
    */
   encodeItem(value: unknown): Uint8Array {
     return this.#movable("item", this.encode(value));

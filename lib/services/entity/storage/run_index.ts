@@ -1,5 +1,7 @@
 /**
- * The index in which SQLite and PostgreSQL find the runs of a workflow by state, tenant and age.
+ * The contract of the index in which SQLite and PostgreSQL find the runs of a workflow by state,
+ * tenant and age. A run's tenant is the first element of an id that is an array: `"acme"` in
+ * `["acme", "order-7"]`. `runs/run_indexer.ts` updates and queries the index.
  *
  * A trigger in the database marks each key whose record is written. So no write is missed, whether
  * it comes from a call, an import or a node of version 0.2.0. Hosts move the marked records into

@@ -1,13 +1,18 @@
 /**
- * Handles a workflow's calls of `run.step`, `run.sleep`, `run.waitFor` and `run.child`.
+ * Handles a workflow's calls of `run.step`, `run.sleep`, `run.waitFor` and `run.child`, which
+ * `run_context.ts` passes here. It also enforces the limit on their number, and fails the run if it
+ * uses a feature that an older node of the cluster lacks.
  *
  * Each call gets an id, is compared with the run's journal, and becomes a pending _entry_, whose
  * promise the workflow awaits. Nothing here begins a step or settles a promise. `ExecutionLoop`
  * does that later, in an order that each replay repeats.
  *
- * New records for the journal go through `gate.hold`, which defers them until the replayed code is
- * known to fit the journal. So code that does not fit, as after a bad deploy, pauses the run before
- * it has started a child or recorded a wait.
+ * New records go through `gate.hold`, which defers them until `ReplayGate` has compared the
+ * replayed code with the journal. It does so when the workflow throws, returns, or first needs
+ * something that is not recorded. So if this comparison pauses the run, the replay has started no
+ * child and recorded no wait. For example, it pauses a workflow with a `version` whose new code no
+ * longer asks for a recorded step. Without a `version`, such a run usually goes on;
+ * `replay_rules.ts` has the rules.
  *
  * @module
  */
@@ -37,7 +42,10 @@ export interface OpenerTarget {
   readonly entries: PendingEntries;
   /** Gives each entry its id, and compares the entry with its record. */
   readonly replay: Replay;
-  /** Decides whether the code fits the journal, and defers new records until then. */
+  /**
+   * Decides whether the code fits the journal, that is, differs from the recorded run in no way
+   * that has to pause it. It defers new records until then; see `replay_gate.ts`.
+   */
   readonly gate: ReplayGate;
   /** Tracks which entry has made the workflow throw. */
   readonly blame: Blame;
@@ -122,8 +130,9 @@ export class EntryOpener {
   };
 
   /**
-   * Returns whether all nodes that host the workflow are new enough for a feature. If not, the run
-   * fails, and can be retried after the upgrade.
+   * Returns whether all nodes that host the workflow run 0.5.0 or later, as a feature of journal
+   * format 3 requires. If so, the journal is marked as having that format. If not, the run fails,
+   * and can be retried after the upgrade.
    *
    * If the code also does not fit its journal, the run pauses instead. Say that the same deploy has
    * renamed a finished step: a retry of the failed run would run it again under its new name.
@@ -141,17 +150,22 @@ export class EntryOpener {
   /**
    * Makes an entry pending, and queues its recorded end or whatever will end it.
    *
-   * A wait or a child is recorded only in the next iteration of the loop, as a step is. So if a run
-   * has such a record and has not ended, the workflow has not thrown right after asking for that
-   * entry. `ReplayGate` relies on that to detect new code which throws there.
+   * A wait or a child is recorded only in the next iteration of the loop, as a step is. So its
+   * record proves that the workflow got past the call. Say that the code calls `run.sleep` and
+   * throws in the next line: the run then ends without a record of the sleep. If a replay throws
+   * there although the sleep is recorded, `ReplayGate` knows that the code has changed.
    */
   #open(kind: Entry["kind"], pending: PendingEntry, planned: Plan): void {
     const { entries, replay, gate } = this.#target;
+    // The id may be recorded as another kind, such as a step that has become a sleep. With a
+    // `version`, that pauses the run, if the gate has not passed the replay yet. Otherwise
+    // `checkRecorded` below fails the run, unless a forced retry has dropped the record. The gate
+    // also pauses for a step that has gained or lost its `key`.
     const mismatch = gate.checkAsk(pending.id, kind);
     if (mismatch !== undefined) return this.#target.pause(mismatch);
     const entry = this.#entry(pending.id);
-    // `Replay` needs to know where the workflow stands, to tell whether it asks for the entry too
-    // early.
+    // After a retry of one failed item of a batch, a step of that item could get the recorded
+    // result of a later item. `Replay.checkRecorded` detects that from where the workflow stands.
     const point = { lastSettled: gate.lastSettled, pending: entries.byId };
     const refusal = entry ? replay.checkRecorded(entry, kind, point) : this.#checkNewEntry(kind);
     if (refusal !== undefined) return this.#target.fail(refusal);
@@ -214,7 +228,8 @@ export class EntryOpener {
     const { entries, gate, warnings } = this.#target;
     const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
     const watch = () => this.#watch(step);
-    // `isSkipped`: an earlier replay has gone on without this wait, so it is recorded anew.
+    // `isSkipped`: an earlier replay ran code that did not ask for this wait, so the journal no
+    // longer counts it as open. It is recorded again, with its original time.
     const isRecorded = recorded !== undefined && !isSkipped;
     // Waits of one name get events in the order in which they were asked for. So a recorded wait
     // must not overtake a new one that the replay gate has deferred.
@@ -239,6 +254,8 @@ export class EntryOpener {
     const { entries, gate } = this.#target;
     pending.onAbort = () => {
       gate.hold(() => entries.reject(pending, "aborted", signal.reason));
+      // A signal can abort while the loop is idle, so this does not wait for the next iteration.
+      // `release` does nothing until the gate has passed the replay.
       gate.release();
     };
     if (signal.aborted) pending.onAbort();

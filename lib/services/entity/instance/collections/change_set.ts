@@ -18,7 +18,10 @@ const NONE: PendingItems = new Map();
 /** Folds changes so that no two concern the same item, as the storage expects them. */
 export class ChangeSet {
   readonly #items = new Map<string, Map<number | string, PutOrDelete>>();
-  /** At most one for each collection. */
+  /**
+   * At most one for each collection. A `"trim"` removes the start of a list, and a `"drop"` a whole
+   * collection.
+   */
   readonly #removals = new Map<string, ItemChange & { kind: "trim" | "drop" }>();
 
   add(change: ItemChange): void {

@@ -159,7 +159,10 @@ export class CollectionField {
     return cache.range(head.id, from, head.length);
   }
 
-  /** Throws unless the running code can wait for writes, and this instance will see them. */
+  /**
+   * Checks that a list's `follow`, which yields each new item once it is stored, may go on. That
+   * needs a stream or a read-only call, on an instance that still has its key.
+   */
   checkFollowing(): void {
     const cell = this.#cell;
     const envelope = currentEnvelope();
@@ -175,8 +178,8 @@ export class CollectionField {
 
   /**
    * Resolves with the items of the next write that changes the head or the state, or without any
-   * when {@link checkFollowing} fails. Waking for other writes would cost a workflow a tenth of its
-   * speed.
+   * when {@link checkFollowing} fails. It ignores other writes, since waking for them would cost a
+   * workflow a tenth of its speed.
    */
   async nextWrite(): Promise<PendingItems> {
     const { promise, resolve } = Promise.withResolvers<ChangeSet | void>();
@@ -218,8 +221,9 @@ export class CollectionField {
   }
 
   /**
-   * Makes a delete, an import or a loss of writes fail the running stream. Returns how to stop
-   * that.
+   * Protects the position of a `follow`. After a delete, an import or a loss of writes in the
+   * storage, its index would point to other items, so each of them fails the running stream.
+   * Returns a function that ends this protection.
    */
   holdIndex(): () => void {
     const envelope = currentEnvelope();

@@ -27,6 +27,10 @@ interface Run {
 
 /** See {@link StoredList}. */
 export class ListField<T> implements StoredList<T> {
+  /**
+   * The code that lists and maps share. Its `head` is the list's entry in the entity's record: the
+   * id of its items, and the range of indexes from `first` to `length`.
+   */
   readonly #field: CollectionField;
 
   constructor(field: CollectionField) {
@@ -141,8 +145,11 @@ export class ListField<T> implements StoredList<T> {
   }
 
   /**
-   * Returns stored items that a follower lacks. Cached ones wait neither for a check nor for a
-   * write that is under way: like new ones, each has been current since the follower began.
+   * Returns the stored items that a reader of `follow` has not got yet.
+   *
+   * A read usually waits for the write that is under way, and checks that no other instance has
+   * replaced this one. Items from the cache need neither: like new ones, each has been current
+   * since the reader began.
    */
   #missed(from: number): Run | Promise<Run> {
     const items = this.#field.cachedItems(from);

@@ -78,6 +78,9 @@ export class MapField<V> implements StoredMap<V> {
     this.#field.change(undefined, [{ kind: "drop", collection: head.id }]);
   }
 
+  /**
+   * `checkedRead` saves a call that returns this promise a second check; see `record_writer.ts`.
+   */
   get(key: string): Promise<V | undefined> {
     return checkedRead(this.#get(key));
   }

@@ -3,7 +3,9 @@
  * servers that cannot refuse them safely.
  *
  * NATS 2.9 first replaces a subject's message, and then removes the new one if the account is over
- * its limit. That loses both. Other programs share the account, so this can only keep a margin.
+ * its limit. That loses both. So `EntityStream` asks here before each write, and gets an error
+ * while the account is nearly full. Other programs share the account, so this can only keep a
+ * margin.
  *
  * @module
  */

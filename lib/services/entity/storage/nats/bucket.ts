@@ -1,6 +1,7 @@
 /**
  * The names and settings of the two NATS streams that store an entity class: one for the records,
- * and one for the items of stored lists and maps.
+ * and one for the items of stored lists and maps. It also checks the settings of an existing
+ * stream, and has the headers and the encoding of keys.
  *
  * ```text
  * KV_<prefix>_entities_<class>      $KV.<prefix>_entities_<class>.<key>

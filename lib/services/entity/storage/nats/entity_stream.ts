@@ -1,14 +1,16 @@
 /**
- * Reads and writes one of the NATS streams that store an entity class. All nodes of the class write
- * to it, and only the last message of each subject is valid.
+ * Reads and writes one of the NATS streams that store an entity class. `records.ts` and `items.ts`
+ * each use one. All nodes of the class write to it, and only the last message of each subject is
+ * valid. So each write is a compare-and-set, which names the message that it replaces.
  *
  * Replicas on NATS 2.9.10 can drift. After a restart, a replica has forgotten how many messages it
  * refused. It stores some messages again, and from then on its sequence numbers differ from those
  * of the other replicas. A delete by sequence number would remove the wrong message there.
  *
- * So on such servers nothing is deleted by number. A subject that is never used again is rolled up
- * by an empty message, which stays. Replaced messages stay until that rollup: without their ids, a
- * restart would store them again, over their successors.
+ * So on such servers nothing is deleted by number. A subject that is never used again gets an empty
+ * rollup message, which makes the server remove the subject's earlier messages, and itself stays.
+ * Replaced messages stay until that rollup, because the server detects duplicates by their ids.
+ * Without them, a restart would store them again, over their successors.
  *
  * @module
  */

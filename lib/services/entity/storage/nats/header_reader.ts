@@ -34,7 +34,10 @@ export interface HeaderListener {
   onStartOver(): void;
 }
 
-/** Each call reads what was stored since the last one. Calls must not overlap. */
+/**
+ * Each call reads what was stored since the last one. Calls must not overlap. A `notCurrent()` that
+ * is thrown here makes the stream's `run` try again.
+ */
 export class HeaderReader {
   readonly #stream: EntityStream;
   readonly #listener: HeaderListener;

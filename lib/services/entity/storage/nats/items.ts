@@ -9,10 +9,11 @@
  * 2. confirms that its record is still the current one,
  * 3. writes on the condition that the sequence number is unchanged.
  *
- * A newer record can only come after step 2, and applying it changes the sequence number. This does
- * not work for "no message", because that state returns when a key of a map is deleted. So step 1
- * first gives a missing key an empty message. A list needs none, because its indexes are never
- * reused. Most indexes are new, so the first attempt skips steps 1 and 2 and expects no message.
+ * If a newer record comes after step 2 and writes the item first, the sequence number changes, and
+ * the old writer's step 3 is refused. This does not work for "no message", because that state
+ * returns when a key of a map is deleted. So step 1 first gives a missing key an empty message. A
+ * list needs none, because its indexes are never reused. Most indexes are new, so the first attempt
+ * skips steps 1 and 2 and expects no message.
  *
  * Writers delete the messages that they replace. A limit of one message per subject would not work:
  * a current server does not record such removals, so a deleted item would return after a crash.

@@ -1,6 +1,8 @@
 /**
  * Commits the writes of several entities to PostgreSQL in one transaction, and determines the
- * outcome of each after a failure.
+ * outcome of each after a failure. Each write is a compare-and-set on the revision of its entity's
+ * record, and `expected` is 0 for a key's first write. `storage.ts` collects the writes, and
+ * `writes.ts` has the SQL.
  *
  * @module
  */
@@ -24,7 +26,8 @@ export type Outcome = number | undefined | RequestFailure;
  * Returns the outcome of each write. A row that another session keeps locked fails only its own
  * write.
  *
- * @param writeId Random, and new for each batch.
+ * @param writeId Random, and new for each batch. It is stored in each written row, so that the
+ * writes can be recognized if the answer to the commit is lost.
  * @param since When the first write began to wait.
  * @throws {RequestFailure} All of them have failed.
  */

@@ -2,6 +2,9 @@
  * How the PostgreSQL backend of entities finds the items of stored lists and maps, and how it frees
  * those that were removed.
  *
+ * A write that trims or drops a collection only notes the range of its items in the table
+ * `entity_garbage`. A sweep later deletes this garbage in batches. `storage.ts` runs the sweeps.
+ *
  * @module
  */
 

@@ -1,6 +1,8 @@
 /**
  * Tracks when the first timer of an entity class is due in PostgreSQL, so that a class without due
- * timers needs no query of its own. The node's heartbeat fetches that time.
+ * timers needs no query of its own. The node's heartbeat, the one request that it sends to the
+ * database each second, fetches that time. `storage.ts` asks `mayBeDue` before it looks for due
+ * timers.
  *
  * @module
  */

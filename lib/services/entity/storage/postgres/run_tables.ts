@@ -2,6 +2,10 @@
  * The PostgreSQL tables of the index by which workflow runs are listed and counted. All workflows
  * share them.
  *
+ * `runs` has a row for each run, and `run_counts` their numbers by tenant (the first element of an
+ * id that is an array) and state. Triggers only mark the runs that are written, and `run_index.ts`
+ * brings the two tables up to date from those marks.
+ *
  * @module
  */
 

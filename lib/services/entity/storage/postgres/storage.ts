@@ -2,7 +2,8 @@
  * The entity backend `"postgres"`: one row for the record of each key, and one for each item of a
  * stored list or map.
  *
- * The reads of many keys share a query, and their writes a commit.
+ * The reads of many keys share a query, and their writes a commit. Each write is a compare-and-set
+ * on the revision of the record; `../entity_storage.ts` describes the methods.
  *
  * Trimming or dropping a collection only notes its items as garbage. They are deleted in the
  * background, so that a large collection does not delay the write.
@@ -168,6 +169,7 @@ class PostgresStorage implements IndexingStorage {
     if (!opening.isReadOnly) this.#sweepSoon(); // a node may have crashed during a sweep
   }
 
+  /** Whether the schema's list of nodes has some that are not members of this node's cluster. */
   get hasReplicas(): boolean {
     return this.#shared.nodes.hasStrangers;
   }
@@ -355,6 +357,7 @@ class PostgresStorage implements IndexingStorage {
     if (write.record === undefined || makesGarbage(write.changes)) this.#sweepSoon();
     if (outcome === undefined) return undefined;
     this.#nextTimer.noteStored(write.record?.dueAt);
+    // Lets the client find out later whether the server has lost this write, as in a failover.
     this.#client.history.noteWrite(() => lossStatement(this.#target, write, outcome));
     return outcome;
   }

@@ -1,6 +1,10 @@
 /**
  * The PostgreSQL tables in which entities are stored. All classes share them.
  *
+ * `entities` has the record of each key. `entity_collections` gives each stored list or map a
+ * number, under which `entity_items` has its items. `entity_storage` has a random id, by which
+ * nodes recognize that they use the same storage.
+ *
  * @module
  */
 

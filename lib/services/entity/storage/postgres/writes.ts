@@ -53,8 +53,10 @@ export const IS_RECORD: string = `${lookup("e.class", "w.class")} AND e.key = w.
 /**
  * The number that this process gave to a collection last. It counts down from a random one of 2^62.
  *
- * A sequence would give its numbers again after a logical copy, and two entities would share their
- * items. These numbers are negative, so that they also differ from all that it has given.
+ * The items of a collection are stored under its number. A sequence would give its numbers again
+ * after a logical copy of the database, which may leave sequences behind, and two entities would
+ * share their items. These numbers are negative, so that they also differ from all that it has
+ * given.
  */
 let lastNumber = -(BigInt(systemRandom.next() >>> 2) << 32n | BigInt(systemRandom.next()));
 
@@ -62,6 +64,9 @@ let lastNumber = -(BigInt(systemRandom.next() >>> 2) << 32n | BigInt(systemRando
  * Stores and deletes records, and changes the items of those that had the expected revision.
  *
  * The statements return `key` and `revision` for each write that succeeds.
+ *
+ * @param writeId A random id of the transaction, which is stored in each written row. If the answer
+ * to the commit is lost, {@link recallStatements} finds the rows by it.
  */
 export function writeStatements(
   target: Target,
@@ -153,7 +158,8 @@ export function probeStatements(target: Target, writes: readonly Write[]): State
 }
 
 /**
- * Changes items. What is trimmed or dropped becomes garbage.
+ * Changes the items of stored lists and maps. What is trimmed or dropped becomes garbage: its range
+ * is noted in `entity_garbage`, and deleted later (`items.ts`).
  *
  * @param writeId Restricts it to the keys that this transaction has stored under that id.
  */

@@ -2,8 +2,9 @@
  * Finds, opens and upgrades the SQLite file that stores one entity class. All processes of a
  * machine open the same one.
  *
- * A file has version 1 until its first item is stored or its first key is deleted. Nodes before
- * 0.2.0 refuse version 2, and they must: they would reuse the revisions of a deleted key.
+ * A file has version 1 until the first item of a list or map is stored, or its first key is
+ * deleted. It then gets the tables of version 2. Nodes before 0.2.0 refuse version 2, and they
+ * must: they would reuse the revisions of a deleted key.
  *
  * @module
  */

@@ -51,8 +51,9 @@ export class Session {
   readonly #opening: EntityOpening;
   readonly #file: Connection;
   /**
-   * `undefined` on a simulated node, which has no real file, and for read-only access. The session
-   * then does not tidy the file up either.
+   * Tells nodes of version 0.1 of each transaction; see `write_counter.ts`. It is `undefined` on a
+   * simulated node, which has no real file, and for read-only access. The session then does not
+   * tidy the file up either.
    */
   readonly #counter: WriteCounter | undefined;
   /** Removes the copies of deleted data that SQLite leaves in the file. */
@@ -115,7 +116,10 @@ export class Session {
     return promise;
   }
 
-  /** Empties the log now. If another process keeps reading, that is left to a later tick. */
+  /**
+   * Empties the write-ahead log now, so that it no longer holds the data of a deleted entity. If
+   * another process keeps reading, that is left to a later tick.
+   */
   async erase(): Promise<void> {
     this.#strays?.after("delete");
     if (this.#emptyLog()) return;
@@ -134,6 +138,9 @@ export class Session {
     await this.#file.close();
   }
 
+  /**
+   * Checks that the connection still has the files on disk, and warns if it had to be opened again.
+   */
   #check(): void {
     const { name, clock } = this.#opening;
     if (this.#isClosed) throw new Error("Cannot use the database: it is closed");

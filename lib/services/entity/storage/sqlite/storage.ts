@@ -98,8 +98,11 @@ class SqliteStorage implements IndexingStorage {
   }
 
   /**
-   * A revision is only compared with one that was loaded or stored, and so is durable. If they
-   * differ, the caller loads again. Only 0 can come back, through a delete that is not durable yet.
+   * Reads a revision. Unlike other reads, it does not wait until the latest commit is on the disk.
+   *
+   * The caller only compares the result with a revision that it has loaded or stored, which is
+   * durable, and loads again if they differ. The exception is 0, which does wait: it may come from
+   * a delete that is not durable yet.
    */
   revision(key: string): number | Promise<number> {
     return this.#session.read(() => this.#revisionOf(key), (revision) => revision > 0);
