@@ -125,6 +125,7 @@ class OpenaiApp {
       (body, context) => parseResponseRequest(body, { ...context, items, limits }),
     );
     this.#serve("/v1/embeddings", parseEmbeddingRequest);
+    // These routes pass a request unchanged to an external model server (`forwarding.ts`).
     for (const route of discover === undefined ? [] : FORWARDED_ROUTES) {
       const parse = (body: unknown, { request }: RequestContext) =>
         parseForwardedRequest(route, body, request);
@@ -136,6 +137,10 @@ class OpenaiApp {
     });
   }
 
+  /**
+   * Returns what the app keeps for one node: the catalog of its models, and the scheduler that
+   * gives requests to their instances (the actors that answer for a model).
+   */
   #routerOn(system: ActorSystem): Router {
     const known = this.#routers.get(system);
     if (known !== undefined) return known;
@@ -200,7 +205,10 @@ class OpenaiApp {
     this.http.route(path, { POST: handler });
   }
 
-  /** Counts a request that was not admitted. A name that no model has must not become a label. */
+  /**
+   * Counts a request that was not admitted in the metrics. The model is named only if it exists, so
+   * that clients cannot create labels of a metric at will.
+   */
   #countRefusal(
     { system, request }: Pick<RequestContext, "system" | "request">,
     body: unknown,
@@ -217,6 +225,10 @@ class OpenaiApp {
     });
   }
 
+  /**
+   * Finds the model, and makes the two objects that follow a request to its end: `RoutedRequest`
+   * gets it answered by an instance, and `ServedRequest` reports its tokens.
+   */
   async #admit(model: string, context: RequestContext, onEnd: () => void): Promise<ServedRequest> {
     const { system, requestId } = context;
     const router = this.#routerOn(system);

@@ -1,7 +1,8 @@
 /**
  * One attempt of the OpenAI router to get a request answered: one call to one instance (an actor)
- * of the model. It occupies a slot at that instance until it ends, and records how well the
- * instance did.
+ * of the model. It occupies a slot (room for one request) at that instance until it ends, enforces
+ * the timeouts for the first token and between tokens, and records how well the instance did.
+ * `routed_request.ts` makes one for each instance that it tries.
  *
  * @module
  */
@@ -21,8 +22,9 @@ const MEASURED_PIECES = 4;
 
 /**
  * A client that leaves after so long without a token counts as a failure of the instance. Most
- * clients give up before `firstTokenTimeoutMs`, and a stuck server would never be set aside. A
- * server that was only slow loses little, since its next complete answer clears it.
+ * clients give up before `firstTokenTimeoutMs`. Without this rule a stuck server would never be set
+ * aside, which makes the router prefer others for a while (`routing/server.ts`). A server that was
+ * only slow loses little, since its next complete answer clears it.
  */
 const PATIENCE_MS = 5_000;
 

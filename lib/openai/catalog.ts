@@ -105,11 +105,15 @@ export class Catalog {
       ),
     );
     const data = models.filter((_, at) => allowed[at]).map((model) => this.describe(model));
+    // By this header, `serveUpstream` notices that its URL leads to its own cluster's router.
     const headers = { ...this.#discovery && { [ROUTER_HEADER]: this.#system.nodeId } };
     return Response.json({ object: "list", data }, { headers });
   }
 
-  /** One entry of that list. It has the largest context of the model's servers, under two names. */
+  /**
+   * One entry of that list. It gives the largest context length of the model's servers, both as
+   * `context_length` and as `max_model_len`.
+   */
   describe(model: RoutedModel): object {
     const lengths = model.sources().map(({ server }) => server?.contextLength ?? 0);
     const length = Math.max(0, ...lengths);
@@ -129,7 +133,10 @@ export class Catalog {
     return this.#discovery?.find(name + USUAL_TAG);
   }
 
-  /** After a restart of a router, the nodes beside its servers need some seconds to join again. */
+  /**
+   * Waits for an unknown model, but only on a router that has just started or has no model at all.
+   * After a restart, the nodes that offer models need some seconds to join again.
+   */
   async #findLater(name: string, signal: AbortSignal): Promise<RoutedModel | undefined> {
     if (this.#discovery === undefined) return undefined;
     const { clock, startedAt } = this.#host;

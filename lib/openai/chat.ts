@@ -88,7 +88,10 @@ export function streamedChat(
   return streamedResponse(served, beginning, (stream) => pump(served, beginning, format, stream));
 }
 
-/** Finds an instance that answers. Another one can take over until `proceed` has resolved. */
+/**
+ * Finds an instance that answers (`routed_request.ts`). Another one can take over until `proceed`
+ * has resolved.
+ */
 function startChat<T>(
   served: ServedRequest,
   request: ChatRequest,
@@ -105,6 +108,7 @@ function startChat<T>(
       }));
     return await proceed({ attempt, completion, first });
   };
+  // Asks an external server's actor to pass on non-standard fields too (`extras.ts`).
   const args = served.routed.model.isDiscovered ? [request, { hasExtras: true }] : [request];
   const { messages } = request;
   return served.routed.start({ method: "chat", args, prompt: request, messages, begin });

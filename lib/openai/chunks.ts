@@ -32,14 +32,19 @@ export class Chunks implements StreamFormat {
     return this.piece({ delta: { role: "assistant", content: "" }, logprobs: null });
   }
 
-  /** The event of one piece. */
+  /**
+   * The event of one piece. Its `extras` are non-standard fields of a model server (`extras.ts`).
+   */
   piece({ delta, logprobs, extras }: Piece): string {
     const odds = logprobs && JSON.stringify(logprobs);
     const choice = `${JSON.stringify(delta)},"logprobs":${odds},"finish_reason":null`;
     return `${this.#prefix}${choice}${more(extras?.choice)}}]${more(extras?.chunk)}}\n\n`;
   }
 
-  /** The events that end a complete answer. The token counts have a chunk without choices. */
+  /**
+   * The events that end a complete answer. The token counts have a chunk without choices.
+   * `heldExtras` are the extras that no piece has carried yet.
+   */
   closing({ finishReason, usage, heldExtras: extras }: Completion): string {
     const choice = { index: 0, delta: {}, logprobs: null, finish_reason: finishReason };
     const finish = { ...this.#head, choices: [{ ...choice, ...extras?.choice }] };

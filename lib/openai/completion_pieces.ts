@@ -1,6 +1,7 @@
 /**
  * Turns what the method `chat` of a model's actor yields into the pieces of an answer that clients
- * of the OpenAI API expect.
+ * of the OpenAI API expect. It also tracks the answer's finish reason and token counts. `chat.ts`
+ * uses it.
  *
  * _Extras_ are non-standard fields that a model server sends beside a delta, such as llama.cpp's
  * `timings`. They belong to the chunk or to its choice, and are passed on to the client.
@@ -97,8 +98,10 @@ export class Completion {
   }
 
   /**
-   * Before the first token, extras wait, so that another instance can still take over. Only the
-   * progress that a client has asked llama.cpp for is useless later. Those of the end wait for it.
+   * Handles extras that came without any output. Before the first token they are held, because once
+   * a piece is sent, no other instance of the model can take over. The exception is llama.cpp's
+   * `prompt_progress`, which is useless later. Extras that come with the finish reason or the final
+   * token counts are held for the end of the answer.
    */
   #withoutOutput(extras: Extras, { finish_reason, usage }: ChatDelta): Piece | undefined {
     const isProgress = extras.chunk?.["prompt_progress"] !== undefined;

@@ -1,6 +1,7 @@
 /**
- * Decides what the OpenAI router does when an instance of a model fails a request: whether another
- * instance may get the request, and whether the instance itself is at fault.
+ * Decides what the OpenAI router does when an instance of a model (one of the actors that answer
+ * for it) fails a request: whether another instance may get the request, and whether the instance
+ * itself is at fault. `routed_request.ts` asks the first, and `attempt.ts` the second.
  *
  * @module
  */
@@ -34,6 +35,7 @@ export interface Failure {
  * chance to crash the others.
  */
 export function failureOf(thrown: unknown, method: string): Failure {
+  // An `UpstreamError` is the failure of an external model server, with 502 if it is broken.
   if (method === "forward" && thrown instanceof UpstreamError && NO_ROUTE.has(thrown.status)) {
     return { error: routeMissing(thrown), canRetry: true, hasRun: false, isGone: false };
   }
@@ -41,6 +43,7 @@ export function failureOf(thrown: unknown, method: string): Failure {
   if (error instanceof UpstreamError && error.status === 502) {
     return { error, canRetry: true, hasRun: error.hasRun, isGone: false };
   }
+  // Here the limit is a timeout: the instance was too slow.
   if (error instanceof LimitError) return { error, canRetry: true, hasRun: true, isGone: false };
   if (error instanceof HttpError) {
     const isRefused = error.status === 429 || error.status === 503;
@@ -63,6 +66,10 @@ export function blameFor(thrown: unknown): Blame | undefined {
   return status >= 500 ? "instance or request" : undefined;
 }
 
+/**
+ * Turns two errors into the client's fault: a business error whose code is a 4xx status, and a
+ * model that lacks the method.
+ */
 function translated(thrown: unknown, method: string): unknown {
   if (thrown instanceof PulsingBusinessError) {
     const { code, message, details } = thrown;

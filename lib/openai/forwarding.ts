@@ -2,6 +2,9 @@
  * The OpenAI router's handling of a forwarded route: it passes the request to a model server, and
  * the answer back, without translating either.
  *
+ * The routes, such as Anthropic's `/v1/messages`, are listed in `forwarded_routes.ts`. Only a
+ * discovered model has them: one of an external server that a node offers with `serveUpstream`.
+ *
  * @module
  */
 
@@ -78,6 +81,10 @@ class ForwardedAnswer {
     return new Response(this.#first, { headers: { "content-type": "application/json" } });
   }
 
+  /**
+   * Reads the first event of a stream, or the whole of another answer. Until that has succeeded,
+   * another server can take over (`routed_request.ts`).
+   */
   async #begin(attempt: Attempt): Promise<Attempt> {
     await this.#served.countWith(this, () =>
       attempt.read((item) => {

@@ -23,7 +23,10 @@ import { WholeAnswer } from "./whole_answer.ts";
 export interface ParsedRequest {
   /** The public name of the model. */
   readonly model: string;
-  /** Asks the model. It ends `served` with the answer, unless it rejects. */
+  /**
+   * Asks the model. `served` tracks the request until its end (`served_request.ts`). This method
+   * ends it when the answer is over. If the method rejects, its caller has to end it.
+   */
   answer(served: ServedRequest): Promise<Response>;
 }
 
@@ -39,7 +42,10 @@ export function parseChatRequest(body: unknown): ParsedRequest {
   return { model: request.model, answer };
 }
 
-/** Reads a request to `/v1/responses`. */
+/**
+ * Reads a request to `/v1/responses`. The output items of the answer are kept in `items`, since a
+ * client may send only their ids in its next request.
+ */
 export function parseResponseRequest(
   body: unknown,
   { userKey, items, limits }: {

@@ -31,7 +31,10 @@ export type Rules = Readonly<Record<string, Rule>>;
  */
 const MAX_TEXTS = 2_048;
 
-/** Well below the default of `limits.maxDepth`, and far above any schema of a tool. */
+/**
+ * The deepest nesting of a body. It is well below the default of `limits.maxDepth`, which bounds
+ * messages between nodes, and far above any schema of a tool.
+ */
 const MAX_DEPTH = 128;
 
 /** The rule for `model`. */

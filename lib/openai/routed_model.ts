@@ -1,6 +1,6 @@
 /**
  * A model as the OpenAI router sees it: how its requests are routed, and the actor names under
- * which its instances run.
+ * which its instances (the actors that answer for it) run.
  *
  * @module
  */
@@ -8,7 +8,11 @@
 import type { ActorPath } from "../base/address.ts";
 import type { OpenaiLimits } from "./options.ts";
 
-/** What an offer says about its model server. Nodes of version 0.2 say nothing. */
+/**
+ * What an offer says about its model server. An offer is the actor that `serveUpstream` starts for
+ * one model of an external server, such as vLLM (`upstream/offer.ts`). Nodes of version 0.2 say
+ * nothing.
+ */
 export interface ServerFacts {
   /** The server's URL without its scheme. With the id of the node, it identifies the server. */
   readonly name: string;
@@ -35,7 +39,7 @@ export interface Routing {
   readonly limits: OpenaiLimits;
 }
 
-/** A configured or a discovered model. */
+/** A model that is configured in the option `models`, or discovered from its offers. */
 export interface RoutedModel extends Routing {
   /** The model's public name. */
   readonly name: string;

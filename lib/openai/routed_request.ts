@@ -1,7 +1,8 @@
 /**
- * Routes one request in the OpenAI router: takes a slot at an instance of its model (one of the
- * actors that answer for it), calls that instance, and fails over to another one if necessary. The
- * request holds its slot until the answer has ended.
+ * Routes one request in the OpenAI router: takes a slot (room for one request) at an instance of
+ * its model (one of the actors that answer for it), calls that instance, and fails over to another
+ * one if necessary. The request holds its slot until the answer has ended. `app.ts` makes one for
+ * each request.
  *
  * If an external server refuses a prompt as too long, and its context length is known, only servers
  * with a longer context are tried next.
@@ -181,6 +182,11 @@ export class RoutedRequest {
     };
   }
 
+  /**
+   * Takes a slot at an instance that has not been tried. If there is no such instance, it waits for
+   * one only at the first attempt, or if the last instance is gone and may be replaced. Otherwise
+   * the last failure stands.
+   */
   async #take(slotRequest: SlotRequest, last: Failure | undefined): Promise<ServerSlot> {
     const { catalog, scheduler } = this.#router;
     const { model, signal } = slotRequest;
@@ -194,7 +200,8 @@ export class RoutedRequest {
     const noInstance = await catalog.waitForInstance(model, hasInstance, signal);
     const later = await scheduler.take(slotRequest);
     if (later !== undefined) return later;
-    // The refusal of an instance that has left since says less than that there is none.
+    // If the last instance only refused the request and none is left, "no instance" is the more
+    // helpful error.
     const isEmpty = scheduler.instancesOf(model).length === 0;
     throw last === undefined || isEmpty && !last.hasRun ? noInstance : last.error;
   }
@@ -236,6 +243,11 @@ export class RoutedRequest {
   }
 }
 
+/**
+ * Whether an instance can pass a request unchanged to its server (`forwarding.ts`). Only the actors
+ * of `serveUpstream` have `facts` about a server, and those of version 0.2 have neither them nor
+ * that method.
+ */
 function canForward({ facts }: Instance): boolean {
   return facts !== undefined;
 }

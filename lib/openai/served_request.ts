@@ -1,6 +1,8 @@
 /**
  * Tracks one request to the OpenAI API for its user's account: it counts the tokens used, and
- * reports them once, however the request ends.
+ * reports them once, however the request ends, to the option `onUsage` and to the metrics. `app.ts`
+ * makes one for each request, around the `RoutedRequest` that gets it answered by an instance (an
+ * actor) of the model.
  *
  * @module
  */
@@ -69,7 +71,10 @@ export class ServedRequest {
     else ended.addEventListener("abort", onEnded);
   }
 
-  /** Takes the counts of an instance from now on, unless it fails to begin its answer. */
+  /**
+   * Makes `counts` the source of the token counts, while `begin` reads the start of an instance's
+   * answer. If `begin` fails, the earlier source counts again.
+   */
   async countWith(counts: ServedRequest["counts"], begin: () => Promise<unknown>): Promise<void> {
     const before = this.counts;
     this.counts = counts;

@@ -21,6 +21,7 @@ export class WholeAnswer implements WholeFormat {
   readonly #message = new Map<string, unknown>([["content", null], ["refusal", null]]);
   readonly #logprobs = new Map<string, unknown>();
   readonly #toolCalls: ToolCall[] = [];
+  /** The non-standard fields that a model server has sent beside its deltas (`extras.ts`). */
   readonly #extras = new JoinedExtras();
   #chars = 0;
 

@@ -118,7 +118,7 @@ export class NatsClient {
    * Runs requests, and retries them for `retryForMs` while the servers are unavailable.
    *
    * A failed attempt may have taken effect, or may still do so. Writes must therefore name the
-   * sequence number that they expect.
+   * sequence number that they expect (`conditional_publish.ts`).
    *
    * @param work Called only while a server is connected.
    * @param signal Stops the retries, as closing the client does.
@@ -141,7 +141,8 @@ export class NatsClient {
   }
 
   /**
-   * Describes an error of a request. Credentials and certificates that once worked may work again.
+   * Describes an error of a request. Refused credentials and certificates count as retryable here:
+   * they worked when this client connected, so they may work again.
    */
   failure(thrown: unknown): NatsFailure {
     const failure = natsFailure(this.options.address, thrown);

@@ -1,10 +1,11 @@
 /**
- * Compare-and-set on a subject of a NATS stream, even on servers whose own check has a race.
+ * Compare-and-set on a subject of a NATS stream, even on servers whose own check has a race. The
+ * NATS storages of entities and queues write with it.
  *
  * A replicated stream on NATS 2.9.10 checks the expected sequence number when it receives a
  * message, but not when it stores it. Two messages that expect the same number can both be stored
  * and acknowledged. Message ids are checked when storing, so on such servers each message gets an
- * id that names its predecessor.
+ * id that names its predecessor. The second of two such messages is then dropped as a duplicate.
  *
  * Newer servers get no id. They reserve it on receipt, so a message that is lost in an election
  * could block its subject.

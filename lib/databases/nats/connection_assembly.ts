@@ -1,5 +1,7 @@
 /**
- * Connects the NATS client through `transport.ts`.
+ * Connects the NATS client, for `client.ts`, through the socket of `transport.ts`, which survives
+ * resets. When a server is lost, the connection fails pending requests at once, and tries the other
+ * servers first.
  *
  * `connect` has no option for the transport, so this file assembles a connection from the classes
  * that the client exports. They are not its public API: list each part that is used here in

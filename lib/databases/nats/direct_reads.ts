@@ -1,10 +1,10 @@
 /**
  * Direct reads of a NATS JetStream stream. Any replica may answer them, even one that is behind the
- * leader.
+ * leader. The NATS storages of entities and queues use them, and ask the leader if none answers.
  *
  * The leader answers in Base64, which can exceed `max_payload`. A client accepts that, but a leaf
- * node closes its link. A direct read returns the bytes as they are, so it is the only safe read
- * there.
+ * node (a server that relays to the cluster that has the stream) closes its link. A direct read
+ * returns the bytes as they are, so it is the only safe read there.
  *
  * @module
  */

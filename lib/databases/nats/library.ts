@@ -2,7 +2,8 @@
  * The values that this package uses of the NATS libraries. Types are imported directly.
  *
  * At each start from the sources, Deno checks `node_modules` anew for every import of a package in
- * a late module, even if the program never loads that module. So only this file imports them.
+ * a lazily imported module, even if the program never loads that module. So only this file imports
+ * them.
  *
  * @module
  */

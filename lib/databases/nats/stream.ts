@@ -1,6 +1,6 @@
 /**
- * A JetStream stream in which entities or queues are stored on a NATS server: its settings, and the
- * safe ways to remove messages from it.
+ * A JetStream stream in which entities or queues are stored on a NATS server: how it is found or
+ * created, its settings, and the safe ways to remove messages from it.
  *
  * @module
  */
@@ -26,6 +26,7 @@ type Warn = (message: string, fields: Readonly<Record<string, unknown>>) => void
  */
 export class NatsStream<Plan extends StreamNeeds = StreamNeeds> {
   readonly client: NatsClient;
+  /** The stream's name, and what its user needs of it (`stream_settings.ts`). */
   readonly plan: Plan;
   readonly #signal: AbortSignal | undefined;
   #config: StreamConfig;

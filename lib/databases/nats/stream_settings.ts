@@ -17,7 +17,10 @@ export interface StreamNeeds {
   readonly subject: string;
   /** Whether a message is still needed after the next one of its subject. */
   readonly keepsHistory: boolean;
-  /** Whether some room is reserved for markers, the messages that free space. */
+  /**
+   * Whether some room is reserved for markers, the messages that free space
+   * (`stream_size_limit.ts`).
+   */
   readonly reservesRoom: boolean;
   readonly replicas: number;
   readonly maxBytes: number | undefined;

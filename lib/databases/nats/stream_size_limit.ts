@@ -1,5 +1,6 @@
 /**
- * Keeps a NATS stream below its `max_bytes`, although its writers are on different nodes.
+ * Keeps a NATS stream below its `max_bytes`, although its writers are on different nodes. The NATS
+ * storages of entities and queues ask it before they write.
  *
  * NATS 2.9 and early 2.10 underestimate a message when they check for room. They store one that
  * does not quite fit, and then drop the oldest message of the stream. So a stream must never get
@@ -111,6 +112,10 @@ export class StreamSizeLimit {
     this.#bytesLeft = 0;
   }
 
+  /**
+   * Whether this file has to check that a message of this kind fits. A server that refuses safely
+   * needs no help, except to keep content out of the room that is reserved for markers.
+   */
   #isGuarded(kind: MessageKind): boolean {
     const { config, plan } = this.#stream;
     if (config.max_bytes <= 0) return false;
@@ -128,6 +133,7 @@ export function isCurrentServer({ metadata }: StreamConfig): boolean {
   return metadata?.["_nats.ver"] !== undefined;
 }
 
+/** Whether the server itself refuses a message that does not fit, without dropping an old one. */
 function refusesSafely(config: StreamConfig): boolean {
   return config.discard === DiscardPolicy.New && isCurrentServer(config);
 }

@@ -6,6 +6,8 @@
  * credentials causes one every few dozen tries. It also waits for pending writes before it leaves a
  * silent server, and cannot cancel a dial.
  *
+ * `connection_assembly.ts` installs it in place of the client's own.
+ *
  * @module
  */
 

@@ -3,7 +3,8 @@
  * survives restarts and failovers of the server.
  *
  * Every request is one transaction that brings its own settings. So it works through PgBouncer in
- * transaction mode, and the defaults of the server cannot weaken it.
+ * transaction mode, and the defaults of the server cannot weaken it. The exception is
+ * `writeAndListen`, which may leave its settings in the session.
  *
  * @module
  */
@@ -235,8 +236,10 @@ export class PostgresClient {
   }
 
   /**
-   * Waits until the synchronous standby has the commits that were cancelled. They are visible on
-   * the primary already, and an answer that was read from them would confirm them.
+   * Waits until the synchronous standby has the commits that were cancelled while they waited for
+   * it (`connection.ts` cancels a request when the server is silent). Such commits are visible on
+   * the primary already. A read would pass them on as stored, although a failover could still lose
+   * them.
    *
    * Only a commit that has written something waits, so this one adds a row and removes it.
    */
@@ -254,6 +257,10 @@ export class PostgresClient {
     cancelled.replicated = Math.max(cancelled.replicated, all);
   }
 
+  /**
+   * Notes which server and process have answered. If the server is a new one, as after a failover,
+   * it checks in the background that the last write is still there (`server_history.ts`).
+   */
   #noteAnswer(connection: Connection, settings: Result | undefined): void {
     connection.noteProcess(settings?.rows[0]?.["process"]);
     const { history } = this.#pool;
@@ -267,6 +274,11 @@ export class PostgresClient {
     });
   }
 
+  /**
+   * Runs a request on a connection of the pool, and retries transient failures for `retryForMs`. It
+   * retries none before the pool's first connection, since the options may simply be wrong. If the
+   * server has lost a prepared statement, the request is repeated at once without any.
+   */
   async #retrying<T>(
     access: Access,
     since: number | undefined,
@@ -311,8 +323,9 @@ export class PostgresClient {
 }
 
 /**
- * Sends statements and a COMMIT. An error proves that nothing was committed only if the session
- * survives it.
+ * Sends statements and a COMMIT. After an error it rolls back. If the connection survives that,
+ * nothing was committed. Otherwise the outcome is unknown, unless the request was never sent or
+ * lacked a prepared statement.
  */
 async function commit(
   connection: Connection,

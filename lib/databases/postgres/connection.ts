@@ -31,7 +31,9 @@ const STANDBY_WAIT = "SyncRepWaitForLSN";
 const CHANGE = /^\s*(?:WITH\s+\w+\s+AS\s*\(\s*)?(?:INSERT|UPDATE|DELETE)\b/;
 
 /**
- * Where the transactions of a connection run.
+ * Where the transactions of a connection run. A pooler, such as PgBouncer, may give each one
+ * another server session, and a prepared statement exists only in its own session
+ * (`prepared_statements.ts`).
  *
  * - `"own"`: always in the same session.
  * - `"pooled"`: behind a pooler that has not been probed yet.
@@ -141,7 +143,8 @@ export class Connection {
   }
 
   /**
-   * Notes which server process has answered. A pooler gives its clients a made-up id at the login.
+   * Notes which server process has answered, to detect a pooler. A pooler gives its clients a
+   * made-up process id at the login, so the two ids differ.
    */
   noteProcess(id: unknown): void {
     const isOwn = id === this.#driver.processID;
@@ -164,8 +167,8 @@ export class Connection {
    * Runs statements in order, up to the first that fails. If the server is silent, the request is
    * cancelled and the connection ends.
    *
-   * @param bindAt The values of all changing statements from this index on are sent before that
-   * statement runs.
+   * @param bindAt The values of all changing statements from this index on are sent before the
+   * statement at this index runs, so that no row is locked during the upload.
    */
   send(statements: readonly Statement[], bindAt: number = Infinity): Promise<Result[]> {
     const messages = statements.map(([text, ...values]) => ({
@@ -336,7 +339,10 @@ function write(
   wire.stream.uncork();
 }
 
-/** Writes the probe. It frees its statement in the same transaction, and so in the same session. */
+/**
+ * Writes the query that tests whether a pooler tracks prepared statements. It frees its statement
+ * in the same transaction, and so in the same session.
+ */
 function writeProbe(wire: Wire): void {
   const name = nameOf(PROBE);
   wire.stream.cork();

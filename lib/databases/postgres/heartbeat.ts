@@ -1,6 +1,7 @@
 /**
  * Combines all that a node polls from PostgreSQL each second, such as the list of nodes and new
- * requests of the SQL functions, into one round trip.
+ * requests of the SQL functions, into one round trip. `shared_schema.ts` has one heartbeat for each
+ * node and schema.
  *
  * @module
  */
@@ -25,8 +26,9 @@ export interface Poll {
   /** Called right before each request. */
   values(): readonly Scalar[];
   /**
-   * Gets the rows whose column `poll` has its position in the arrays, and those without that
-   * column.
+   * Gets this poll's rows of the result. A statement assigns a row to a poll with the column
+   * `poll`, which holds the poll's position in the arrays, counted from 1. If the statement has no
+   * such column, each poll gets all rows.
    */
   onRows(rows: readonly Row[]): void;
 }

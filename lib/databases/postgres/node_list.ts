@@ -2,6 +2,10 @@
  * The PostgreSQL table that lists the nodes that use a schema. Discovery finds its addresses here,
  * and every node sees from it whether another cluster shares its storage.
  *
+ * Each node renews its row once a second, in the same request that reads the others
+ * (`heartbeat.ts`). A running node that is no member of this node's cluster is a _stranger_, and
+ * leads to a warning if it stays one.
+ *
  * @module
  */
 
@@ -25,10 +29,16 @@ export const NODE_TABLES: Tables = {
 
 /** A node counts as running for this long after its last heartbeat. */
 const RUNNING = "interval '5 s'";
-/** How many heartbeats of a node that is no member lead to a warning. Gossip is faster. */
+/**
+ * How many heartbeats of a node that is no member lead to a warning. A node that is only joining is
+ * known as a member sooner than that.
+ */
 const STRANGER_HEARTBEATS = 4;
 
-/** The advice for a node that already joins all that it can, since it has a {@link Listing}. */
+/**
+ * The advice about a stranger for a node that uses `discovery`. Such a node already joins every
+ * listed node that it can, so only the other node can be changed.
+ */
 export const ADVICE_FOR_OTHER_NODE =
   "stop the other node, or start it with the release and the cluster options of this one";
 

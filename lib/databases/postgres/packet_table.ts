@@ -3,7 +3,9 @@
  * packets. In one exchange, a node inserts its outgoing packets and takes its incoming ones.
  *
  * It is unlogged, so a commit waits for neither the disk nor a standby. It may lose, repeat and
- * reorder packets, as a network does; `transports/postgres/` makes connections of them.
+ * reorder packets, as a network does; `transports/postgres/` makes connections of them. A _host_ is
+ * the name under which a node gets its packets, and also the channel on which it is notified of
+ * them.
  *
  * @module
  */
@@ -168,8 +170,8 @@ export class PostgresPacketTable implements PacketTable {
   }
 
   /**
-   * Deletes old packets that nobody has taken. A `reset` stays for a day, so that a node that was
-   * suspended learns that a link is gone before it uses it.
+   * Deletes old packets that nobody has taken. A `reset`, which says that a connection is gone,
+   * stays for a day. So a node that was suspended learns of that before it uses the connection.
    */
   #sweep(now: number): Statement[] {
     if (now < this.#sweepAt) return [];

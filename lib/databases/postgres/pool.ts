@@ -2,6 +2,9 @@
  * The pool of a node's connections to one PostgreSQL database, shared by all its entities and
  * queues.
  *
+ * `client.ts` borrows a connection for each request. The pool also moves on to the next server when
+ * one is lost, and logs each outage once.
+ *
  * @module
  */
 
@@ -41,15 +44,18 @@ const pools = new Map<string, Pool>();
 /**
  * Connects on demand, up to `maxConnections`. Further requests wait in order.
  *
- * It closes unused connections, but keeps one: that may be listening, and a server that is full
- * could not give it back.
+ * It closes unused connections, but keeps one. That one may be listening for notifications, and a
+ * server that is full would refuse a new one.
  */
 export class Pool {
   /** Whether any connection has ever succeeded. Until then, the options may simply be wrong. */
   hasConnected = false;
   /** See {@link Connection.localHost}. It is that of the newest connection. */
   localHost: string | undefined = undefined;
-  /** How many commits were cancelled, and how many of those a later commit has replicated. */
+  /**
+   * How many commits were cancelled, and so may be missing on the synchronous standby, and how many
+   * of those the standby is known to have since. `client.ts` reads only when the two are equal.
+   */
   readonly cancelledCommits = { all: 0, replicated: 0 };
   /** Until this time no statement is prepared, since the server has lost one. */
   unpreparedUntil: number = -Infinity;

@@ -1,6 +1,7 @@
 /**
  * Carries out the requests for one workflow or queue that applications have made through the SQL
- * functions in PostgreSQL (`request_tables.ts`): to start a run, send an event or put a job.
+ * functions in PostgreSQL (`request_tables.ts`): to start a run, send an event or put a job. The
+ * PostgreSQL storages of entities and queues create it, with the handler that does the work.
  *
  * A request is deleted once it has taken effect. So there is no position to keep, and transactions
  * may commit in any order. If a node dies in between, another one repeats the request, and the id
@@ -43,6 +44,7 @@ export interface Addressee {
 interface RequestRow {
   readonly id: string;
   readonly kind: StoredRequest["kind"];
+  /** The id of the run or the job, as JSON. */
   readonly target: string;
   readonly event: string | null;
   readonly value: string;
@@ -55,7 +57,10 @@ interface Outcome {
   readonly error?: string | undefined;
 }
 
-/** Takes requests whenever the heartbeat has found some, until it is disposed. */
+/**
+ * Takes requests whenever the node's poll of each second (`heartbeat.ts`) has found some, until it
+ * is disposed.
+ */
 export class RequestRelay implements Disposable {
   readonly #client: PostgresClient;
   readonly #logger: Logger;
@@ -131,6 +136,10 @@ export class RequestRelay implements Disposable {
     return outcomes;
   }
 
+  /**
+   * Passes one request to the handler. An error that the handler throws is temporary, so the
+   * request waits. One that it returns is final, so the request has failed.
+   */
   async #relay({ id, kind, target, event, value }: RequestRow): Promise<Outcome> {
     let error: Error | undefined;
     try {
@@ -190,8 +199,9 @@ export class RequestRelay implements Disposable {
 }
 
 /**
- * The condition for the requests `r` of one addressee. A name can be longer than an index allows.
- * Without the `SELECT`, the planner turns `= false` into `<>`, which the index does not have.
+ * The condition for the requests `r` of one addressee. It compares hashes, because a name can be
+ * longer than an index allows. Without the `SELECT`, the planner turns `= false` into `<>`, which
+ * the index does not have.
  */
 function isFor(isJob: string, name: string): string {
   return `(r.kind = 'job') = (SELECT ${isJob}::bool)

@@ -1,6 +1,7 @@
 /**
  * The SQL functions with which any transaction starts a run, sends an event or puts a job, and the
- * table in which their requests wait. This is a stored format.
+ * table in which their requests wait. `request_relay.ts` carries them out after the commit. This is
+ * a stored format.
  *
  * @module
  */

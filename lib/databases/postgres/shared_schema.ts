@@ -58,7 +58,10 @@ export class SharedSchema {
     return shared;
   }
 
-  /** Makes the list of nodes and the SQL functions. Never rejects: storages work without them. */
+  /**
+   * Creates the list of nodes and the SQL functions, such as `start_run` (`request_tables.ts`), and
+   * starts their polls. Never rejects: storages work without them.
+   */
   prepare(): Promise<void> {
     this.#prepared ??= this.#prepare().then(() => {
       this.heartbeat.add(this.nodes.poll);

@@ -1,6 +1,6 @@
 /**
- * Warns of requests that were made through the SQL functions in PostgreSQL and that no node takes,
- * as when the name of their workflow is misspelt.
+ * Warns of requests that were made through the SQL functions in PostgreSQL (`request_tables.ts`)
+ * and that no node takes, as when the name of their workflow is misspelt.
  *
  * @module
  */
@@ -13,7 +13,10 @@ const SEARCH_MS = 30_000;
 /** The most names that one search finds. */
 const MAX_NAMES = 10;
 
-/** Makes the poll. A name gets one warning for as long as it has such requests. */
+/**
+ * Makes the poll for `heartbeat.ts`. It is sent each second, but its parameter turns the search off
+ * until the next one is due. A name gets one warning for as long as it has such requests.
+ */
 export function untakenRequests(schema: string, { clock, logger }: PostgresNode): Poll {
   let searchAt = -Infinity;
   let isSearching = false;

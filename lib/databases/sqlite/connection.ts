@@ -1,6 +1,8 @@
 /**
- * A SQLite connection, as the storages of entities and queues use it. It caches its prepared
- * statements, and erases from the file what is deleted through it.
+ * The interface of a SQLite connection, which `guarded_connection.ts` implements for real files.
+ * The file also has helpers for the storages of entities and queues: to cache prepared statements,
+ * to read many rows, and to erase deleted content from a file. "The log" is SQLite's write-ahead
+ * log.
  *
  * @module
  */

@@ -1,6 +1,7 @@
 /**
  * Lets `guarded_connection.ts` check that this process still has its locks on a SQLite file. It
- * reads them from `/proc` on Linux. Deno needs `--allow-all` for that.
+ * reads them from `/proc` on Linux. Deno needs `--allow-all` for that. The file also reads the id
+ * of the kernel, which tells whether two processes can share locks at all.
  *
  * @module
  */

@@ -1,4 +1,10 @@
-/** Opens SQLite files, with what differs between runtimes and operating systems. */
+/**
+ * Opens SQLite files, with what differs between runtimes and operating systems. The file also
+ * identifies and names such files, and warns of SQLite versions that can corrupt a shared one. The
+ * SQLite storages, their readers and backups use it.
+ *
+ * @module
+ */
 
 import { mkdirSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
@@ -34,7 +40,8 @@ export function openDatabase(path: string): DatabaseSync {
  * Opens a database that exists, for reading, so that its folder is unchanged after it is closed.
  *
  * Only a connection that could write removes the "-wal" and "-shm" files that it has made. But it
- * would also merge a "-wal" file that a crash has left.
+ * would also merge a "-wal" file that a crash has left. So the connection is read-only if there is
+ * such a file, and otherwise merely refuses statements that write.
  *
  * On a full or read-only disk, those files cannot be made. No writer can open the database there
  * either, so it is read without them.

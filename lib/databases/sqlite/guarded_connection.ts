@@ -1,5 +1,7 @@
 /**
- * A SQLite connection that notices when its files are unlocked, replaced or deleted under it.
+ * A SQLite connection that notices when its files are unlocked, replaced or deleted under it. The
+ * SQLite storage of entities uses it. If the locks or the write-ahead log are lost, `check` opens
+ * the files again. If the database itself is gone, it throws.
  *
  * SQLite notices none of this. A process loses its POSIX locks on a file when it closes any
  * descriptor of that file, as a copy of the folder does. The next process that closes the database
@@ -36,8 +38,9 @@ export type SetUp = (database: DatabaseSync) => void;
 interface OpenFiles {
   readonly database: DatabaseSync;
   /**
-   * A read-only connection that is closed last. If the last one can write, it copies its log into
-   * the file and deletes the log by name, which destroys data if the locks were lost.
+   * A read-only connection that is closed last. If the last connection to close can write, it
+   * copies its log into the file and deletes the log by name, which destroys data if the locks were
+   * lost.
    */
   readonly reader: DatabaseSync;
   readonly sql: Connection["sql"];
@@ -129,6 +132,10 @@ class GuardedConnection implements Connection {
     throw new Error("Cannot confirm the write: the log was deleted meanwhile");
   }
 
+  /**
+   * Waits for the sync of the log (`log_sync.ts`). If another connection has committed meanwhile,
+   * it also warns of a SQLite version that can corrupt a shared file (`hasWalResetBug`).
+   */
   makeDurable(): void | Promise<void> {
     const files = this.#open();
     if (files.sync === undefined && !this.#hasWalResetBug) return;

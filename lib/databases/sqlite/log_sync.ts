@@ -1,5 +1,6 @@
 /**
  * Syncs the write-ahead log in place of SQLite, so that a slow disk does not block the event loop.
+ * The SQLite storages of entities and queues use it.
  *
  * With `synchronous = NORMAL`, SQLite still syncs around checkpoints, but not after a commit. One
  * `fdatasync` of the log then makes all earlier commits durable, whichever process has made them.
@@ -8,10 +9,10 @@
  *
  * After a failed sync, Linux treats the pages as written, and the next sync succeeds without them.
  * The log then has a hole, and a recovery would drop all commits behind it. So nothing counts as
- * durable until the log was emptied into the main file. Linux reports the failure to all
- * descriptors that are open, and the file `<database>-unsynced` does to connections that open
- * later. A process may be killed or delayed before it has made that file, so a log that was there
- * before the opening is emptied as well.
+ * durable until the log was emptied into the main file. That is called a repair. Linux reports the
+ * failure to all descriptors that are open. Connections that open later learn of it from the marker
+ * file `<database>-unsynced`. A process may be killed or delayed before it has made that file, so a
+ * log that was there before the opening is emptied as well.
  *
  * @module
  */
@@ -36,7 +37,10 @@ import { SyncPlace } from "./sync_place.ts";
 const REPAIR_MS = 5_000;
 const RETRY_MS = 10;
 
-/** How long to try with an inherited log. A backup tool may keep reading it for good. */
+/**
+ * How long to try to empty a log that was there before the opening. A backup tool may keep reading
+ * it for good.
+ */
 const PRECAUTION_MS = 100;
 
 /** A sync that has not ended at once. */
@@ -53,7 +57,9 @@ export class LogSync {
   readonly #clock: Clock;
   /** SQLite has no locks on the log, so closing this descriptor drops none. */
   readonly #log: number;
+  /** Decides whether a sync runs on the event loop or on a thread. */
   readonly #place = new SyncPlace();
+  /** How many commits were noted, and how many of those are durable. */
   #noted = 0;
   #durable = 0;
   /** What {@link LogSync.#noted} was after the last commit of this connection. */

@@ -1,9 +1,11 @@
 /**
  * Decides when a SQLite file is rebuilt. SQLite leaves stray copies of rows that it has moved, so
- * deleted data could stay in the file until a rebuild erases them.
+ * deleted data could stay in the file until a rebuild (`VACUUM`) erases them. The SQLite storages
+ * of entities and queues report their writes here.
  *
- * A rebuild follows a delete soon, and other writes later. It writes the whole file to the log,
- * which only grows while another program keeps reading. So it waits until the log can be emptied.
+ * A rebuild follows a delete soon, and other writes later. It writes the whole file to the
+ * write-ahead log, which cannot be emptied while another program keeps reading. So a rebuild waits
+ * until emptying the log has succeeded.
  *
  * @module
  */

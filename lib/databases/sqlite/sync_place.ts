@@ -41,7 +41,10 @@ export class SyncPlace {
   #isOnLoop = false;
   #quickInARow = 0;
   #slowInARow = 0;
-  /** The time from which the stalls so far are within their share. */
+  /**
+   * The time from which the stalls so far are within their share. With a share of a tenth, a stall
+   * of 5 ms on the loop moves it 50 ms ahead.
+   */
   #paidAt = -Infinity;
 
   get isOnLoop(): boolean {

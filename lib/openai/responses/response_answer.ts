@@ -1,6 +1,7 @@
 /**
  * Presents a model's chat answer in the format of OpenAI's Responses API (`/v1/responses`): as one
- * response object, or as its streamed events.
+ * response object, or as its streamed events. `chat.ts` feeds it the pieces of the answer, and it
+ * sorts them into output items, such as a text or a function call (`output_items.ts`).
  *
  * @module
  */
@@ -111,7 +112,10 @@ export class ResponseAnswer implements StreamFormat, WholeFormat {
     return this.#takeEvents();
   }
 
-  /** The specification has the fields in the event itself, but the SDKs throw only for `error`. */
+  /**
+   * The events that end a failed response. The specification puts the error's fields into the event
+   * itself, but the SDKs throw only for a field `error`. So the event has both.
+   */
   failure(failure: HttpError): string {
     const { error, error: { code, message, param } } = errorBody(failure);
     this.#event("error", { code, message, param, error });

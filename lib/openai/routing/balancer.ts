@@ -1,6 +1,6 @@
 /**
- * The load balancing of the OpenAI router: finds the instances of a model that may get a request
- * now, and picks the least filled one.
+ * The load balancing of the OpenAI router: finds the instances of a model (the actors that answer
+ * for it) that may get a request now, and picks the least filled one. `scheduler.ts` calls it.
  *
  * @module
  */
@@ -16,7 +16,7 @@ const SLOWER_MS = 2;
 /** What the balancer knows about an instance. */
 export interface Candidate {
   readonly hasRoom: boolean;
-  /** The share of its server's slots that are in use. */
+  /** The share of its server's slots that are in use. A slot is room for one request. */
   readonly fill: number;
   /** Whether its server keeps failing, its actor is restarting, or its node is suspect. */
   readonly isLastResort: boolean;
@@ -29,7 +29,8 @@ export interface Candidate {
 }
 
 /**
- * The candidates that may get a request now.
+ * The candidates that may get a request now: those with room in the best group. First come healthy
+ * ones that have not just thrown, then all healthy ones, and then the rest.
  *
  * @param canWait Whether the request can wait in a queue. It then prefers that to a failing server.
  */

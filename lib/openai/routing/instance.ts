@@ -21,8 +21,15 @@ const SPEED_KEPT_MS = 60_000;
 /** An actor that answers the requests for one model. */
 export class Instance {
   readonly ref: ActorRef;
+  /**
+   * The load and health of its server, shared with the other models there (`server.ts`). An actor
+   * that is a model itself counts as its own server.
+   */
   readonly server: Server;
-  /** `undefined` unless it is an offer that describes its server. */
+  /**
+   * What the actor says about its external server, if `serveUpstream` has started it for one.
+   * Otherwise `undefined`.
+   */
   readonly facts: ServerFacts | undefined;
   /** How many requests its server works on at once, as far as the router knows. */
   readonly slots: number;

@@ -1,6 +1,6 @@
 /**
  * The OpenAI router's table of instances, the actors that answer for its models. It is kept in step
- * with the named actors of the cluster.
+ * with the named actors of the cluster. `scheduler.ts` chooses from it.
  *
  * An instance either is a model itself, or stands for one model of an external server, such as
  * vLLM. The instances of one external server share a `Server`, so that its load and its failures
@@ -58,8 +58,9 @@ export class InstanceTable {
   }
 
   /**
-   * Lists the actors at a path. Unlike `system.resolving().list` it is synchronous, so that a free
-   * slot is passed on at once.
+   * Lists the actors at a path. Unlike `system.resolving().list` it is synchronous, so that the
+   * scheduler can pass a free slot on at once. A private actor of this node, whose name other nodes
+   * do not know, hides the cluster's actors of that name.
    */
   #actorsAt(path: ActorPath): ActorRef[] {
     const { node, cluster, refs } = hostOf(this.#system);

@@ -1,6 +1,8 @@
 /**
- * The OpenAI router's option `prefixAffinity`: a chat request prefers the instance of its model
- * that has seen most of the prompt's beginning, and may still have it cached.
+ * The OpenAI router's option `prefixAffinity`: a chat request prefers the instance (actor) of its
+ * model that has seen most of the prompt's beginning, and may still have it cached.
+ *
+ * `scheduler.ts` calls it. The choice itself is made by the cluster's `CacheAwarePolicy`.
  *
  * @module
  */
@@ -18,11 +20,15 @@ const LEAD_SHARE = 0.25;
 /** Characters of prompts that are remembered for each instance. */
 const REMEMBERED_CHARS = 1_000_000;
 
-/** A long answer would make the next turn look new to the instance that wrote it. */
+/**
+ * The roles whose messages do not count as part of the prompt. Only prompts are remembered, so a
+ * long answer would make the next turn look new to the instance that wrote it.
+ */
 const IGNORED_FOR_ACTORS = ["assistant"];
 
 /**
- * A shared system prompt would pull all users to one server, and their conversations would stay.
+ * The same for external servers. A shared system prompt would pull all users to one server, and
+ * their conversations would then stay there (`conversations.ts`).
  */
 const IGNORED_FOR_SERVERS = [...IGNORED_FOR_ACTORS, "system", "developer"];
 

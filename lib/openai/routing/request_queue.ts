@@ -1,6 +1,7 @@
 /**
  * The OpenAI router's queue of the requests that wait until a model's server has a free slot (room
- * for one more request). Their users are served in turn.
+ * for one more request). Their users are served in turn. `scheduler.ts` owns the queue, and decides
+ * which request gets a slot.
  *
  * @module
  */
@@ -19,7 +20,10 @@ export interface Waiter {
   reject(error: unknown): void;
 }
 
-/** Each user has a line. The limits of a request's model bound the whole queue. */
+/**
+ * Keeps a line of requests for each user. All models share the queue, and a new request is checked
+ * against the limits of its own model.
+ */
 export class RequestQueue {
   readonly #clock: Clock;
   /**
@@ -46,7 +50,8 @@ export class RequestQueue {
   async wait(request: SlotRequest): Promise<ServerSlot | undefined> {
     const { userKey, signal, model, tried } = request;
     const { queueTimeoutMs, maxQueuedRequests, maxQueuedBytes } = model.limits;
-    // A request that an instance has failed was admitted before, and has had its wait.
+    // A request that has failed at one instance (actor) of its model was admitted before, and has
+    // had its wait. So it skips the size limits, and goes to the front of its user's line.
     const isRetry = tried.size > 0;
     if (!isRetry && this.#size >= maxQueuedRequests) throw queueFull(model, "maxQueuedRequests");
     const bytes = request.bytes();

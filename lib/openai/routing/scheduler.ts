@@ -1,6 +1,7 @@
 /**
- * The scheduler of the OpenAI router. It gives each request a slot at an instance of its model (one
- * of the actors that answer for it), at once or after a wait in the queue.
+ * The scheduler of the OpenAI router. It gives each request a slot (room for one request) at an
+ * instance of its model (one of the actors that answer for it), at once or after a wait in the
+ * queue.
  *
  * A request is bound to an instance only when a slot is free there, so a fast server gets more
  * requests than a slow one. All models share one queue, because they can share servers.
@@ -27,10 +28,16 @@ import { PrefixAffinity } from "./prefix_affinity.ts";
 import { RequestQueue, type Waiter } from "./request_queue.ts";
 import type { Blame } from "./server.ts";
 
-/** How often waiting requests look for servers that are new, gone, or back from a pause. */
+/**
+ * How often waiting requests look for servers that are new, gone, or no longer set aside after
+ * failures (`server.ts`).
+ */
 const RECHECK_MS = 250;
 
-/** How often a waiting request lets a later one go first, because it would lose its cache. */
+/**
+ * How often a waiting request lets a later one go first, while the server with its prompt cache is
+ * full.
+ */
 const MAX_OVERTAKEN = 16;
 
 /** An instance that may get a request now. */
@@ -181,8 +188,9 @@ export class Scheduler {
   /**
    * The first waiting request that can go on.
    *
-   * When all servers are full, a slot is rarely free where the first request has its cache. So a
-   * later one that loses nothing may overtake it, a bounded number of times.
+   * When all servers are full, the next free slot is rarely at the server that has the first
+   * request's prompt cache. So a later request that loses no cache may overtake it, a bounded
+   * number of times.
    */
   #next(): { waiter: Waiter; options: Options } | undefined {
     const fullModels = new Set<RoutedModel>();
@@ -232,6 +240,7 @@ export class Scheduler {
 function hasRoom({ open, server, slots, facts }: Instance, model: RoutedModel): boolean {
   const { maxRequestsPerInstance: max, limits } = model;
   if (max === undefined) return server.open < slots;
+  // Only an instance that stands for an external server has `facts`.
   if (facts === undefined) return server.open < max; // one actor can serve several models
   const isBoundBySlots = limits.queueTimeoutMs > 0 && facts.slots !== undefined;
   return open < max && (!isBoundBySlots || server.open < slots);

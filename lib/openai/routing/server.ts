@@ -1,10 +1,11 @@
 /**
  * The load and the health of one model server, as one OpenAI router has seen them. A server that
- * keeps failing is set aside for a while.
+ * keeps failing is set aside for a while: `scheduler.ts` then uses it only as a last resort.
  *
- * An error that a model throws may be the fault of its request, and no second attempt settles that.
- * So the next requests go to the other servers. Bad requests then fail there too, which clears all
- * of them, while a broken server remains the only one that fails.
+ * An error that a model throws may be the fault of the request, and such a request is not tried
+ * elsewhere. Instead, the next requests go to the other servers. If the requests are bad, those
+ * servers fail too, and the failures of all are forgotten. If the server is broken, it remains the
+ * only one that fails, and is set aside.
  *
  * @module
  */
@@ -44,7 +45,7 @@ export class Server {
   readonly nodeId: NodeId;
   /** What the log calls it. */
   readonly noun: "server" | "actor";
-  /** The slots that this router's requests have taken. */
+  /** How many of this router's requests it has at the moment. */
   open = 0;
   /** Higher for a server that got a request more recently. It orders servers for round robin. */
   lastPicked = 0;
@@ -63,8 +64,8 @@ export class Server {
   }
 
   /**
-   * Whether it is only a last resort. After its pause, that holds again while it has an open
-   * request, until one succeeds.
+   * Whether it is only a last resort. After its pause it gets one request at a time as a test,
+   * until one succeeds.
    */
   isSetAside(now: number): boolean {
     return this.#pauses > 0 && (now < this.#pausedUntil || this.open > 0);

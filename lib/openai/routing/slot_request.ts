@@ -12,11 +12,14 @@ import type { Turn } from "./conversations.ts";
 import type { Instance } from "./instance.ts";
 import type { Blame } from "./server.ts";
 
-/** A request that needs an instance. */
+/** A request that needs an instance: one of the actors that answer for its model. */
 export interface SlotRequest {
   readonly model: RoutedModel;
   readonly userKey: string | undefined;
-  /** The request's turn in its conversation, if the request is for a model server. */
+  /**
+   * The request's turn in its conversation, if the request is for an external model server. It
+   * leads the request to the server that has its prompt cached (`conversations.ts`).
+   */
   readonly turn: Turn | undefined;
   /** The request's messages, if it is a chat. */
   readonly messages: readonly ChatMessage[] | undefined;

@@ -1,6 +1,7 @@
 /**
  * Reads what the OpenAI router has to know of a model server's answer that it forwards unchanged:
- * whether the answer is complete, and its token counts.
+ * whether the answer is complete, and its token counts. `model_server.ts` calls it for the routes
+ * in `forwarded_routes.ts`.
  *
  * @module
  */

@@ -45,7 +45,7 @@ const NO_STREAM = /\bstream(ing)?\b/i;
 /** What a server lists. */
 export interface Listing {
   readonly models: readonly ListedModel[];
-  /** The id of its node, if it is a router. */
+  /** The id of its node, if the server is itself an OpenAI router of this package. */
   readonly routerId: unknown;
 }
 
@@ -60,7 +60,10 @@ interface Sent {
 export class ModelServer {
   /** The base URL, without a slash at the end. */
   readonly url: string;
-  /** Rises whenever a part of an answer arrives. */
+  /**
+   * Rises whenever a part of an answer arrives. By it, `server_watch.ts` tells a busy server from a
+   * silent one.
+   */
   progress = 0;
   readonly #apiKey: string | undefined;
   /** What kind of server it said it is, at the last check. */
@@ -82,9 +85,11 @@ export class ModelServer {
   }
 
   /**
-   * What llama.cpp tells about its slots. If it does not answer, what it told last. Never rejects.
+   * Asks llama.cpp how many requests it works on at once, and their context length. If it does not
+   * answer, this returns its last answer. For other servers the result is empty. Never rejects.
    *
-   * @param model In its router mode, the model whose process is asked. That never loads the model.
+   * @param model In llama.cpp's router mode, where each model has its own process: the model whose
+   * process is asked. That never loads the model.
    */
   async properties(signal: AbortSignal, model?: string): Promise<ServerProperties> {
     if (this.#owner !== "llamacpp") return {};
@@ -102,7 +107,8 @@ export class ModelServer {
   /**
    * Whether it has listed its models, but will refuse requests for them. Never rejects.
    *
-   * llama.cpp lists them without a key. Elsewhere it checks the key first, even for a wrong method.
+   * llama.cpp lists its models without a key. On other routes it checks the key first, even for a
+   * wrong method. So a GET of the chat route tests the key without generating anything.
    */
   async refusesKey(signal: AbortSignal): Promise<boolean> {
     if (this.#owner !== "llamacpp") return false;
@@ -125,7 +131,10 @@ export class ModelServer {
     return embeddingsIn(await this.#json(response, signal));
   }
 
-  /** Streams an answer, and throws unless it is complete. Leaving the loop ends the request. */
+  /**
+   * Streams an answer, and throws unless it is complete. Leaving the loop ends the request. With
+   * `hasExtras`, the deltas carry the server's non-standard fields too (`extras.ts`).
+   */
   async *chat(
     model: string,
     request: ChatRequest,

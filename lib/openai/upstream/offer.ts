@@ -1,6 +1,7 @@
 /**
  * An offer: the actor that `serveUpstream` starts for one model of an external model server. The
  * cluster's OpenAI routers call it, and it passes their requests on to that server.
+ * `server_watch.ts` starts and withdraws the offers.
  *
  * @module
  */
@@ -97,7 +98,8 @@ export class Offer {
   }
 
   /**
-   * Every node can call this, so the router's checks of the route and the headers do not suffice.
+   * Passes a request to the server without translating it. Every node can call this, so the route
+   * and the headers are checked again here.
    */
   forward(
     { route, body, headers }: ForwardedRequest,
@@ -131,7 +133,10 @@ export class Offer {
     }
   }
 
-  /** Yields the server's answer. The request can be given back until an item `isOutput`. */
+  /**
+   * Yields the server's answer. Until `isOutput` holds for an item, `giveBack` may still fail the
+   * request.
+   */
   async *#relay<T>(
     send: (signal: AbortSignal) => AsyncIterable<T>,
     isOutput: (item: T) => boolean,

@@ -89,7 +89,10 @@ export function propertiesIn(body: unknown): ServerProperties {
   return { slots: positiveCount(total_slots), contextLength };
 }
 
-/** Who owns the models in an answer of `/models`. vLLM and llama.cpp name themselves there. */
+/**
+ * The `owned_by` in an answer of `/models`. vLLM and llama.cpp name themselves there, so it tells
+ * the kind of server.
+ */
 export function ownerIn(body: unknown): unknown {
   const list = isFields(body) && body["data"];
   return Array.isArray(list) && isFields(list[0]) ? list[0]["owned_by"] : undefined;

@@ -13,6 +13,10 @@ import { PulsingBusinessError } from "../../base/errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import { type Fields, isCount, isFields, isText } from "../type_guards.ts";
 
+/**
+ * Marks the errors of this file. They travel between nodes as a `PulsingBusinessError` with this
+ * code, and the router makes an {@link UpstreamError} of its `details`.
+ */
 const CODE = "upstream-failure";
 
 /** What to do if a server refuses the key. */

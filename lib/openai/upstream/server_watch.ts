@@ -1,6 +1,7 @@
 /**
  * The loop behind `serveUpstream`. It polls a model server, and keeps one offer (an actor that
- * OpenAI routers call) running for each model that the server lists.
+ * OpenAI routers call) running for each model that the server lists. If a check fails, it withdraws
+ * all offers, and tells the routers why (`outage.ts`).
  *
  * @module
  */
@@ -146,7 +147,11 @@ export class ServerWatch implements Upstream {
     return this.#notice.set(undefined);
   }
 
-  /** `undefined` if the server is too busy to answer the check, but still sends other answers. */
+  /**
+   * Asks the server for its models. Returns `undefined`, so that nothing changes, if the server is
+   * too busy to answer but still sends other answers. If it is wholly silent, the requests without
+   * output are failed, so that routers send them elsewhere.
+   */
   async #ask(signal: AbortSignal): Promise<CheckResult | undefined> {
     const { server } = this.#offerHost;
     const { checkTimeoutMs } = this.#settings;
@@ -191,7 +196,11 @@ export class ServerWatch implements Upstream {
     return { offers: await Promise.all(offers) };
   }
 
-  /** A model with its own process counts as a server, unless the option `slots` limits them all. */
+  /**
+   * What routers are told about a model's server, such as its slots: how many requests it works on
+   * at once. llama.cpp can run each model in a process of its own. Such a model counts as a
+   * separate server, unless one number of slots is given for all.
+   */
   async #factsOf(
     model: ListedModel,
     told: ServerProperties,

@@ -1,6 +1,11 @@
 /**
  * Makes a backup of a node's storage. It takes a snapshot, and streams its entity classes, queue
- * buckets and SQL requests as bytes, with short pauses so that the app keeps running.
+ * buckets (partitions) and the waiting requests of PostgreSQL's SQL functions as bytes
+ * (`backup_format.ts`), with short pauses so that the app keeps running.
+ *
+ * `system_backups.ts` and `backup_actor.ts` call it. It refuses a storage whose restore is
+ * unfinished. Classes and queues that are stored elsewhere are left out, and named in the backup's
+ * head.
  *
  * @module
  */
@@ -46,7 +51,10 @@ export interface Piece {
   readonly summary: BackupSummary;
 }
 
-/** Takes the snapshot at the first read. A shutdown or an abort releases it, even between reads. */
+/**
+ * Yields a backup. The snapshot is taken when the first piece is asked for. A shutdown or an abort
+ * releases it, even while the caller asks for no piece.
+ */
 export async function* backUp(
   host: ServiceHost,
   given: AbortSignal,
@@ -113,9 +121,10 @@ async function* partsOf(host: ServiceHost, storage: StorageOptions): AsyncGenera
 }
 
 /**
- * The classes and buckets in the order of the backup. The log of a SQLite file grows until the file
- * is read, and the app's next checkpoint then blocks its event loop. So no small file waits for a
- * large one. The buckets of a queue stay in their order, since a queue is found by its first.
+ * The classes and buckets in the order of the backup. The write-ahead log of a SQLite file grows
+ * until the file is read, and the app's next checkpoint then blocks its event loop. So no small
+ * file waits for a large one. The buckets of a queue stay in their order, since a queue is found by
+ * its bucket 0.
  */
 function smallestFirst({ classes, buckets, bytesOf }: Snapshot): (string | BucketName)[] {
   const queues = Map.groupBy(buckets, ({ queue }) => queue).values();
@@ -135,6 +144,9 @@ async function* classParts(snapshot: Snapshot, name: string): AsyncGenerator<Par
 /**
  * Whether a restore into the storage is unfinished. A backup of it would look complete, and its
  * copy could be resumed.
+ *
+ * A restore leaves its id in the storage's list of holds (`restore_mark.ts`). A member reads the
+ * list of its own storage through `NodeHolds`. In all other cases it is read directly.
  */
 async function isHalfRestored(host: ServiceHost, storage: StorageOptions): Promise<boolean> {
   // A backup of memory has the data of all nodes.
@@ -150,6 +162,9 @@ async function isHalfRestored(host: ServiceHost, storage: StorageOptions): Promi
   return (await readHolds(host, storage)).restore !== undefined;
 }
 
+/**
+ * The classes and queues that the cluster has open, or the storage has, but the backup will lack.
+ */
 function leftOutOf(
   snapshot: Snapshot,
   backend: string,

@@ -1,7 +1,8 @@
 /**
  * The actor that backs up or restores a node's storage for callers that cannot reach it themselves:
- * worker threads, and visitors such as the `pulsing` command. It also streams the queue buckets
- * that its node has only in memory, for a backup that another node makes.
+ * worker threads, and visitors (nodes that use a cluster without joining it) such as the `pulsing`
+ * command. It also streams the queue buckets that its node has only in memory, for a backup that
+ * another node makes.
  *
  * Other nodes call its methods, also nodes of other versions: do not rename them.
  *

@@ -1,5 +1,7 @@
 /**
- * The bytes of a backup: the line `pulsing backup 1`, and then frames as in an export.
+ * The bytes of a backup: the line `pulsing backup 1`, and then checksummed frames, each with one
+ * part (`entity/export/frames.ts`). The file also sums up the parts for the progress of a backup or
+ * a restore.
  *
  * The parts are `head (class entities* | bucket batches* rows* | requests)* end`. This is a stored
  * format, which `docs/internals/protocol.md` describes: a change needs a new version.
@@ -19,21 +21,30 @@ export type Head =
   & { readonly kind: "head" }
   & Pick<BackupSummary, "createdAt" | "isOneMoment" | "leftOut">;
 
-/** Begins a bucket. Its batches may begin above offset 0, and have gaps where they were deleted. */
+/**
+ * Begins a bucket (partition) of a queue, whose records are stored in batches. Its batches may
+ * begin above offset 0, and have gaps where they were deleted.
+ */
 export interface BucketHead extends BucketName {
   readonly kind: "bucket";
   /** The offset that the next record gets, unless a batch ends later. */
   readonly end: number;
+  /**
+   * The named numbers that it stores beside its records: offsets of consumer groups, and metadata.
+   */
   readonly commits: readonly (readonly [name: string, value: number])[];
 }
 
-/** A piece of one bucket. */
+/** A piece of one bucket. The `rows` are the state of its jobs. */
 export type BucketPart =
   | BucketHead
   | { readonly kind: "batches"; readonly batches: readonly StoredBatch[] }
   | { readonly kind: "rows"; readonly rows: readonly TableRow[] };
 
-/** A row of PostgreSQL's table `requests`, as JSON with the names of its columns. */
+/**
+ * A row of PostgreSQL's table `requests`, as JSON with the names of its columns. It is a waiting
+ * call of an SQL function, such as `start_run`.
+ */
 export type RequestRow = string;
 
 /** The content of one frame. */
@@ -82,6 +93,7 @@ export function withPart(summary: BackupSummary, part: Part, bytes: number): Bac
     return { ...summary, createdAt, isOneMoment, leftOut, bytes };
   }
   let { entities, records } = summary;
+  // The parts of each entity end with one of the kind "done".
   if (part.kind === "entities") entities += part.parts.filter(({ kind }) => kind === "done").length;
   if (part.kind === "batches") records += part.batches.reduce((sum, one) => sum + one.count, 0);
   return { ...summary, entities, records, bytes };

@@ -24,6 +24,9 @@ import { PAGE_ROWS } from "./snapshot.ts";
 export interface ReadLog {
   readonly start: number;
   readonly end: number;
+  /**
+   * The named numbers that it stores beside its records: offsets of consumer groups, and metadata.
+   */
   readonly commits: GroupOffsets;
   /** Set if its owner may delete the oldest batches meanwhile. Otherwise a gap is damage. */
   readonly mayShrink?: true;
@@ -31,7 +34,12 @@ export interface ReadLog {
   read(offset: number): readonly StoredBatch[] | Promise<readonly StoredBatch[]>;
 }
 
-/** @param rowsFrom Returns one page of the state of jobs, from a key on. */
+/**
+ * Yields the parts of one bucket. The state of its jobs, such as their leases and delays, is a
+ * sorted key-value table.
+ *
+ * @param rowsFrom Returns one page of the state of jobs, from a key on.
+ */
 export async function* bucketPages(
   name: BucketName,
   log: ReadLog,
@@ -84,8 +92,9 @@ export async function* ownBucketPages(
 }
 
 /**
- * Rebuilds the state of jobs in memory from its log, if there is one. The node that owns the bucket
- * needs as much memory for it.
+ * Rebuilds the state of jobs in memory from the second bucket in which its changes are logged
+ * (`queue/state/logged_table.ts`), if there is one. The node that owns the bucket needs as much
+ * memory for it.
  */
 export async function replayed(log: ReadLog | undefined): Promise<MemoryTable> {
   const rows = new MemoryTable();

@@ -1,6 +1,6 @@
 /**
- * Restores one bucket (partition) of a queue from a backup. Each record keeps its offset, but the
- * workers and readers of the original cluster lose their leases and claims.
+ * Restores one bucket (partition) of a queue from a backup, for `restoring.ts`. Each record keeps
+ * its offset, but the workers and readers of the original cluster lose their leases and claims.
  *
  * A bucket's _commits_ are the named numbers that it stores beside its records: the offsets of its
  * consumer groups, and metadata.
@@ -22,7 +22,10 @@ import { storageError } from "../../services/queue/storage_error.ts";
 import { splitRecords } from "../../services/hosting/encoded_records.ts";
 import { type BucketHead, malformed } from "./backup_format.ts";
 
-/** Commits that describe the original storage. Under "$start", SQLite stores its oldest offset. */
+/**
+ * Commits that describe the original storage. Under "$start", SQLite stores its oldest offset.
+ * `GENERATION` tells a bucket from a removed one of the same name.
+ */
 const NOT_COPIED = ["$start", GENERATION];
 /** The key of a row with a job's lease; see `group_rows.ts`. */
 const LEASE_KEY = /^j\/[^/]*\/l\//;
@@ -32,6 +35,7 @@ const MAX_COUNT = 2 ** 31 - 1;
 /** A bucket that a restore has opened. Disposing it closes it. */
 export interface OpenedBucket extends AsyncDisposable {
   readonly storage: BulkStorage;
+  /** The table with the state of the bucket's jobs, such as their leases and delays. */
   readonly state: BucketState;
   /** Called when everything is stored. */
   onFilled?(): Promise<void>;
@@ -62,17 +66,22 @@ export class BucketWriter implements AsyncDisposable {
    * failed restore clears only listed ones.
    */
   async begin(): Promise<void> {
+    // A queue that is stored under a hash of its name keeps the full name in the name of a commit.
     const nameKey = nameKeyOf(this.#head.queue);
     if (nameKey !== undefined) await this.#storage.commit(nameKey, 1);
     for (const [name, value] of this.#head.commits) {
       if (NOT_COPIED.includes(name)) continue;
-      // A group's grant is the commit that says whether a reader has the bucket. An odd one makes
-      // the group wait for its previous reader, which the copy does not have.
+      // A group's grant is the fencing token of its latest reader (`groups/group_decision.ts`). An
+      // odd stored value makes the group wait for that reader, which the copy does not have.
       const isGrant = name.startsWith(grantKeyOf(""));
       await this.#storage.commit(name, isGrant ? value - value % 2 : value);
     }
   }
 
+  /**
+   * Appends batches at their offsets. A log cannot have a gap, so a gap drops all records before
+   * it.
+   */
   async addBatches(batches: readonly StoredBatch[]): Promise<void> {
     const { maxBatchBytes = Infinity } = this.#storage;
     let waiting: RecordBatch[] = [];
@@ -91,6 +100,7 @@ export class BucketWriter implements AsyncDisposable {
     await this.#append(waiting);
   }
 
+  /** Stores rows of the state of the jobs. */
   async addRows(rows: readonly TableRow[]): Promise<void> {
     const table = await this.#opened.state.open();
     await table.write(new Map(rows.map(withoutLease)));
@@ -143,8 +153,8 @@ function withoutLease([key, value]: TableRow): TableRow {
 }
 
 /**
- * Splits a batch that is too large for the target. Each part has its header, with the time of the
- * put.
+ * Splits a batch that is too large for the target. Each part gets a copy of the batch's header,
+ * which has the time of the put.
  */
 function split(bytes: Uint8Array, maxBytes: number): RecordBatch[] {
   const parts = [];

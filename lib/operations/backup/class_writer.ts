@@ -1,6 +1,10 @@
 /**
- * Restores the entities of one class from a backup. It writes them in batches, while the next batch
- * is read.
+ * Restores the entities of one class from a backup, for `restoring.ts`. It writes them in batches,
+ * while the next batch is read.
+ *
+ * An entity arrives in parts: `entity` with its record, any number of `items` of its stored lists
+ * and maps, and `done`. One without `done` was interrupted when the backup read it, and is
+ * discarded.
  *
  * @module
  */
@@ -30,6 +34,7 @@ export type ClassStorage = StorageWith<"commit" | "delete" | "keys">;
 /** An entity with the items that are not stored yet. */
 interface Entity extends EntityRecord {
   readonly key: string;
+  /** What the record says about the entity's stored lists and maps; `undefined` if it has none. */
   readonly heads: readonly CollectionHead[] | undefined;
   changes: ItemChange[];
   size: number;
@@ -38,8 +43,8 @@ interface Entity extends EntityRecord {
 }
 
 /**
- * A large entity takes several commits, and lacks items between them. That is safe, since the
- * storage of an unfinished restore is never resumed.
+ * Fills an empty class. A large entity takes several commits, and lacks items between them. That is
+ * safe, since all work stays held until a restore has finished (`restore_mark.ts`).
  */
 export class ClassWriter implements AsyncDisposable {
   readonly #name: string;

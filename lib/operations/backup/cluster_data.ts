@@ -20,7 +20,11 @@ import {
 import { findDefinition, listQueues } from "../../services/queue/bucket/node_query_actor.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 
-/** The classes that members run, each with the `storageName` of its storage. */
+/**
+ * The classes that members run, each with the `storageName` of its storage. A node that runs a
+ * class has a host actor for it, which publishes that name in its claim
+ * (`entity/ownership/storage_claim.ts`).
+ */
 export function hostedClasses(host: ServiceHost): Map<string, string> {
   const paths = host.cluster.names.all().filter(({ path }) => path.startsWith(HOST_PREFIX));
   return new Map(paths.flatMap(({ path }) => {
@@ -30,7 +34,10 @@ export function hostedClasses(host: ServiceHost): Map<string, string> {
   }));
 }
 
-/** Copies a class as an export does. The writes of a key wait while it is copied. */
+/**
+ * Copies a class through the nodes that run it, as an export does (`entity/export/exporting.ts`).
+ * The writes of a key wait while it is copied.
+ */
 export async function* hostedPages(
   host: ServiceHost,
   name: string,
@@ -39,7 +46,10 @@ export async function* hostedPages(
   for await (const keys of keyPages(calls, "")) yield* partsOf(calls, new Set(keys));
 }
 
-/** The open queues, each with whether it is in the storage of this node. */
+/**
+ * The open queues, each with whether it is in the storage of this node. A queue may have a backend
+ * of its own, so its definition is compared with the node's option `storage`.
+ */
 export async function openQueues(host: ServiceHost): Promise<Map<string, boolean>> {
   const own = await queueStorageOf(host) ?? {};
   const { backend = "memory", storagePath, backendOptions = {} } = own;

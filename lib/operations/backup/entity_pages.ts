@@ -2,6 +2,10 @@
  * Reads the entities of one class for a backup. It turns their records and the items of their
  * collections into pages of the same parts that an export of entities has.
  *
+ * A _collection_ is a stored list or map, whose items are kept beside the entity's record. The
+ * record has only a head for it, with its id and, for a list, its range. An entity's parts are
+ * `entity`, any number of `items`, and `done`.
+ *
  * @module
  */
 
@@ -83,7 +87,10 @@ async function* recordGroups(source: FrozenClass): AsyncGenerator<readonly Keyed
   }
 }
 
-/** Reads a class through its storage. An entity that changes meanwhile is read again. */
+/**
+ * Reads a class through its storage. An entity that changes meanwhile is read again. Its first copy
+ * then has no `done`, so a restore discards it.
+ */
 export async function* livePages(
   name: string,
   storage: EntityStorage,

@@ -24,7 +24,9 @@ import type { Snapshot } from "./snapshot.ts";
 /** Lists the classes and queues. They are read when they are asked for. */
 export async function takeSnapshot(host: ServiceHost, codec: RecordCodec): Promise<Snapshot> {
   const backends = host.storage === undefined ? /^(?:memory|sqlite) / : /^memory /;
+  // Hosted classes are those that some node runs. They are read through those nodes.
   const hosted = [...hostedClasses(host)].filter(([, storage]) => backends.test(storage));
+  // A restore into memory may have filled classes that are not declared yet.
   const unhosted = unhostedMemory(host);
   const buckets: BucketName[] = [];
   for (const queue of await listQueues(host)) {
@@ -44,6 +46,7 @@ export async function takeSnapshot(host: ServiceHost, codec: RecordCodec): Promi
       return storage ? livePages(name, storage, codec) : hostedPages(host, name);
     },
     async *bucket(name) {
+      // Only the node that owns the bucket has its data. This makes that node open it.
       await attach(host, name);
       const owner = host.service(NodeBuckets).ownerOf(name);
       yield* owner === host.nodeId

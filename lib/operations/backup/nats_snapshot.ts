@@ -2,6 +2,9 @@
  * The snapshot from which a backup reads the streams on a NATS server. Each entity and each queue
  * bucket is read as of its own moment.
  *
+ * A class that nodes run is read through those nodes. Other classes, and all buckets, are read
+ * directly (`nats_reader.ts`).
+ *
  * @module
  */
 
@@ -35,6 +38,7 @@ export async function takeSnapshot(
   codec: RecordCodec,
 ): Promise<Snapshot> {
   const names = await reader.names(storage, host);
+  // An operator's holds are stored like a class, but are no data of the app.
   const classes = names.classes.filter((name) => name !== HOLDS_CLASS);
   const buckets: BucketName[] = [];
   for (const queue of names.queues) {
@@ -67,8 +71,8 @@ export async function takeSnapshot(
 }
 
 /**
- * Reads the state of the jobs, and the log as far as that state knows it. A later record would lack
- * its id and its delay.
+ * Reads the state of a bucket's jobs, and its records only as far as that state knows them. The ids
+ * and delays of jobs are kept in the state, so a record that was put later would lack them.
  */
 async function* bucketIn(opening: BucketOpening): AsyncGenerator<BucketPart, void> {
   const before = await outlineOf(opening);
@@ -76,6 +80,8 @@ async function* bucketIn(opening: BucketOpening): AsyncGenerator<BucketPart, voi
   try {
     const table = await storage.openStateTable?.();
     const rows = table instanceof MemoryTable ? table : new MemoryTable();
+    // The state knows the records that were there before it was read, those that a consumer group
+    // has looked at, and those before the last put that has stored ids or delays.
     const seen = progressRows(rows).values(Infinity).map(({ next }) => next);
     const known = Math.max(before.end, lastPutOf({ table: rows }).get("")?.offset ?? 0, ...seen);
     yield* bucketPages(opening, {
@@ -90,6 +96,10 @@ async function* bucketIn(opening: BucketOpening): AsyncGenerator<BucketPart, voi
   }
 }
 
+/**
+ * Reads where a bucket's records end, and its commits: the named numbers that it stores beside
+ * them, such as the offsets of consumer groups and the queue's number of buckets.
+ */
 async function outlineOf(
   opening: BucketOpening,
 ): Promise<{ end: number; commits: ReadonlyMap<string, number> }> {

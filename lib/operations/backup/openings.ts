@@ -1,6 +1,7 @@
 /**
  * The arguments with which a backup or a restore opens the storage of an entity class or a queue
- * bucket directly, instead of calling the node that serves it.
+ * bucket directly, instead of calling the node that serves it. For a bucket in memory that is
+ * impossible, so `attach` makes its node open it.
  *
  * @module
  */
@@ -27,8 +28,8 @@ export function classOpening(
 }
 
 /**
- * The same for a bucket. It uses a random id instead of the node's, so it cannot take over a bucket
- * that a node has open.
+ * The same for a bucket (partition) of a queue. It uses a random id instead of the node's, so it
+ * cannot take over a bucket that a node has open.
  */
 export function bucketOpening(
   host: ServiceHost,
@@ -41,7 +42,10 @@ export function bucketOpening(
   return { ...place, ...owner, durability: "flush", clock, logger, signal };
 }
 
-/** Makes the owner of a bucket open it, or take it over from a former owner. */
+/**
+ * Makes the node that owns a bucket open it, or take it over from a former owner. An empty call to
+ * the bucket does that.
+ */
 export async function attach(
   host: ServiceHost,
   { queue, bucketId }: BucketName,
@@ -53,6 +57,7 @@ export async function attach(
   await handle.bucket(bucketId).run({ call, operation, timeoutMs: DEFAULT_TIMEOUT_MS });
 }
 
+/** The random id under which the backups and restores of one system open buckets. */
 class Opener {
   readonly id: string;
 

@@ -4,6 +4,9 @@
  *
  * It has a connection of its own, so that the app keeps all of its pool.
  *
+ * The file also has `storeRequests`, with which a restore writes the waiting requests of the SQL
+ * functions, such as `start_run` (`request_tables.ts`).
+ *
  * @module
  */
 
@@ -38,8 +41,9 @@ import { frozenPages } from "./entity_pages.ts";
 import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
 
 /**
- * How many collections share a round trip. `PageReader` bounds their bytes. More are no faster, and
- * block the event loop for longer. They belong to one group of records in `frozenPages`.
+ * How many collections (stored lists and maps of entities) share a round trip. `PageReader` bounds
+ * their bytes. More are no faster, and block the event loop for longer. They belong to one group of
+ * records in `frozenPages`.
  */
 const READS_AHEAD = 32;
 /** The columns of a request that a backup has. Its `serial` only orders the requests. */
@@ -69,6 +73,9 @@ export async function takeSnapshot(
   const nodes = await hasTables(transaction, NODE_TABLES)
     ? await transaction.read([runningIn(schema)])
     : [];
+  // The state of a queue's jobs is logged in a second queue, whose name ends in `STATE_SUFFIX`. A
+  // real queue may have such a name too, but only a real one has the commit `NUM_BUCKETS`. Commits
+  // are the named numbers that a bucket (partition) stores beside its records.
   const isQueue = ({ queue, commits }: BucketName & ReadLog) =>
     queue.endsWith(STATE_SUFFIX) ? commits.has(NUM_BUCKETS) : commits.size > 0;
   const owned = stack.move();
@@ -153,7 +160,10 @@ function entitiesIn(transaction: Transaction, name: string, codec: RecordCodec, 
   return frozenPages({ name, readsAhead: READS_AHEAD, records, items }, codec);
 }
 
-/** All logs by their `bucketKey`, including those of jobs. */
+/**
+ * The records of all buckets by their `bucketKey`, including the buckets that log the state of
+ * jobs.
+ */
 async function logsIn(transaction: Transaction): Promise<Map<string, BucketName & ReadLog>> {
   if (!await hasTables(transaction, QUEUE_TABLES)) return new Map();
   const { schema } = transaction.options;

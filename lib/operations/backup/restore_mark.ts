@@ -1,7 +1,10 @@
 /**
  * Marks a storage as being restored, so that nobody starts work on half of a backup. The mark is
- * the id of the restore. It is stored with the operator's holds, and `resume` refuses while it is
- * there.
+ * the id of the restore. `restoring.ts` sets it.
+ *
+ * It is stored in the list of _holds_, with which an operator keeps steps, jobs, timers and
+ * schedules from starting (`actors/system/holds/node_holds.ts`). A restore holds all work, and
+ * `resume` refuses to lift a hold while the mark is there.
  *
  * @module
  */
@@ -37,7 +40,9 @@ export class RestoreMark {
     return this.#before?.restore !== undefined;
   }
 
-  /** Whether the storage has the mark of any restore. */
+  /**
+   * Whether the storage has the mark of any restore. An update that changes nothing reads the list.
+   */
   async isAnySet(): Promise<boolean> {
     return (await this.#holds.update((list) => list)).restore !== undefined;
   }
@@ -55,6 +60,7 @@ export class RestoreMark {
       return { version: this.#after(list), holds, restore: this.#id };
     });
     const hasPeers = this.#host.cluster.reachable().length > 1;
+    // `hold` also waits until other processes have seen the hold. A node that is alone need not.
     if (mayBeInUse || hasPeers || this.hasReplaced) await hold(this.#host, {});
     else await storeTotalHold(this.#host);
   }
@@ -85,6 +91,7 @@ export class RestoreMark {
     });
   }
 
+  /** The version of the next list: higher than this one, and at least the current time. */
   #after({ version }: HoldList): number {
     return Math.max(version + 1, this.#now());
   }

@@ -1,6 +1,8 @@
 /**
- * The storage into which a backup is restored. It checks whether the storage has data, opens entity
- * classes and queue buckets for writing, and deletes what a failed restore has left.
+ * The storage into which `restoring.ts` restores a backup. It checks whether the storage has data,
+ * opens entity classes and queue buckets (partitions) for writing, and deletes what a failed
+ * restore has left. Before each deletion it checks that no later restore has begun
+ * (`restore_mark.ts`).
  *
  * @module
  */
@@ -30,7 +32,10 @@ import type { RestoreMark } from "./restore_mark.ts";
 import type { Snapshot } from "./snapshot.ts";
 import { snapshotOf, storeRequests } from "./snapshots.ts";
 
-/** How long the server may still show the claims of a process that was killed. */
+/**
+ * How long to wait for a bucket that is in use. A process claims each bucket that it opens, and the
+ * server may show the claims of a killed process for this long.
+ */
 const CLAIM_MS = 5_000;
 /** How many keys are deleted at once. */
 const DELETED_KEYS = 1_000;
@@ -38,7 +43,9 @@ const DELETED_KEYS = 1_000;
 /** The contents of a storage. The snapshot that listed them is closed, so it blocks nothing. */
 export interface Contents extends Pick<Snapshot, "classes" | "buckets" | "mayBeInUse"> {
   /**
-   * An example of its data, for an error; `undefined` if it has only what starting an app creates.
+   * An example of its data, for an error; `undefined` if it has only what starting an app creates:
+   * empty queues, and the key under which a workflow stores the next time of its schedule
+   * (`SCHEDULE_KEY`).
    */
   readonly data: string | undefined;
 }
@@ -104,7 +111,10 @@ export class RestoreTarget {
     return bucket;
   }
 
-  /** Stores requests of the SQL functions; `false` if the backend is not PostgreSQL. */
+  /**
+   * Stores requests of the SQL functions, such as `start_run`; `false` if the backend is not
+   * PostgreSQL.
+   */
   async fillRequests(rows: readonly RequestRow[]): Promise<boolean> {
     if (this.#storage.backend !== "postgres") return false;
     this.#filled.requests = true;
@@ -124,6 +134,7 @@ export class RestoreTarget {
   async #openBucket(name: BucketName, numBuckets: number = 1): Promise<OpenedBucket> {
     if (this.#storage.backend === "memory") return await this.#openInMemory(name, numBuckets);
     const opening = bucketOpening(this.#host, this.#storage, name);
+    // Some backends log the state of the bucket's jobs in this second bucket.
     const ofJobs = { ...opening, queue: name.queue + STATE_SUFFIX, purpose: "state" } as const;
     const storage = await this.#open(opening);
     const state = new BucketState(storage, () => this.#open(ofJobs), LARGE_PART_BYTES);
@@ -185,6 +196,7 @@ export class RestoreTarget {
     await this.#mark.check();
     if (this.#storage.backend === "memory") return await this.#removeFromMemory(name);
     await using bucket = await this.#openBucket(name);
+    // `HAS_STATE` says that the bucket has a table with the state of its jobs.
     if (await bucket.storage.committed(HAS_STATE) > 0) await bucket.state.open();
     await bucket.state.destroy();
     await bucket.storage.upkeep?.destroy();

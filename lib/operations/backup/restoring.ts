@@ -1,5 +1,5 @@
 /**
- * Restores a backup into the storage of a node.
+ * Restores a backup into the storage of a node, for `system_backups.ts` and `backup_actor.ts`.
  *
  * ```text
  * check that the storage is empty, or has only an unfinished restore
@@ -8,7 +8,9 @@
  * remove the mark                         only now can the storage be resumed
  * ```
  *
- * After a kill the mark stays, and the next restore begins anew.
+ * A hold keeps steps, jobs, timers and schedules from starting until an operator calls `resume`, so
+ * a restored storage starts nothing by itself. After a kill the mark (`restore_mark.ts`) stays, and
+ * the next restore begins anew.
  *
  * @module
  */
@@ -130,6 +132,10 @@ interface Filling {
   readonly signal: AbortSignal;
 }
 
+/**
+ * Writes the parts of the backup (`backup_format.ts`) in order. A part that begins a class or a
+ * queue's bucket opens a writer, which gets the following parts.
+ */
 async function* fill(
   { host, target, mark, reader, signal }: Filling,
   first: BackupSummary,
@@ -185,7 +191,10 @@ async function writerFor(
   );
 }
 
-/** Stores requests, or adds them to what is left out. */
+/**
+ * Stores waiting requests of PostgreSQL's SQL functions, such as `start_run`. On another backend it
+ * adds them to what is left out.
+ */
 async function addRequests(
   target: RestoreTarget,
   rows: readonly RequestRow[],

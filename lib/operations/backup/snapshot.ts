@@ -21,14 +21,24 @@ export const PAGE_ROWS = 256;
  * A view of a whole storage. Its methods are called one at a time, and at most once for each name.
  */
 export interface Snapshot extends AsyncDisposable {
+  /** Whether all data is read as of one moment. Otherwise each entity and bucket has its own. */
   readonly isOneMoment: boolean;
   /** Whether other processes may have classes of this storage open. */
   readonly mayBeInUse: boolean;
-  /** The classes of the app, without the record of the holds. */
+  /**
+   * The entity classes of the app. The class in which an operator's holds are stored is left out.
+   */
   readonly classes: readonly string[];
-  /** The buckets that have any commits, without the logs of their jobs. */
+  /**
+   * The buckets (partitions) of queues that are in use, which shows in their commits: the named
+   * numbers that a bucket stores beside its records. Some backends log the state of a bucket's jobs
+   * in a second bucket, which is not listed.
+   */
   readonly buckets: readonly BucketName[];
-  /** The folders or streams of queues whose names are not stored; see `nameKeyOf`. */
+  /**
+   * The folders or streams of queues that are named by a hash, and whose full names are not stored
+   * (`nameKeyOf`). A backup leaves them out.
+   */
   readonly unnamedQueues: readonly string[];
   /** The `id` of a class's storage, by which a backup detects classes that are stored elsewhere. */
   storageId(name: string): string | undefined;
@@ -39,6 +49,8 @@ export interface Snapshot extends AsyncDisposable {
   bytesOf?(name: string | BucketName): number;
   /** The entities of a class in pages, which may end within an entity. */
   entities(name: string): AsyncIterable<readonly EntityPart[]>;
+  /** The records of a bucket and the state of its jobs; see `bucket_pages.ts`. */
   bucket(name: BucketName): AsyncIterable<BucketPart>;
+  /** On PostgreSQL: the waiting requests of the SQL functions, such as `start_run`. */
   requests?(): AsyncIterable<readonly RequestRow[]>;
 }

@@ -1,6 +1,7 @@
 /**
  * Takes the snapshot that a backup or a restore reads, with the code for the storage's backend.
- * That code is loaded at its first use.
+ * That code is loaded at its first use. A restore also writes the requests of PostgreSQL's SQL
+ * functions through this file.
  *
  * @module
  */
@@ -27,7 +28,10 @@ export async function snapshotOf(host: ServiceHost, storage: StorageOptions): Pr
   return await (await onDisk[backend].load()).takeSnapshot(host, storage, codec);
 }
 
-/** Stores requests of the SQL functions in PostgreSQL, or with `"none"` deletes all. */
+/**
+ * Stores requests of the SQL functions, such as `start_run`, in PostgreSQL (`request_tables.ts`),
+ * or with `"none"` deletes all.
+ */
 export async function storeRequests(
   host: ServiceHost,
   rows: readonly RequestRow[] | "none",

@@ -1,5 +1,6 @@
 /**
- * The snapshot from which a backup reads a folder with SQLite files.
+ * The snapshot from which a backup reads a folder with SQLite files: one for each entity class, and
+ * one for each bucket (partition) of a queue.
  *
  * It takes the write lock of every file, begins a read transaction on each with a second
  * connection, and gives the locks back. So all files are read as of one moment, and writers wait
@@ -43,7 +44,10 @@ const BUSY_MS = 30_000;
 
 /** A file with an open read transaction. */
 interface Frozen extends ListedFile, Pick<Connection, "database" | "sql"> {
-  /** Set on a full disk, where the file cannot be locked: the time of its last change. */
+  /**
+   * Set on a full disk, where the file cannot be locked: the time of its last change. The backup
+   * fails if that time differs after the file was read.
+   */
   readonly changedAt: number | undefined;
 }
 
@@ -124,6 +128,10 @@ async function freeze(
   }
 }
 
+/**
+ * Sorts the frozen files into classes and buckets, and closes those that are neither. The file of
+ * an operator's holds (`HOLDS_CLASS`) is no data of the app.
+ */
 function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCodec): Snapshot {
   const classes = new Map<string, Frozen & { readonly id: string }>();
   const buckets = new Map<string, Frozen & { readonly name: BucketName }>();
@@ -172,7 +180,11 @@ function bytesIn(file: Frozen | undefined): number {
   return Number(file?.sql(query).get()?.["bytes"] ?? 0);
 }
 
-/** The names of a bucket's commits. A node commits some before it stores the first record. */
+/**
+ * The names of a bucket's commits: the numbers that it stores beside its records, such as the
+ * offsets of consumer groups. A node stores some before the first record, so a file without any is
+ * unused.
+ */
 function commitsIn(file: Frozen): string[] {
   try {
     checkFormat(file, { queue: file.bucket?.folder ?? "", bucketId: file.bucket?.bucketId ?? 0 });
@@ -182,7 +194,9 @@ function commitsIn(file: Frozen): string[] {
   }
 }
 
-/** Reads a file and closes it, so that its owner can empty its log again. */
+/**
+ * Reads a file and closes it, so that the node that uses it can empty its write-ahead log again.
+ */
 async function* readOnce<T>(
   file: Frozen | undefined,
   read: (file: Frozen) => AsyncIterable<T>,

@@ -1,8 +1,8 @@
 /**
  * Implements `system.backup` and `system.restore`. A member of the cluster does the work itself. A
  * worker thread, or a visitor (a node that is not a member), leaves it to the backup actor of a
- * member, and streams the bytes from or to that actor. Only a visitor that links through the
- * database makes its backup itself.
+ * member, and streams the bytes from or to that actor. A visitor makes its backup itself only if it
+ * is given a storage, or talks to its cluster through the database.
  *
  * @module
  */
@@ -40,7 +40,10 @@ export async function* backupBytes(
   }
 }
 
-/** The database through which a visitor links, if the hosts of a class keep the class there. */
+/**
+ * The database through which a visitor talks to its cluster, if the nodes that run a class store
+ * the class there too. The `pulsing entity` command then reads the class directly.
+ */
 export async function linkedStorageOf(
   host: ServiceHost,
   name: string,
@@ -54,8 +57,9 @@ export async function linkedStorageOf(
 }
 
 /**
- * The database of a visitor with `seeds: ["storage"]`, which reads it directly. Bytes from a member
- * would be stored there a second time, as packets.
+ * The database of a visitor with `seeds: ["storage"]`, which reads it directly. Such a visitor gets
+ * all messages through a table of that database (`packet_table.ts`), so a backup from a member
+ * would be written there a second time.
  */
 function linkingStorage(
   { cluster, nodeOptions, storage }: ServiceHost,

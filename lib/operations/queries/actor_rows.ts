@@ -32,6 +32,10 @@ export const ACTOR_SORTS: readonly ActorSort[] = [
   "streams",
 ];
 
+/**
+ * The number by which each order sorts, the highest first. For `name` it is only a rank: named
+ * actors, then entities, then the rest.
+ */
 const FIGURES: Readonly<Record<ActorSort, (actor: ActorRow) => number | undefined>> = {
   load: (actor) => loadOf(actor, actor.inFlight ?? 0, actor.mailboxDepth),
   name: ({ path, entity }) => path !== undefined ? 2 : Number(entity !== undefined),
@@ -51,7 +55,7 @@ export function processText({ process: own }: ActorRow): string | undefined {
   return [own.runtime, `pid ${own.pid}`, ...memory].join(", ");
 }
 
-/** The place of an actor in its pool, such as "3f9a01bc #2". */
+/** The place of an actor in its pool (a group of actors that share work), such as "3f9a01bc #2". */
 export function poolText({ pool }: ActorStatus): string | undefined {
   return pool && `${pool.id} #${pool.index}`;
 }
@@ -71,7 +75,10 @@ function comparePools({ pool: one }: ActorRow, { pool: other }: ActorRow): numbe
   return compareText(one?.id ?? "", other?.id ?? "") || (one?.index ?? 0) - (other?.index ?? 0);
 }
 
-/** Filters a full list of actors as a node filters those of its report. */
+/**
+ * Filters a full list of actors as a node filters those of its report. The library's own actors,
+ * such as the buckets of queues, match only if the query has `runtime`.
+ */
 export function isMatch(actor: ActorStatus, { match = "", runtime }: ReportQuery): boolean {
   const { path = "", className = "", actorId, pool } = actor;
   const isOfRuntime = path.startsWith(`${SYSTEM_NAMESPACE}/`) || className.startsWith("pulsing-");

@@ -1,7 +1,7 @@
 /**
  * Decodes the workflow steps that an AI agent stores through `durable`, such as a model's answers
  * and approvals, for the `pulsing` command and the dashboard. Their form is a stored format, so
- * this needs no AI SDK.
+ * this needs no AI SDK. It also checks an operator's answer to an approval.
  *
  * @module
  */
@@ -10,7 +10,11 @@ import { propertiesOf } from "../../base/properties.ts";
 import { type Tokens, tokensOf } from "../../services/workflow/journal/tokens.ts";
 import type { StepStatus } from "../../services/workflow/workflow_types.ts";
 
-/** The event of an approval is named after the `stepId` of the step that has asked for it. */
+/**
+ * An approval is a person's permission for a tool call. It takes a step that asks for it, and a
+ * wait for the event with the decision. That event is named `approval:<id>/<step>`, and this
+ * pattern captures the id of the step.
+ */
 const APPROVAL_EVENT = /^approval:[^/]+\/(.+:approval#[\d.]+)$/s;
 
 /** The parts of a stream that only frame or repeat its content. */
@@ -36,7 +40,10 @@ export interface ModelAnswer {
   readonly tokens: Tokens | undefined;
 }
 
-/** `undefined` if the value is not the result of a model's step. */
+/**
+ * Reads the result of a model's step: the `parts` of a streamed answer, or the `content` of a whole
+ * one. Returns `undefined` for any other value.
+ */
 export function modelAnswerIn(value: unknown): ModelAnswer | undefined {
   const stored = propertiesOf(value);
   const given = stored["parts"] ?? stored["content"];
@@ -55,7 +62,9 @@ export function modelAnswerIn(value: unknown): ModelAnswer | undefined {
   };
 }
 
-/** The id of the step that has asked for an approval, if this entry is the wait for it. */
+/**
+ * The id of the step that has asked for an approval, if the argument is the wait for that approval.
+ */
 export function approvalStepOf(
   { kind, name }: Pick<StepStatus, "kind" | "name">,
 ): string | undefined {
@@ -84,6 +93,7 @@ export function questionIn(args: readonly unknown[] | undefined): string | undef
   return texts.map(({ text }) => text).join("\n");
 }
 
+/** Joins the deltas of each streamed text into one part, and drops the framing. */
 function joinDeltas(parts: readonly AnswerPart[]): AnswerPart[] {
   const content: AnswerPart[] = [];
   const texts = new Map<string, { text: string }>();

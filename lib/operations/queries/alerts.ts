@@ -20,7 +20,10 @@ import { age, ago, count, counted, duration, percent, sum } from "./number_forma
 import { omittedIn } from "./queue_queries.ts";
 import { groupRows, type Located, runsIn, type Snapshot } from "./snapshot.ts";
 
-/** What the nodes have to be asked for {@link alertsIn}. */
+/**
+ * What the nodes have to be asked for {@link alertsIn}. With `folded`, a node lists only the oldest
+ * running call of each actor and method, and counts all of them in its field `alike`.
+ */
 export const ALERT_QUERY: ReportQuery = { actors: 30, running: 200, folded: true };
 
 /**
@@ -142,6 +145,10 @@ function failingStorages({ nodes }: Snapshot, now: number): Alert[] {
   });
 }
 
+/**
+ * Alerts for blocks, the times in which some code kept a node's event loop from doing anything else
+ * (`causes.ts`). A node without a recent block gets one if its loop is very late.
+ */
 function blockedLoops({ nodes, blocks }: Snapshot, now: number): Alert[] {
   const title = "Blocked loop";
   const lead = { kind: "log" } as const;
@@ -174,6 +181,7 @@ function blockedLoops({ nodes, blocks }: Snapshot, now: number): Alert[] {
   return [...named, ...others];
 }
 
+/** Alerts for the actors that are overloaded, or get far more calls than the rest (`OUTLIER`). */
 function hotActors({ actors, totals }: Snapshot): Alert[] {
   const [, nextRate = Infinity] = actors.map((one) => one.callsPerSecond ?? 0).sort((a, b) =>
     b - a
@@ -215,7 +223,7 @@ function about(row: ActorRow, method?: string): Pick<Alert, "subject" | "addr" |
   return { subject, addr: row.addr, lead: { kind: "actor", actor } };
 }
 
-/** One alert for each consumer group that has dead letters. */
+/** One alert for each consumer group that has dead letters: jobs that have failed for good. */
 export function failedJobs({ queues, warnings }: Snapshot): Alert[] {
   const rows = groupRows(queues)
     .flatMap(({ queue, group }) =>
@@ -241,6 +249,10 @@ function failedRuns(snapshot: Snapshot): Alert[] {
   }));
 }
 
+/**
+ * One alert for each workflow with paused runs. A run pauses when its code does not fit its stored
+ * steps, usually after a deploy (`workflow/run/pause.ts`).
+ */
 function pausedRuns(snapshot: Snapshot): Alert[] {
   return runsIn(snapshot, "pausedRuns").map(({ name, runs, error }) => ({
     title: "Paused runs",
@@ -251,6 +263,7 @@ function pausedRuns(snapshot: Snapshot): Alert[] {
   }));
 }
 
+/** One alert for each rate limit that workflow steps are waiting for, the longest queue first. */
 function limitedSteps({ nodes }: Snapshot, now: number): Alert[] {
   const limits = nodes.flatMap(({ report }) => report?.rateLimits ?? []);
   return limits.sort((one, other) => other.waiting - one.waiting).map((limit) => {

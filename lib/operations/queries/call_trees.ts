@@ -1,6 +1,7 @@
 /**
  * Joins the calls that several nodes have recorded into one tree for each call of an actor, for the
- * dashboard.
+ * dashboard. Nodes record calls only while a query follows an actor (`ReportQuery.follow`). Each
+ * call names the one that made it: its `parentId` is the `spanId` of that call.
  *
  * @module
  */

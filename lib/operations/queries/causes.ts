@@ -29,7 +29,8 @@ export function delayTone(delayMs: number | undefined): "warn" | "bad" | undefin
 
 /**
  * The cause of a block in words: `reports.render`, `probably reports.render`, a lack of CPU time,
- * or that it is not known.
+ * or that it is not known. A block `isCertain` if the named code was timed. Otherwise that code was
+ * merely the first to run after the block.
  */
 export function blockCause(block: BlockReport): string {
   const { actor, method = "receive", isCertain } = block;
@@ -39,7 +40,10 @@ export function blockCause(block: BlockReport): string {
   return actor === undefined ? code : `probably ${code}`;
 }
 
-/** The name for the `actor` of a running call or a block, which may be a queue. */
+/**
+ * The name to show for the `actor` of a running call or a block. For a job, that field names the
+ * queue, as in `queue emails`.
+ */
 export function runnerName(actor: string): string {
   return actor.startsWith("queue ") ? actor : actorName(actor);
 }
@@ -72,7 +76,8 @@ export function runningGap({ nodes }: Snapshot): string | undefined {
 }
 
 /**
- * Cancels a call, stream, job or step. Returns `false` if it has ended already.
+ * Cancels a call, stream, job or step by its id in a report, which begins with the start of its
+ * node's id. Returns `false` if it has ended already.
  *
  * @throws {PulsingRuntimeError} kind `"node-not-found"`: the id is not that of a living member.
  */

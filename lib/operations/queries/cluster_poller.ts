@@ -34,12 +34,16 @@ const SECOND_ROUND_MS = 900;
 /** A snapshot does not wait longer for slow nodes. Their answers go into the next one. */
 const PATIENCE_MS = 400;
 
-/** How many nodes list their links in one round. The links of all nodes grow quadratically. */
+/**
+ * How many nodes list their links (their connections to other nodes) in one round. The links of all
+ * nodes grow quadratically.
+ */
 const LINK_REPORTS = 10;
 
 /**
- * Keeps reports short. Each node is asked for twice as many actors as it has in the current list,
- * plus this many times its even share of the list.
+ * Keeps reports short. A snapshot lists only the top actors of the cluster. So each node is asked
+ * for twice as many actors as it has in the current list, plus this many times its even share. With
+ * a list of 30 and 10 nodes, a node that has 4 in the list is asked for 8 + 9.
  */
 const SHARES = 3;
 

@@ -1,6 +1,7 @@
 /**
  * Finds entity classes, keys and stored state for the `pulsing` command and the dashboard, by
- * asking the nodes that host them. No entity is woken.
+ * asking the nodes that host them. No entity is woken, that is, loaded into memory. The file also
+ * parses the keys and prefixes that a person types.
  *
  * @module
  */
@@ -24,6 +25,10 @@ import { sum } from "./number_formats.ts";
 import { type ActorSearch, findActor } from "./node_lookup.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
 
+/**
+ * This prefix and the name of a class form the path of the class's host: the actor that runs its
+ * entities on a node (`entity/host/host_actor.ts`). Each node with the class has one.
+ */
 export const HOSTS = "system/entities/";
 const MAX_KEYS = 30;
 /** The errors of a user's own backend arrive as `"actor-error"`. */
@@ -34,7 +39,9 @@ export interface EntityClass {
   readonly name: string;
   readonly backend: string;
   readonly hosts: number;
+  /** The entities that are in memory. */
   readonly awake: number;
+  /** The entities that are only in the storage. */
   readonly asleep: number;
   readonly awakeBytes: number;
   readonly writes: number;
@@ -75,6 +82,7 @@ async function classOf(system: ActorSystem, name: string, call: CallOptions): Pr
   const hosts = await system.resolving().list(HOSTS + name);
   const all = await answers<HostStats>(hosts.map((host) => host.asAny().$with(call)["stats"]()));
   const awake = sum(all, ({ awake }) => awake);
+  // With a shared storage, each host counts the keys of all nodes.
   const stored = all[0]?.isShared ? all[0].stored : sum(all, ({ stored }) => stored);
   const nextRunAt = all.find((host) => host.nextRunAt !== undefined)?.nextRunAt;
   return {

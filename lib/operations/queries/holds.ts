@@ -2,6 +2,10 @@
  * The operator's holds in a cluster, as the `pulsing` command and the dashboard show them. A _hold_
  * keeps steps, jobs, timers and schedules from starting until `pulsing resume`.
  *
+ * Holds are stored, and each node reports those that it knows
+ * (`actors/system/holds/node_holds.ts`). The variable `PULSING_HOLD` holds only its own process,
+ * and `resume` does not lift it. A restore holds all work while it is unfinished.
+ *
  * @module
  */
 

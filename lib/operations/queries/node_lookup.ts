@@ -1,4 +1,9 @@
-/** Finds a node or an actor by what a person has typed on the command line or the dashboard. */
+/**
+ * Finds a node or an actor by what a person has typed on the command line or the dashboard. It also
+ * gives the other queries a proxy for a node's system actor.
+ *
+ * @module
+ */
 
 import type { ActorRef } from "../../actors/actor/actor_ref.ts";
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
@@ -11,13 +16,19 @@ import { SystemActor } from "../../actors/system/system_actor.ts";
 
 /** Where, and how long, to look for an actor. */
 export interface ActorSearch extends Pick<CallOptions, "timeoutMs" | "signal"> {
-  /** The address of a node, or the start of its id. There, private names are found too. */
+  /**
+   * The address of a node, or the start of its id. That node is asked first, so private names are
+   * found too: names that other nodes do not know.
+   */
   readonly node?: string | undefined;
   /** How long to wait for a name that does not exist yet. */
   readonly waitMs?: number;
 }
 
-/** The system actor of a node. */
+/**
+ * A proxy for the system actor of a node, which answers questions about that node
+ * (`system_actor.ts`). Every node has one, at the path `system/core`.
+ */
 export async function coreOf(
   system: ActorSystem,
   nodeId: NodeId,
@@ -39,12 +50,17 @@ export function findNode(system: ActorSystem, text: string): NodeId {
   throw new PulsingRuntimeError(`Cannot find node "${text}": ${why}`, { kind: "node-not-found" });
 }
 
-/** @throws {PulsingRuntimeError} kind `"actor-not-found"` or `"node-not-found"`. */
+/**
+ * Finds an actor by its name, on one node or in the whole cluster.
+ *
+ * @throws {PulsingRuntimeError} kind `"actor-not-found"` or `"node-not-found"`.
+ */
 export async function findActor(
   system: ActorSystem,
   name: string,
   { node, waitMs = 0, ...call }: ActorSearch,
 ): Promise<ActorRef> {
+  // Every node has this name. A lazy reference chooses the actor at each call.
   if (name === SYSTEM_ACTOR_PATH && node === undefined) return system.resolving().lazy(name);
   const place = node === undefined ? undefined : { nodeId: findNode(system, node) };
   const own = place && await (await coreOf(system, place.nodeId, call)).find(name);

@@ -21,7 +21,9 @@ import { loadOf } from "../../actors/system/telemetry/actor_load.ts";
 import { type ActorRow, isMatch, sortActors } from "./actor_rows.ts";
 import { coreOf } from "./node_lookup.ts";
 
+/** How many warnings, and how many dead letters (undelivered messages), are kept of one node. */
 const MAX_LOGGED = 50;
+/** How many of the calls are kept that the node has recorded for `ReportQuery.follow`. */
 const MAX_FOLLOWED = 200;
 /** The sort orders that an older node, whose reports have no running calls, refuses. */
 const LATER_SORTS: readonly ReportQuery["sort"][] = ["busy", "streams"];
@@ -72,6 +74,11 @@ export class NodePoller {
     this.isAsking = false;
   }
 
+  /**
+   * Asks the node's system actor (`core`) for a report; `undefined` if it has no such method. The
+   * `cursor` of the last report is sent back, so that the node leaves out what it has logged
+   * before.
+   */
   async #requestReport(
     core: ActorProxy<SystemActor>,
     query: ReportQuery,
@@ -81,6 +88,7 @@ export class NodePoller {
     try {
       if (!LATER_SORTS.includes(query.sort)) return await core.report(asked);
       if (this.lastReport?.running !== undefined) return await core.report(asked);
+      // The node may be too old for this order. An order that all nodes know shows whether it is.
       const report = await core.report({ ...asked, sort: "inFlight" });
       return report.running === undefined ? report : await core.report(asked);
     } catch (error) {

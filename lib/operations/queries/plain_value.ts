@@ -17,9 +17,15 @@ import { toJson } from "../../gateway/plain/json.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import { bytes } from "./number_formats.ts";
 
-/** Shared objects are small on the wire, but JSON repeats them each time. */
+/**
+ * The most objects in a converted value. An object that occurs many times is small on the wire, but
+ * JSON repeats it each time.
+ */
 const MAX_OBJECTS = 5_000_000;
-/** No `maxDepth` bounds the JSON that a model has written. */
+/**
+ * Deeper values are cut. The codec's limit `maxDepth` does not cover JSON that a model has written
+ * as text.
+ */
 const MAX_DEPTH = 1_000;
 
 /** An error in the form that the gateway uses too. */
@@ -31,8 +37,9 @@ export interface PlainError {
 }
 
 /**
- * As in the gateway, bytes become base64, big integers strings, and maps and sets lists. What the
- * gateway refuses is described: a reference by its address, a cycle or an inner stream by a word.
+ * Converts a value to JSON data. As in the HTTP gateway (`gateway/plain/json.ts`), bytes become
+ * base64, big integers strings, and maps and sets lists. What the gateway refuses is described: a
+ * reference by its address, a cycle or an inner stream by a word.
  *
  * @param describeBytes Replaces the base64.
  */

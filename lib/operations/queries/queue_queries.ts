@@ -47,7 +47,8 @@ export function mayHaveQueue({ nodes, queues }: Snapshot, name: string): boolean
 }
 
 /**
- * The latest storage error of a queue, or of any. Reports lack the queues that cannot be opened.
+ * The latest storage error of the named queue, or of any queue. A queue that cannot be opened is
+ * missing from the lists of the reports, so only this error shows it.
  */
 export function queueFailure({ nodes }: Snapshot, name?: string): string | undefined {
   return nodes.flatMap(({ report }) => report?.storageTroubles ?? [])

@@ -1,9 +1,12 @@
 /**
  * Lists and counts the runs of a workflow for the `pulsing` command and the dashboard, by a filter
- * that a person has typed. No run is woken.
+ * that a person has typed. No run is woken, that is, loaded into memory.
  *
  * A plain word as the prefix matches two kinds of ids: texts that begin with the word, and lists
- * whose first part (the tenant) is the word. So `acme` finds both `"acme-17"` and `["acme", 17]`.
+ * whose first part (the tenant) is the word. So `acme` finds both `"acme-17"` and `["acme", "17"]`.
+ *
+ * SQLite and PostgreSQL keep an index of the runs by state and start time
+ * (`entity/storage/run_index.ts`). Without one, the record of each run has to be read.
  *
  * @module
  */
@@ -36,6 +39,10 @@ const COUNT_MS = 500;
 export interface TypedFilter extends Omit<RunFilter, "prefix"> {
   /** The start of the runs' ids, as a person has typed it. */
   readonly prefix?: string | undefined;
+  /**
+   * Only paused runs: those whose code does not fit their stored steps (`workflow/run/pause.ts`).
+   * Their state is `"waiting"`, so only a read of the run shows the pause.
+   */
   readonly paused?: true | undefined;
   /** For {@link runRows}: only the runs that have ended before this time. */
   readonly endedBefore?: number | undefined;

@@ -3,6 +3,9 @@
  * retry or a cancel it waits briefly for the run's replay, so that it can report whether the run
  * goes on or stays paused.
  *
+ * A run is _paused_ while its code does not fit its stored steps, usually after a deploy. A replay
+ * of a paused run tests whether the code fits again, and is called a try (`workflow/run/pause.ts`).
+ *
  * @module
  */
 
@@ -90,7 +93,11 @@ export async function cancelRun(
   return pauseOf(await steer(system, run, "cancel"));
 }
 
-/** Changes a listed run, unless it no longer matches. `"paused"` means that it stays paused. */
+/**
+ * Changes one run of a bulk command. The run may have changed since it was listed, so the call
+ * carries a condition (`workflow/run/run_condition.ts`). The result is `"skipped"` if the run no
+ * longer meets it, and `"paused"` if the run stays paused.
+ */
 export async function changeListedRun(
   system: ActorSystem,
   { id, state, startedAt, endedAt, paused }: RunRow,
@@ -106,7 +113,8 @@ export async function changeListedRun(
 }
 
 /**
- * Repeats a change while its run moves or has messages to deliver. The condition makes that safe.
+ * Makes a change, and repeats it while the run moves to another node or still has messages to
+ * deliver. Repeating is safe, since the run checks the condition each time.
  */
 async function changeRepeatedly(
   system: ActorSystem,
@@ -122,7 +130,8 @@ async function changeRepeatedly(
       return await changeIf(system, run, { ...change, condition });
     } catch (error) {
       if (!isWorthRepeating(error, "run.steering") || clock.now() >= deadline) throw error;
-      // A delete first cancels a run that has a parent, a child or a slot.
+      // A delete first cancels a run that has a parent, a child or a concurrency slot. The failed
+      // call may have got that far, so the next one accepts a cancelled run too.
       if (change.verb === "delete" && effectOfFailedCall(error) !== "not-done") {
         condition = { ...condition, states: [...condition.states, "cancelled"] };
       }
@@ -131,7 +140,10 @@ async function changeRepeatedly(
   }
 }
 
-/** Hosts up to 0.3.0 cannot check a condition, so it is checked here, just before the call. */
+/**
+ * Changes a run if it meets the condition. Nodes up to 0.3.0 cannot check a condition, so for them
+ * it is checked here, just before the call.
+ */
 async function changeIf(
   system: ActorSystem,
   run: SteeredRun,
@@ -187,7 +199,11 @@ function handleOf(system: ActorSystem, run: SteeredRun): WorkflowRun {
   return workflow(run.workflow).at(run.id, { system }).$with({ timeoutMs, signal });
 }
 
-/** A paused run has a lease during a try. The lease of any run counts a replay until it is over. */
+/**
+ * Whether a replay of the run is going on. A node keeps a lease in the run's stored state while it
+ * works on the run (`workflow/run/lease.ts`). A paused run has one only during a try. For any run,
+ * `lease.replays` is above 0 until the replay is recorded as over.
+ */
 function isReplaying(summary: RunSummary): boolean {
   const { lease } = summary;
   return lease !== undefined && (lease.replays > 0 || pauseOf(summary) !== undefined);

@@ -34,13 +34,22 @@ export function textsOfRun({ args, user, result, stack, unread }: InspectedRun):
   ]);
 }
 
-/** The texts of each step of a run. */
+/**
+ * The texts of each step of a run.
+ *
+ * An agent's tool call that needs a person's approval takes a step that stores the request, and a
+ * wait for the answer (`agent_steps.ts`). The request is shown at the wait, so its step gets no
+ * texts.
+ */
 export function textsOfSteps({ steps }: InspectedRun): RunText[][] {
   const shownAtWaits = new Set(steps.map(({ request }) => request?.step));
   return steps.map((step) => shownAtWaits.has(step.step) ? [] : present(textsOfStep(step)));
 }
 
-/** What a wait asks to approve, if that was read. A forced retry may have replaced the request. */
+/**
+ * What a wait asks to approve, if that was read. A forced retry may have replaced the stored
+ * request, so it counts only if its `approvalId` is the one that the wait is named after.
+ */
 export function requestOf({ name, request }: InspectedStep): Record<string, unknown> | undefined {
   const stored = propertiesOf(request?.value);
   return name === `approval:${stored["approvalId"]}` ? stored : undefined;

@@ -2,6 +2,9 @@
  * Reads the tree of child runs below a workflow run, with their states and model tokens, for the
  * `pulsing` command and the dashboard. No code of a workflow runs for this.
  *
+ * Each child takes a call, so a large tree is read only in part. The file also lays a tree out as
+ * lines, and finds the child that has caused a failure.
+ *
  * @module
  */
 
@@ -16,18 +19,24 @@ import { counted, sum } from "./number_formats.ts";
 import { readOutline } from "./run_values.ts";
 import { isOpenWait, type Span, type Stateful } from "./workflow_queries.ts";
 
-/** The children that are read of one run, and how many with its unfinished ones. */
+/**
+ * How many children of one run are read. Each unfinished child raises that limit by one, up to
+ * `MAX_UNFINISHED`.
+ */
 const MAX_CHILDREN = 20;
 const MAX_UNFINISHED = 100;
 /** The runs that are read for one tree. */
 const MAX_RUNS = 200;
-/** How long one of them may take. The tree then shows what its parent knows. */
+/**
+ * How long the read of one run may take. After that, the tree shows what the run's parent knows of
+ * it.
+ */
 const READ_MS = 2_000;
 const MAX_BLOCKED = 10;
 
 /** A run in a tree. */
 export interface Branch extends RunAddress, Span, Stateful {
-  /** The run's entry in its parent, such as `"ask#3"`. */
+  /** The id that the run has among the steps of its parent, such as `"ask#3"`. */
   readonly step: string;
   /** The step or child whose failure has ended it. */
   readonly failedStep: string | undefined;
@@ -60,7 +69,11 @@ export type TreeLine = { readonly indent: string } & ({ readonly branch: Branch 
 
 type ChildEntry = OutlinedStep & RunAddress;
 
-/** Reads the tree below a run. The children that have caused its failure are always in it. */
+/**
+ * Reads the tree below a run, given its outline: its status with all steps, but without their
+ * values (`workflow/run/inspection.ts`). The children that have caused its failure are always in
+ * it.
+ */
 export async function readTree(
   system: ActorSystem,
   root: Outline,
@@ -97,7 +110,8 @@ export function branchAt({ branches }: RunTree, step: string | undefined): Branc
 }
 
 /**
- * The first open waits, and children with a paused run, that are not among the steps of a status.
+ * Finds what holds a run up, among the steps that a shortened `status` leaves out: waits for an
+ * event, and children that are paused or have a paused run below them. Returns the first few.
  */
 export function blockedElsewhere(status: RunStatus, tree: RunTree): OutlinedStep[] {
   const hasPause = ({ paused, below }: Branch): boolean =>
@@ -139,11 +153,18 @@ function treeFrom(stored: readonly OutlinedStep[], branches: readonly Branch[]):
   return { branches, omitted, steps, tokens: sumOfTokens(steps), uncounted };
 }
 
-/** Whether the parent may lack tokens of a child. It may have ended before a cancelled one has. */
+/**
+ * Whether the parent may lack tokens of a child: the child still runs, or it was cancelled and the
+ * parent has ended before it learnt the child's tokens.
+ */
 function isUnfinished({ state, tokens }: ChildEntry): boolean {
   return state === "waiting" || (state === "cancelled" && tokens === undefined);
 }
 
+/**
+ * Chooses the children to read: failed ones first, then unfinished ones, then the others. `left` is
+ * what remains of `MAX_RUNS`. The child that has failed the run is always chosen.
+ */
 function chosen(
   children: readonly ChildEntry[],
   failedStep: string | undefined,

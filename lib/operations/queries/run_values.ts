@@ -3,6 +3,10 @@
  * its steps) for the `pulsing` command and the dashboard. Large values are left out unless they are
  * asked for.
  *
+ * It first reads the run's _outline_, which has all steps and the sizes of their values, and then
+ * the values that fit into a budget, those of the newest steps first. `workflow/run/inspection.ts`
+ * answers both requests.
+ *
  * @module
  */
 
@@ -29,7 +33,10 @@ const MAX_TOTAL_BYTES = 4_194_304;
 export interface InspectedStep extends Omit<OutlinedStep, "sizes">, StepDetails {
   /** The sizes of the values that were too large to be read; 0 for the others. */
   readonly unread?: Sizes | undefined;
-  /** For the wait for an approval: the step that has asked for it. */
+  /**
+   * For the wait for a person's approval of a tool call: the step that has asked for it
+   * (`agent_steps.ts`).
+   */
   readonly request?: InspectedStep | undefined;
 }
 
@@ -43,7 +50,7 @@ export interface InspectedRun extends Omit<Outline, "sizes" | "forcedRetry">, Ru
 
 /** What to read of a run. */
 export interface Inspection {
-  /** It is read when absent. */
+  /** The run's outline, if the caller has it already. Otherwise it is read. */
   readonly outline?: Outline;
   /** Steps of the outline, in their order; all when absent. */
   readonly steps?: readonly OutlinedStep[];
@@ -53,7 +60,7 @@ export interface Inspection {
   readonly retries?: boolean;
 }
 
-/** A run on a node of version 0.2.0 has no values, but has its result. */
+/** Reads a run with its values. Of those, a node of version 0.2.0 gives only the run's result. */
 export async function inspectRun(
   run: WorkflowRun,
   options: Inspection = {},
@@ -93,6 +100,9 @@ export async function inspectRun(
   };
 }
 
+/**
+ * Reads a run's outline. `RAW_STATUS` is the run's method `status` with its internal parameters.
+ */
 export function readOutline(run: WorkflowRun): Promise<Outline> {
   return Reflect.get(run, RAW_STATUS)(undefined, "outline");
 }
@@ -115,7 +125,10 @@ function budget(): (sizes: Sizes | undefined) => Sizes | undefined {
   return (sizes) => sizes && { input: refused(sizes.input), value: refused(sizes.value) };
 }
 
-/** The steps by their ids. One of 0.3.0 has its model and its tokens only in its value. */
+/**
+ * Adds the values to the steps, and returns them by their ids. A step from 0.3.0 has its model and
+ * its tokens only inside its value.
+ */
 function withDetails(
   steps: readonly InspectedStep[],
   details: readonly StepDetails[],

@@ -2,6 +2,9 @@
  * The state of a cluster at one moment, added up from the reports of its nodes. A `ClusterPoller`
  * makes these snapshots, and the `pulsing` command and the dashboard display them.
  *
+ * Sums cover only the nodes that answer. Warnings, dead letters and followed calls also come from
+ * the last report of a node that has died or stopped answering.
+ *
  * @module
  */
 
@@ -93,12 +96,13 @@ export interface Snapshot {
   readonly warnings: readonly Located<WarningReport>[];
   /** How many other warnings the nodes have logged since they started. */
   readonly hiddenWarnings: number;
-  /** The newest first. */
+  /** Messages that could not be delivered, the newest first. */
   readonly deadLetters: readonly Located<DeadLetterReport>[];
+  /** The calls that the nodes have recorded for the query's `follow`; see `call_trees.ts`. */
   readonly followed: readonly Located<FollowedCall>[];
 }
 
-/** A queue and one of its groups. */
+/** A queue and one of its consumer groups. */
 export interface GroupRow {
   readonly queue: QueueFigures;
   readonly group: QueueFigures["groups"][number] | undefined;
@@ -137,8 +141,8 @@ export function snapshotOf(
 }
 
 /**
- * Returns what runs on a node, and marks the streams that nobody reads. A stream over a link runs
- * ahead of its reader, so only the reading node knows that it is not read.
+ * Returns what runs on a node, and marks the streams that nobody reads. A stream to another node
+ * runs ahead of its reader, so only the reading node knows that it is not read.
  */
 function withReaders(
   { nodeId = "", running }: PolledReport,
@@ -262,6 +266,7 @@ function totalsOf(all: readonly PolledReport[], groups: QueueFigures["groups"]):
   };
 }
 
+/** Adds up the figures of each queue. A node reports only the buckets (partitions) that it has. */
 function addQueues(shares: readonly QueueFigures[]): readonly QueueFigures[] {
   return byName(shares).map(([name, parts]) => ({
     name,

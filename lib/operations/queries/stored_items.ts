@@ -1,6 +1,10 @@
 /**
  * Reads pages of an entity's stored lists and maps, for the `pulsing` command and the dashboard.
  *
+ * They are the entity's _collections_, whose items are stored apart from its state. The items are
+ * asked of the entity's host, the actor that runs the class on the node that has inspected the
+ * entity.
+ *
  * @module
  */
 

@@ -21,7 +21,7 @@ import type { ActorSearch } from "./node_lookup.ts";
 import { age, ago, duration } from "./number_formats.ts";
 import { runsIn, type Snapshot } from "./snapshot.ts";
 
-/** The tone of each state of a run, a step or an attempt. */
+/** The tone (the kind of colour) in which each state of a run, a step or an attempt is shown. */
 export const RUN_TONES = {
   "not-started": "dim",
   queued: "warn",
@@ -41,6 +41,7 @@ export interface WorkflowRow {
   readonly backend: string;
   readonly hosts: number;
   readonly runs: number;
+  /** The runs that are in memory. */
   readonly awake: number;
   /** The paused runs that the nodes report; see {@link withPausedCounts}. */
   readonly paused?: number;
@@ -60,7 +61,7 @@ export interface Stateful {
   readonly paused?: RunPause | undefined;
 }
 
-/** All workflows, by name. */
+/** All workflows, by name. Each is an entity class, with one entity for each run. */
 export async function workflowRows(
   system: ActorSystem,
   options: ListingOptions,
@@ -101,7 +102,10 @@ export async function findWorkflow(
   });
 }
 
-/** The state that people see. For programs, a paused run is `"waiting"`. */
+/**
+ * The state that people see. A run is paused while its code does not fit its stored steps
+ * (`workflow/run/pause.ts`). For programs, its state is then `"waiting"`.
+ */
 export function shownState({ state, paused }: Stateful): RunState | "paused" {
   return paused ? "paused" : state;
 }
@@ -119,7 +123,9 @@ export function timeTaken({ startedAt, endedAt }: Span, now: number): string {
 }
 
 /**
- * A step's name, with its count from the second one on. The wait for an approval names its tool.
+ * A step's name, with its count from the second one on: `charge`, then `charge#2`. The wait for a
+ * person's approval of a tool call is labelled as the step that has asked for it
+ * (`agent_steps.ts`).
  */
 export function stepLabel(step: StepStatus): string {
   return (approvalStepOf(step) ?? step.step).replace(/#1$/, "");

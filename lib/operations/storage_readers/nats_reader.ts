@@ -1,6 +1,10 @@
 /**
  * Reads a NATS storage directly, without a running node; see `StorageReader`. Entity classes and
- * queues are found by the subjects of their streams.
+ * queues are found by the names of their streams.
+ *
+ * A queue has a stream `log` with its records, and a stream `groups` with its _commits_: named
+ * numbers, such as the offsets of consumer groups. Each bucket (partition) of the queue has its own
+ * subject in both.
  *
  * @module
  */
@@ -22,6 +26,7 @@ import type { BucketOpening } from "../../services/queue/storage.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { BucketView, StoredNames } from "./storage_reader.ts";
 
+/** The state of a bucket's jobs is logged in a second bucket. */
 export const logsJobs = true;
 
 export async function names(
@@ -74,7 +79,8 @@ async function namesIn(client: NatsClient): Promise<StoredNames> {
   const classes = all.filter((name) => name.startsWith(ofClass));
   const queues: string[] = [];
   const hashedQueues: string[] = [];
-  // The streams of a removed queue stay, and the log of a queue's jobs has streams too.
+  // The streams of a removed queue stay, and the log of a queue's jobs has streams too. Only a real
+  // queue has the commit `NUM_BUCKETS`.
   for (const stream of all.filter((name) => name.startsWith(`${prefix}_`))) {
     const name = /^(.+)_groups$/.exec(stream.slice(prefix.length + 1))?.[1];
     if (name === undefined) continue;
@@ -83,6 +89,7 @@ async function namesIn(client: NatsClient): Promise<StoredNames> {
     const last = await client.run(() => streams.getMessage(stream, query));
     const commits = decodeCommits(last?.data ?? new Uint8Array());
     if (!commits.has(NUM_BUCKETS)) continue;
+    // This gives the queue's `safeName`, which has a dot if it is a hash of the full name.
     const safe = name.replace("=", ".");
     const queue = queueNameOf(safe, commits.keys());
     if (queue === undefined) hashedQueues.push(safe);

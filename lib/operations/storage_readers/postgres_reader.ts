@@ -2,6 +2,9 @@
  * Reads a PostgreSQL storage directly, without a running node; see `StorageReader`. A role that may
  * only select can use it.
  *
+ * Each bucket (partition) of a queue is a row of `queue_buckets`, and its records are rows of
+ * `queue_batches`, one for each batch.
+ *
  * @module
  */
 
@@ -22,6 +25,7 @@ import type { BucketView, StoredNames } from "./storage_reader.ts";
 /** The most batches that one request reads. */
 const MAX_BATCHES = 1_024;
 
+/** The state of a bucket's jobs is logged in a second bucket. */
 export const logsJobs = true;
 
 export async function names(
@@ -63,7 +67,10 @@ export async function viewBucket(opening: BucketOpening): Promise<BucketView | u
   };
 }
 
-/** Jumps from class to class in the index, where `DISTINCT` would read every key. */
+/**
+ * Lists the entity classes. It jumps from class to class in the index, where `DISTINCT` would read
+ * every key.
+ */
 export async function classesIn(
   client: Pick<PostgresClient, "read" | "options">,
 ): Promise<string[]> {
@@ -79,6 +86,7 @@ export async function classesIn(
   return rows.map(({ name }) => name);
 }
 
+/** Lists the queues. The logs of their jobs have rows too, but lack the commit `NUM_BUCKETS`. */
 async function queuesIn(client: PostgresClient): Promise<string[]> {
   if (!await hasTables(client, QUEUE_TABLES)) return [];
   const rows = await client.read<{ queue: Uint8Array; commits: Uint8Array }>([
@@ -89,7 +97,10 @@ async function queuesIn(client: PostgresClient): Promise<string[]> {
   );
 }
 
-/** The commits in the row of a bucket. */
+/**
+ * The commits in the row of a bucket: the named numbers that it stores beside its records, such as
+ * the offsets of consumer groups.
+ */
 export function commitsOf({ commits }: Pick<BucketRow, "commits">): ReadonlyMap<string, number> {
   return new Map(JSON.parse(nameOfBytes(commits)));
 }

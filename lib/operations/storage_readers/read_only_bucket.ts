@@ -1,7 +1,7 @@
 /**
- * Presents a read-only view of a queue's bucket as a `BucketStorage`, so that the queue's usual
- * code can read it for a command with `--storage`. What that code commits when it opens the bucket
- * stays in memory.
+ * Presents a read-only view of a queue's bucket (partition) as a `BucketStorage`, so that the
+ * queue's usual code can read it for a command with `--storage`, or for a backup of NATS. When that
+ * code opens a bucket, it stores some metadata with `commit`. Here that stays in memory.
  *
  * @module
  */
@@ -37,6 +37,11 @@ export async function openReadOnlyBucket(
   return { ...storageOver(view, opening), openStateTable: () => table };
 }
 
+/**
+ * Rebuilds the state of a bucket's jobs from the second bucket in which its changes are logged
+ * (`queue/state/logged_table.ts`). The node that owns the bucket may compact that log meanwhile. A
+ * read then shows a gap, and the replay begins again.
+ */
 async function replayJobs(reader: StorageReader, opening: BucketOpening): Promise<MemoryTable> {
   const second = { ...opening, queue: opening.queue + STATE_SUFFIX, purpose: "state" } as const;
   for (let replays = 0; replays < MAX_REPLAYS; replays++) {

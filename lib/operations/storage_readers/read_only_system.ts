@@ -6,6 +6,8 @@
  * The system has no `storage` of its own. It gets each class and queue through a storage that
  * cannot write and lists no timers, so nothing runs and nothing changes.
  *
+ * The file also reads an operator's holds (`pulsing hold`) from a storage.
+ *
  * @module
  */
 
@@ -24,8 +26,8 @@ import { openReadOnlyBucket } from "./read_only_bucket.ts";
 import { readerOf } from "./storage_reader.ts";
 
 /**
- * Hosts a stored entity class or workflow, read-only, until the system ends. The host is ready
- * shortly after this resolves.
+ * Declares a stored entity class or workflow with empty code, read-only, until the system ends. The
+ * actor that answers queries about it is ready shortly after this resolves.
  */
 export async function serveClass(
   system: ActorSystem,
@@ -39,7 +41,10 @@ export async function serveClass(
   else workflow(name.slice(WORKFLOW_PREFIX.length), withoutCode, options);
 }
 
-/** Opens all buckets of a stored queue until the system ends. */
+/**
+ * Opens all buckets (partitions) of a stored queue until the system ends. `BackendStandIn` replaces
+ * the queue's backend, and asking for the statistics opens the buckets.
+ */
 export async function serveQueue(
   system: ActorSystem,
   storage: StorageOptions,

@@ -1,7 +1,7 @@
 /**
  * Reads a SQLite storage directly, without a running node; see `StorageReader`. An entity class is
- * a file, and a queue is a folder with a file for each bucket. Backups list the files with this
- * too.
+ * a file, and a queue is a folder with a file for each bucket (partition). Backups list the files
+ * with this too.
  *
  * @module
  */
@@ -22,7 +22,10 @@ import { sqliteFailure } from "../../databases/sqlite/errors.ts";
 import { entriesOf, openToRead, statOf, storedName } from "../../databases/sqlite/files.ts";
 import type { BucketView, StoredNames } from "./storage_reader.ts";
 
-/** No opening has this epoch, so the statements that write would do nothing. */
+/**
+ * A bucket's file counts its openings, and a write takes effect only with the current count, its
+ * epoch (`queue/sqlite/claim.ts`). No opening has this one, so a write would do nothing.
+ */
 const NO_EPOCH = -1;
 
 /** A file whose name fits a class or a bucket. It may still belong to another program. */
@@ -34,6 +37,7 @@ export interface ListedFile {
   readonly bucket?: { readonly folder: string; readonly bucketId: number };
 }
 
+/** The state of a bucket's jobs is a table in the bucket's own file. */
 export const logsJobs = false;
 
 export function names(storage: StorageOptions): StoredNames {
@@ -102,6 +106,9 @@ function queuesIn(files: readonly ListedFile[]): Omit<StoredNames, "classes"> {
 /**
  * Yields the names of a bucket's commits, and opens the file only when iterated. An unreadable file
  * has none.
+ *
+ * Commits are the named numbers that a bucket stores beside its records. If the folder is named by
+ * a hash, the name of one commit holds the queue's full name.
  */
 function* commitsIn(path: string): Generator<string> {
   let database: Database | undefined;

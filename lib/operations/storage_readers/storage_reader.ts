@@ -1,6 +1,8 @@
 /**
  * The contract for reading a storage directly, without asking the nodes that may be using it. A
- * reader takes no claim and writes nothing. Commands with `--storage` and backups use it.
+ * reader writes nothing, and takes no data away from the node that owns it. Commands with
+ * `--storage` and backups use it. The file also loads the reader of a backend, and lists the names
+ * in a storage.
  *
  * @module
  */
@@ -12,9 +14,16 @@ import type { BucketOpening, BucketStorage } from "../../services/queue/storage.
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 
-/** A bucket as it was when it was opened. Records that are deleted later are skipped. */
+/**
+ * A bucket (partition) of a queue as it was when it was opened. Records that are deleted later are
+ * skipped.
+ */
 export interface BucketView extends Pick<BucketStorage, "end" | "read" | "close"> {
+  /** The offset of its oldest record. */
   readonly start: number;
+  /**
+   * The named numbers that it stores beside its records: offsets of consumer groups, and metadata.
+   */
   readonly commits: ReadonlyMap<string, number>;
   /** The state of its jobs, unless the backend keeps that in a second bucket. */
   readonly rows?: Iterable<readonly [key: string, value: string]>;
@@ -27,17 +36,23 @@ export interface StoredNames {
   /** The queues, without the logs of their jobs. */
   readonly queues: readonly string[];
   /**
-   * The `safeName` of each queue whose full name is unknown. On SQLite and NATS, 0.4.0 stored only
-   * that hash.
+   * The `safeName` of each queue whose full name is unknown. A name that cannot be used for a file
+   * or a subject is stored under a hash, and on SQLite and NATS, 0.4.0 stored only that.
    */
   readonly hashedQueues: readonly string[];
-  /** Set by {@link storedNames} if work was ever held. The record of the holds is no class. */
+  /**
+   * Set by {@link storedNames} if an operator has ever held work (`pulsing hold`). The holds are
+   * stored like an entity class, `HOLDS_CLASS`, which that function leaves out of `classes`.
+   */
   readonly hasHolds?: true;
 }
 
 /** One backend. Its functions fail with kind `"storage-failed"` if the storage cannot be read. */
 export interface StorageReader {
-  /** Whether the state of a bucket's jobs is in a second bucket. */
+  /**
+   * Whether the state of a bucket's jobs, such as their leases and delays, is logged in a second
+   * bucket (`queue/state/logged_table.ts`). Otherwise it is in {@link BucketView.rows}.
+   */
   readonly logsJobs: boolean;
   /** The names, in any order. A missing folder or schema has none. */
   names(storage: StorageOptions, host: ServiceHost): StoredNames | Promise<StoredNames>;
