@@ -99,15 +99,23 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
       const { clock } = host;
       const deadline = clock.now() + (options.timeoutMs ?? Infinity);
       const leftMs = () => deadline < Infinity ? Math.max(0, deadline - clock.now()) : undefined;
-      const open = () => begin("result", [], { timeoutMs: leftMs() });
+      let openedAt = 0;
+      const open = () => {
+        openedAt = clock.now();
+        return begin("result", [], { timeoutMs: leftMs() });
+      };
       const pauses = new Pauses(clock);
-      for (let reply = open().reply;; reply = callAgain(host, pauses, open, options.signal)) {
+      const first = open().reply;
+      for (let reply = first;; reply = callAgain(host, pauses, open, options.signal)) {
         try {
           return await reply;
         } catch (error) {
           options.signal?.throwIfAborted();
+          // `callAgain` has given up on failed checks, unless its last call was a long wait.
+          const isNew = reply === first || clock.now() - openedAt > host.reconnectMs;
           // Not after any retryable error: that may be the one with which the run has failed.
-          if (!(isInterruption(error) || isUndecided(error)) || host.closed.aborted) throw error;
+          const mayPass = isInterruption(error) || isUndecided(error) && isNew;
+          if (!mayPass || host.closed.aborted) throw error;
         }
       }
     },

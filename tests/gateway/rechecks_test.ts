@@ -133,13 +133,6 @@ for (const [how, fail] of Object.entries(FIRST_CHECKS)) {
     await assert.rejects(desk.quiet().next(), { retryable: true });
     await assert.rejects(desk.add(1, 2), { retryable: how === "hangs" });
 
-    const statusFor = async (accept: string) =>
-      parseInt(await brief(site.post("quiet", [], { headers: { accept } })));
-    const status = how === "throws 429" ? 429 : 503;
-    assert.equal(await statusFor("text/event-stream"), status);
-    assert.equal(await statusFor("application/x-ndjson"), status);
-    assert.notEqual(await statusFor("*/*"), 503);
-
     failures = 1;
     let isOpen = false;
     const stream = keepOpen(async () => {
@@ -153,12 +146,19 @@ for (const [how, fail] of Object.entries(FIRST_CHECKS)) {
   });
 }
 
+test("client: a run's result gives up after reconnectMs of failed checks", async () => {
+  const workflows = { order: ["result" as const] };
+  await using site = await startSite({ workflows, allow: FIRST_CHECKS.throws });
+  await using cluster = await connect(site.url, { reconnectMs: 200 });
+  await assert.rejects(cluster.workflow("order").at("a").result(), { kind: "system" });
+});
+
 test("client: keepOpen passes on a refusal by allow", async () => {
-  const allow = () => Promise.reject(new pul.PulsingBusinessError(404, "no such room"));
+  const allow = () => Promise.reject(new pul.PulsingBusinessError(501, "not in your plan"));
   await using site = await startSite({ ...EXPOSED, allow });
   await using cluster = await connect(site.url);
   const desk = await cluster.resolve("desk");
-  await assert.rejects(keepOpen(() => desk.quiet()).next(), { code: 404, retryable: false });
+  await assert.rejects(keepOpen(() => desk.quiet()).next(), { code: 501, retryable: false });
 });
 
 test("gateway: an allow that throws is logged once a minute, with a count", async () => {

@@ -273,8 +273,8 @@ export class Operation<T extends Encoded> implements Work {
   #failedCheck(error: unknown): HttpError {
     const { target } = this.#request;
     const failure = this.#gatewayState.report(error, target, this.#gatewayState.checkWarnings);
-    const status = Number(failure.body.code ?? failure.status);
-    failure.isUndecided = status === 429 || (status >= 500 && status < 600);
+    const { status, body: { code } } = failure;
+    failure.isUndecided = status === 429 || status >= 500 || code === 429 || code === 503;
     if (failure.isUndecided && isDeclaredStream(target)) failure.retryable = true;
     return failure;
   }

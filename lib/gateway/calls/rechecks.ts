@@ -32,6 +32,8 @@ export class Rechecks {
   #nextCheck: Timer | undefined = undefined;
   #timeout: Timer | undefined = undefined;
   #running: Promise<void> | undefined = undefined;
+  /** Ends the wait for the check that runs. */
+  #endWait: (() => void) | undefined = undefined;
   #isDue = false;
   #isStopped = false;
 
@@ -61,6 +63,7 @@ export class Rechecks {
     this.#isStopped = true;
     this.#nextCheck?.cancel();
     this.#timeout?.cancel();
+    this.#endWait?.();
     this.#gatewayState.atEnd.delete(this.stop);
   };
 
@@ -69,6 +72,7 @@ export class Rechecks {
     while (this.#isDue && !this.#isStopped) {
       this.#isDue = false;
       await new Promise<void>((resolve, reject) => {
+        this.#endWait = resolve;
         const onTimeout = () => reject(new PulsingTimeoutError("allow", callTimeoutMs));
         this.#timeout = clock.setTimer(onTimeout, callTimeoutMs);
         this.#stream.check().then(resolve, reject);

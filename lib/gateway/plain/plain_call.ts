@@ -62,26 +62,15 @@ export async function answerCall(
   const waiting = endless && isListenedFor("SIGTERM")
     ? endless.add(() => operation.abort(terminated()))
     : undefined;
-  const accept = headers.get("accept")?.toLowerCase() ?? "";
-  const outcome = await operation.run().catch((error) => {
-    throw forReader(error, accept);
-  }).finally(() => {
+  const outcome = await operation.run().finally(() => {
     timer.cancel();
     stopIdentifying?.();
     waiting?.[Symbol.dispose]();
   });
   if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
   watch(request, onLeft);
-  const format = accept.includes(LINES.contentType) ? LINES : EVENTS;
+  const format = headers.get("accept")?.toLowerCase().includes(LINES.contentType) ? LINES : EVENTS;
   return streamResponse(outcome, { format, gatewayState, operation, caller });
-}
-
-/** A request for a stream may be repeated after a failed check, which the status 503 tells. */
-function forReader(error: HttpError, accept: string): HttpError {
-  const wantsStream = [EVENTS, LINES].some(({ contentType }) => accept.includes(contentType));
-  if (!wantsStream || !error.isUndecided || error.status === 429) return error;
-  const { kind, message, ...extras } = error.body;
-  return new HttpError(503, kind, message, extras);
 }
 
 function terminated(): HttpError {
