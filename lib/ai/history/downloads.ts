@@ -12,7 +12,7 @@ import { abortAfter, type Clock } from "../../base/platform/clock.ts";
 /** The time for one file, with its redirects. */
 const TIMEOUT_MS = 30_000;
 const MAX_REDIRECTS = 5;
-/** All files of a request together may have this many times the bytes of the largest file. */
+/** All files of a request together may have this many times the limit for one file. */
 const TOTAL_FACTOR = 4;
 
 const REDIRECTS: readonly number[] = [301, 302, 303, 307, 308];

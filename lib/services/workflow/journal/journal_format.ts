@@ -12,7 +12,8 @@
  * A journal format says which kinds and fields of records a release understands. It is not stored.
  * What is stored is the version of the run's entity, which a node checks before it loads the run.
  * Formats 3 and 4 have the entity version of the same number, and a run gets it only once it has
- * used such a feature.
+ * used such a feature. The number 2 does not match: entity version 2 came with 0.3.0, and journal
+ * format 2 with 0.4.0. Neither number is the workflow's option `version`.
  *
  * @module
  */
