@@ -21,7 +21,7 @@ const SCRIPT = fileURLToPath(new URL("./examples_script.ts", import.meta.url));
 /** What the script prints after each of them. */
 const END = "---\n";
 /** Examples that do something only if they are the main module. */
-const MAIN_MODULES: readonly string[] = ["20_workers", "24_agent"];
+const MAIN_MODULES: readonly string[] = ["20_workers", "24_agent", "26_agent"];
 
 const COMPILER = join(ROOT, "node_modules", "typescript", "bin", "tsc");
 const COMPILER_OPTIONS = {
@@ -46,11 +46,15 @@ export async function copyPrograms(
   const release = await releaseFolder(name);
   await using opening = new AsyncDisposableStack();
   const programs = opening.use(await temporaryFolder());
-  for (const place of ["package.json", ...folders]) {
+  for (const place of folders) {
     await cp(join(release, place), join(programs.path, place), { recursive: true });
   }
   const today = await entryPoints(ROOT);
-  for (const [entry, file] of Object.entries(await entryPoints(release))) {
+  const exports = await entryPoints(release);
+  // Since 0.6.0 the examples import the package by its name, also in processes that they start.
+  const manifest = { name: "@pulsing/core", type: "module", exports };
+  await write(join(programs.path, "package.json"), JSON.stringify(manifest));
+  for (const [entry, file] of Object.entries(exports)) {
     const source = `export * from ${JSON.stringify(join(ROOT, `${today[entry]}`))};\n`;
     await write(join(programs.path, file), source);
   }

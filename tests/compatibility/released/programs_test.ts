@@ -50,7 +50,6 @@ const SUCCESSORS: Partial<Record<Release, Release>> = {
   "0.2.0": "0.3.0",
   "0.3.0": "0.4.0",
   "0.4.0": "0.5.0",
-  "0.5.0": "0.6.0",
 };
 
 let namesOfToday: Promise<string[]> | undefined;
