@@ -77,16 +77,12 @@ export function decode(bytes: Uint8Array): unknown {
 
 /** @throws {PulsingRuntimeError} Kind `"not-encodable"`: it is a stream, a reference or a proxy. */
 export function checkPlain(value: object): void {
-  if (!isActor(value) && !isStream(value)) return;
-  const what = isActor(value) ? "a reference to an actor" : "a stream inside of a value";
+  const isActor = "$actor" in value || Symbol.for("@pulsing/core/proxied") in value;
+  if (!isActor && !isStream(value)) return;
+  const what = isActor ? "a reference to an actor" : "a stream inside of a value";
   throw new PulsingRuntimeError(`Cannot send ${what}: it cannot pass a gateway`, {
     kind: "not-encodable",
   });
-}
-
-/** Whether a value is a reference to an actor, or its proxy. */
-function isActor(value: object): boolean {
-  return "$actor" in value || Symbol.for("@pulsing/core/proxied") in value;
 }
 
 function hooksOf(detach?: DetachUpload, errors?: ErrorRules): CodecHooks {

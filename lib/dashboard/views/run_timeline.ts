@@ -117,10 +117,12 @@ function heading(step: InspectedStep): Part {
 function bars(step: StepStatus, { positions }: Axis, now: number): Part {
   const { kind, state, history } = step;
   const bar = (tone: string, span: Pick<StepStatus, "startedAt" | "endedAt">, label: string) => {
-    const [from = 0, to = 0] = [span.startedAt, span.endedAt ?? now].map((at) => positions.get(at));
-    const [x, width] = [from, Math.max(0, to - from)].map((share) => share * (100 - MIN_BAR));
-    return markup`<rect class="${tone}" height="10" rx="2" x="${x?.toFixed(1)}%"
-      width="${((width ?? 0) + MIN_BAR).toFixed(1)}%">
+    const from = positions.get(span.startedAt) ?? 0;
+    const to = positions.get(span.endedAt ?? now) ?? 0;
+    const x = from * (100 - MIN_BAR);
+    const width = Math.max(0, to - from) * (100 - MIN_BAR) + MIN_BAR;
+    return markup`<rect class="${tone}" height="10" rx="2" x="${x.toFixed(1)}%"
+      width="${width.toFixed(1)}%">
       <title>${label}, ${timeTaken(span, now)}</title></rect>`;
   };
   return [

@@ -78,7 +78,7 @@ export class StreamCall<T> extends ReplyStream<T> implements PromiseLike<ReplySt
 export type AnyCall<T = unknown> = Promise<T> & AsyncIterable<T>;
 
 /** The methods of a stream, as members of another object. */
-type StreamMethods = Record<keyof ReplyStream<unknown>, unknown>;
+type StreamMethods = Record<Exclude<keyof ReplyStream<unknown>, "source" | "locked">, unknown>;
 
 const streams = new WeakMap<Promise<unknown>, ReplyStream<unknown>>();
 
