@@ -17,12 +17,13 @@ import { currentEnvelope, runInEnvelope } from "../../../actors/actor/current_ca
 import { ReplyStream, type StreamSource } from "../../../actors/actor/reply_stream.ts";
 import { isPulsingError } from "../../../base/errors.ts";
 import { isWorthRepeating } from "../../../base/failed_calls.ts";
+import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import { sleep } from "../../../base/platform/clock.ts";
 import type { EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
 import { QUIET, QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
-import { isSameBytes, type RecordCodec } from "../storage/record_codec.ts";
+import type { RecordCodec } from "../storage/record_codec.ts";
 import type { ActorTarget } from "../../../actors/actor/actor_ref.ts";
 
 type Step = IteratorResult<unknown, undefined>;

@@ -16,13 +16,14 @@
 import { isPulsingError } from "../../../base/errors.ts";
 import type { Limits } from "../../../base/limits.ts";
 import { runInBackground } from "../../hosting/run_outside_call.ts";
+import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import { sleep } from "../../../base/platform/clock.ts";
 import { randomId } from "../../../base/platform/random.ts";
 import { hasRelease } from "../../../base/releases.ts";
 import { MemoryStorage } from "../storage/memory_storage.ts";
 import type { KnownHost } from "../ownership/known_hosts.ts";
 import type { MovedItem, MovedRecord, Shipment } from "../protocol.ts";
-import { FORMAT, isSameBytes, type RecordContent } from "../storage/record_codec.ts";
+import { FORMAT, type RecordContent } from "../storage/record_codec.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 const TWO_STATES = "two nodes had a state for one key, as after a partition, and the one with " +

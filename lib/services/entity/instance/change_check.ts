@@ -11,7 +11,7 @@
 
 import { ActorRef } from "../../../actors/actor/actor_ref.ts";
 import { refOfProxy } from "../../../actors/actor/classes/proxy.ts";
-import { isSameBytes } from "../storage/record_codec.ts";
+import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
 import { bytesOf } from "../../../actors/wire/zero_copy.ts";
 

@@ -9,9 +9,9 @@
 
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { currentEnvelope } from "../../../actors/actor/current_call.ts";
+import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import {
   type CollectionHead,
-  isSameBytes,
   newFeatureOf,
   type RecordCodec,
   type RecordContent,

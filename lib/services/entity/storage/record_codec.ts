@@ -176,14 +176,6 @@ export function newFeatureOf({ collections, timers }: RecordContent): string | u
   return hasCron ? "cron timers" : undefined;
 }
 
-/** Whether two arrays have the same bytes. */
-export function isSameBytes(one: Uint8Array, other: Uint8Array): boolean {
-  if (one === other) return true;
-  if (one.length !== other.length) return false;
-  for (let at = 0; at < one.length; at++) if (one[at] !== other[at]) return false;
-  return true;
-}
-
 function notStorable(why: string, cause?: unknown): PulsingRuntimeError {
   return new PulsingRuntimeError(`Cannot store the state: ${why}`, {
     kind: "not-encodable",
