@@ -22,6 +22,7 @@ const BENCHES: NamedCommands = {
   ),
   all: script("bench/run.ts", "all of the above, in about fifteen minutes"),
   peers: script("bench/peers/run.ts", "a comparison with other libraries, five minutes a round"),
+  payloads: script("bench/payloads/run.ts", "chats, rows and texts, beside JSON on ws and Comlink"),
   jobs: {
     about: "jobs a second, and memory at a backlog of a million",
     steps: [["run", "-A", "--v8-flags=--expose-gc", "bench/jobs.ts"]],

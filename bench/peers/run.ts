@@ -33,8 +33,9 @@
 
 import { loadavg } from "node:os";
 import { whyNoNats } from "../../tests/nats/nats_server.ts";
-import { readCommandLine, runTool, UsageError } from "../../tests/tools/command_line.ts";
+import { readCommandLine, runTool } from "../../tests/tools/command_line.ts";
 import { contestantAt } from "../checkout.ts";
+import { chosen } from "../choices.ts";
 import { requestedRounds } from "../harness.ts";
 import { outputOn, requestedRuntimes, type Runtime } from "../runtimes.ts";
 import { install } from "./packages.ts";
@@ -114,12 +115,6 @@ function requestedOthers(list: string | undefined): readonly string[] {
   if (whyNoNats === undefined || !others.includes("nats")) return others;
   console.log(`SKIP nats: ${whyNoNats}`);
   return others.filter((name) => name !== "nats");
-}
-
-function chosen(what: string, asked: readonly string[], all: readonly string[]): readonly string[] {
-  const unknown = asked.find((name) => !all.includes(name));
-  if (unknown === undefined) return asked.length > 0 ? asked : all;
-  throw new UsageError(`Cannot run ${what} "${unknown}": expected one of ${all.join(", ")}`);
 }
 
 function contestant(name: string): readonly [string, string] {

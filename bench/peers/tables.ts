@@ -133,12 +133,14 @@ function medianOf(results: Results, name: string, phase: Phase, read: (one: Samp
   return median((results[name] ?? []).map((round) => read(round[phase])));
 }
 
-function figure(value: number): string {
+/** Writes a number with three significant digits; nothing for `NaN`. */
+export function figure(value: number): string {
   if (Number.isNaN(value)) return "";
   return value.toLocaleString("en", { maximumSignificantDigits: 3 }).replaceAll(",", " ");
 }
 
-function aligned(lines: readonly (readonly string[])[]): string[][] {
+/** Pads the cells of each column to one width. */
+export function aligned(lines: readonly (readonly string[])[]): string[][] {
   const width = (column: number) => Math.max(...lines.map((cells) => cells[column]?.length ?? 0));
   return lines.map((cells) =>
     cells.map((cell, column) => column === 0 ? cell.padEnd(width(0)) : cell.padStart(width(column)))
