@@ -257,6 +257,7 @@ export type {
   ProxyMethod,
   ProxyOperations,
 } from "./lib/actors/actor/classes/proxy.ts";
+export { tell, type TellMethod, type Tells } from "./lib/actors/actor/classes/tell.ts";
 export type { EndMode, StopOptions } from "./lib/actors/actor/stop_options.ts";
 export type { CallOptions } from "./lib/actors/actor/calls/call_options.ts";
 export { keepOpen, type KeepOpenOptions } from "./lib/actors/actor/keep_open.ts";

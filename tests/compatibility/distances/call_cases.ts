@@ -66,6 +66,17 @@ export const CALL_CASES: readonly Case[] = [
     expected: Array.from({ length: 100 }, (_, n) => n % 10 === 9 ? [n, `asked ${n}`] : [n]).flat(),
   },
   {
+    name: "calls: typed tells stay in order with calls, and give neither a result nor an error",
+    async act(scene) {
+      const subject = await scene.far(Subject);
+      const told = [pul.tell(subject).add(2), pul.tell(subject).fail("a fault")];
+      const between = subject.add(10);
+      told.push(pul.tell(subject.$any()).add(), pul.tell(subject.$any()).noSuchMethod());
+      return [await between, await subject.get(), await Promise.all(told)];
+    },
+    expected: [12, 13, [undefined, undefined, undefined, undefined]],
+  },
+  {
     name: "calls: what a tell throws is nobody's error, and the actor lives",
     async act(scene) {
       const { $ref: ref } = await scene.far(Subject);

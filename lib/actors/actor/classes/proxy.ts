@@ -213,7 +213,8 @@ export type AnyProxy =
 
 /** The key under which a proxy has its reference. Other copies of this package use the same key. */
 const PROXIED = Symbol.for("@pulsing/core/proxied");
-const OPTIONS = Symbol("options");
+/** The same for the options of its `$with`. */
+const OPTIONS = Symbol.for("@pulsing/core/proxy-options");
 const OWN = Symbol("own");
 /**
  * Names that an untyped proxy does not treat as methods, since JavaScript and test tools use them.
@@ -381,6 +382,16 @@ function answeringAllNames(base: AnyProxyBase): AnyProxy {
 /** Returns the reference behind a proxy, or `undefined` for any other object. */
 export function refOfProxy(value: object): ActorRef | undefined {
   return (value as { readonly [PROXIED]?: ActorRef })[PROXIED]; // absent on other objects
+}
+
+/** Returns the options that a proxy has from `$with`, or `undefined` for any other object. */
+export function optionsOfProxy(value: object): CallOptions | undefined {
+  return (value as Partial<ProxyBase>)[OPTIONS]; // absent on other objects
+}
+
+/** Whether JavaScript or a tool looks up a name on any object, without meaning to call an actor. */
+export function isLookedUpByTools(name: string): boolean {
+  return BUILT_IN_NAMES.has(name) || isForTools(name);
 }
 
 /** Makes a new proxy the owner of its actor, so that disposing it stops the actor. */
