@@ -75,6 +75,35 @@ test("postgres: requests from SQL take effect in their order, and wait for what 
   assert.deepEqual(others, []);
 });
 
+test("postgres: a rounded number from SQL gets one warning for each queue and workflow", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = storageAt(server.url);
+  const system = await nodes.start({ discovery: storage });
+  const jobs: unknown[] = [];
+  await system.queue.work("mails", ({ n }) => void jobs.push(n), storage);
+  for (const name of ["started", "sent"]) pul.workflow(name, collect, { ...storage, system });
+  const put = (n: string) => `SELECT pulsing.put_job('mails', jsonb_build_object('n', ${n}))`;
+  const warned = () =>
+    nodes.warnings(/is rounded/).map(({ fields }) => fields?.["queue"] ?? fields?.["workflow"]);
+
+  const id = "1234567890123456789";
+  const exact = [`${id}::text`, "1 / 3::float8", "1e300::float8", "19.99::numeric(30, 20)"];
+  await server.sql(...exact.map(put), `SELECT pulsing.start_run('sent', '"a"', '[0]')`);
+  await untilNoRequest(server);
+  assert.deepEqual(warned(), []);
+
+  await server.sql(
+    `${put(`${id}::bigint`)} FROM generate_series(1, 3)`,
+    `SELECT pulsing.start_run('started', '"a"', jsonb_build_array(1 / 3::numeric))`,
+    `SELECT pulsing.send_event('sent', '"a"', 'next', '-${id}')`,
+  );
+  await untilNoRequest(server);
+  assert.deepEqual(warned().sort(), ["mails", "sent", "started"]);
+  await eventually(() => jobs.length === 7, PATIENT);
+  assert.deepEqual(new Set(jobs), new Set([id, 1 / 3, 1e300, 19.99, Number(id)]));
+});
+
 test("postgres: a transaction that commits after a later one is not missed", async () => {
   await using server = await PostgresProcess.start();
   await using client = clientOf(server.url, 1);

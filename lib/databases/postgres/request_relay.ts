@@ -20,6 +20,7 @@ import type { Logger } from "../../base/platform/logger.ts";
 import type { PostgresClient } from "./client.ts";
 import type { Heartbeat } from "./heartbeat.ts";
 import { bytesOfName } from "./names.ts";
+import { hasRoundedNumber } from "./rounded_numbers.ts";
 import type { Statement } from "./statement.ts";
 
 /** How many requests a node takes at a time. */
@@ -70,6 +71,7 @@ export class RequestRelay implements Disposable {
   readonly #poll: Disposable;
   #isRunning = false;
   #isDisposed = false;
+  #hasWarnedOfRounding = false;
 
   constructor(
     { client, heartbeat, logger }: { client: PostgresClient; heartbeat: Heartbeat; logger: Logger },
@@ -141,6 +143,7 @@ export class RequestRelay implements Disposable {
    * request waits. One that it returns is final, so the request has failed.
    */
   async #relay({ id, kind, target, event, value }: RequestRow): Promise<Outcome> {
+    this.#warnIfRounded(target, value);
     let error: Error | undefined;
     try {
       const parsed = { target: JSON.parse(target), value: JSON.parse(value) };
@@ -152,6 +155,17 @@ export class RequestRelay implements Disposable {
     const fields = { [this.#addressee.kind]: this.#addressee.name, target, request: id, error };
     this.#logger.warn('a request from SQL has failed, and stays in the table "requests"', fields);
     return { id, state: "failed", error: error.message };
+  }
+
+  /** Warns only once, since a trigger makes the same mistake for each row. */
+  #warnIfRounded(target: string, value: string): void {
+    if (this.#hasWarnedOfRounding || !hasRoundedNumber(value)) return;
+    this.#hasWarnedOfRounding = true;
+    this.#logger.warn(
+      "a number in a request from SQL has too many digits and is rounded: cast it to text, as in " +
+        "jsonb_build_object('id', id::text)",
+      { [this.#addressee.kind]: this.#addressee.name, target },
+    );
   }
 
   /**
