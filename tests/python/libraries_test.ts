@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { openai } from "../../lib/openai/mod.ts";
 import * as pul from "../../mod.ts";
 import { pythonTest } from "../bootstrap/python.ts";
+import { recordingLogger } from "../robustness/leak/bare_node.ts";
 
 const SLOW = { tier: "slow" } as const;
 
@@ -56,6 +57,62 @@ pythonTest(
     const refusal = { kind: "not-decodable", message: /"orders".*price.*greater than 0/s };
     await assert.rejects(tables.cheapest([{ ...order, price: 0 }]), refusal);
     assert.equal(await tables.pid(), pid);
+  },
+  SLOW,
+);
+
+pythonTest(
+  "pandas",
+  "a time or a duration of numpy arrives alike in every unit",
+  async (python) => {
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    const tables = await spawn(system, { python });
+    const at = new Date("1969-12-31T22:00:05Z"); // the actor's zone is two hours ahead
+    for (const unit of ["s", "ms", "us", "ns", "100ns", "ps", "fs"]) {
+      const time = `np.datetime64(5000, "ms").astype("M8[${unit}]")`;
+      const duration = `np.timedelta64(-5, "s").astype("m8[${unit}]")`;
+      const gaps = `np.datetime64("NaT", "${unit}"), np.timedelta64("NaT", "${unit}")`;
+      const record = `np.array([(${time}, ${duration}, 7)], "M8[${unit}],m8[${unit}],i4")[0]`;
+      assert.deepEqual(
+        await tables.evaluate(`[${time}, ${duration}, ${gaps}, ${record}]`),
+        [at, -5, null, null, [at, -5, 7]],
+        unit,
+      );
+    }
+    const arrives: Readonly<Record<string, unknown>> = {
+      'np.timedelta64(1500, "ns")': 1.5e-6,
+      'np.timedelta64(5, "as")': 5e-18,
+      'np.datetime64(1, "as")': new Date("1969-12-31T22:00Z"),
+      'np.timedelta64(3, "M")': 3, // a month has no length in seconds
+      'list(np.array([[10**9], [0]], "m8[ns]").flat)': [1, 0],
+    };
+    for (const [code, value] of Object.entries(arrives)) {
+      assert.deepEqual(await tables.evaluate(code), value, code);
+    }
+  },
+  SLOW,
+);
+
+pythonTest(
+  "pandas",
+  "a Python process warns once when it sends an array without its mask",
+  async (python) => {
+    const logger = recordingLogger();
+    await using system = await pul.actorSystem({ logger });
+    const warnings = () => logger.lines.filter(([level]) => level === "warn").length;
+    const gappy = "np.ma.masked_equal([1.0, -9.0], -9.0)";
+    const lossy = [gappy, `{"in": [${gappy}.reshape(2, 1)]}`, `${gappy}[1]`, `iter([${gappy}])`];
+    for (const [index, code] of lossy.entries()) {
+      await using tables = await spawn(system, { python });
+      await tables.evaluate(`[np.ma.array([1.0]), ${gappy}.filled(np.nan), ${gappy}.tolist()]`);
+      await tables.evaluate('np.ma.array(["a", "b"], mask=[0, 1])'); // its gap arrives as null
+      assert.equal(warnings(), index, "nothing was lost");
+      const result = await tables.evaluate(code);
+      if (result instanceof pul.ReplyStream) await Array.fromAsync(result);
+      assert.equal(warnings(), index + 1, code);
+      assert.deepEqual(await tables.evaluate(gappy), Float64Array.of(1, -9));
+      assert.equal(warnings(), index + 1, "it warns only once");
+    }
   },
   SLOW,
 );

@@ -44,6 +44,8 @@ _TORCH_ONLY_DTYPES: Final = ("bfloat16", "float8_e4m3fn", "float8_e5m2")
 # Arrays of strings, bytes and objects are sent as lists.
 _LISTED_KINDS: Final = "UTSO"
 _MAX_DIMENSIONS: Final = 64
+# The units of time that are too fine for `datetime` and `timedelta`, and how many make a second.
+_FINE_UNITS: Final = {"ns": 10**9, "ps": 10**12, "fs": 10**15, "as": 10**18}
 
 
 class Array(NamedTuple):
@@ -82,10 +84,32 @@ def array_of(value: Any) -> Array | None:
     return Array(data, dtype, view.shape or ())
 
 
+def has_masked_items(value: Any) -> bool:
+    """Whether a value is a masked array with a gap. `array_of` describes only its data."""
+    masks = sys.modules.get("numpy.ma")
+    return masks is not None and isinstance(value, masks.MaskedArray) and masks.is_masked(value)
+
+
+def item_of(scalar: Any, numpy: Any) -> Any:
+    """Like `item()` of a numpy scalar, which turns a time in a fine unit into a bare count."""
+    dtype = scalar.dtype
+    if dtype.names is not None:  # a record, whose fields may be such times
+        return tuple(scalar[name] for name in dtype.names)
+    if dtype.kind not in "mM" or numpy.isnat(scalar):
+        return scalar.item()
+    unit, step = numpy.datetime_data(dtype)
+    if unit not in _FINE_UNITS:
+        return scalar.item()
+    if dtype.kind == "M":
+        return scalar.astype("datetime64[us]").item()
+    return scalar.item() * step / _FINE_UNITS[unit]
+
+
 def _of_numpy(value: Any, numpy: Any) -> Array:
     dtype = value.dtype.name
     if dtype not in _NUMPY_DTYPES:
-        raise not_encodable(f'an array has the dtype "{value.dtype}", send its tolist()')
+        how = "its tolist(), or list(array.flat) for nanoseconds, which tolist() makes bare counts"
+        raise not_encodable(f'an array has the dtype "{value.dtype}", send {how}')
     flat = numpy.ascontiguousarray(value, dtype).reshape(-1)  # also in this machine's byte order
     return Array(memoryview(flat.view("uint8")), dtype, value.shape)
 

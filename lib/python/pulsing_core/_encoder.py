@@ -8,7 +8,7 @@ from collections.abc import Callable, Collection, Mapping
 from datetime import date, datetime, time, timedelta, timezone
 from typing import Any, Final
 
-from ._arrays import UINT8_VIEW, Array, array_of
+from ._arrays import UINT8_VIEW, Array, array_of, has_masked_items, item_of
 from ._errors import ErrorRecord, PulsingError, error_record, not_encodable
 from ._wire import MAX_BIGINT_BYTES, MAX_SAFE_INTEGER, Ext, Limits, Reference
 
@@ -25,6 +25,10 @@ _TEXT_CLASSES: Final = {
     "pathlib": "PurePath",
     "pydantic": "AnyUrl",
 }
+_MASK_IS_LOST: Final = (
+    "a masked array of numpy arrives without its mask, so its gaps look like data: "
+    "send its tolist() or filled(nan)"
+)
 _BYTE: Final = struct.Struct("B").pack
 _TAGGED_INT: Final = struct.Struct(">Bi").pack
 _TAGGED_LENGTH: Final = struct.Struct(">BI").pack
@@ -32,18 +36,18 @@ _TAGGED_FLOAT: Final = struct.Struct(">Bd").pack
 _FLOAT_EXT: Final = struct.Struct(">BBd").pack
 
 
-def encode(value: Any, limits: Limits) -> list[Any]:
+def encode(value: Any, limits: Limits, warn: Callable[[str], None] = lambda _: None) -> list[Any]:
     """Returns the body, followed by the buffers that travel beside it.
 
     Those buffers are the memory of the value. They must be sent before other code can change it.
-    Raises a `PulsingError` of the kind "not-encodable".
+    Raises a `PulsingError` of the kind "not-encodable". Calls `warn` if data is lost.
     """
     write = _SCALARS.get(type(value))
     if write is not None:  # most items of streams; an encoder would cost more than the writing
         body = write(value)
         if len(body) <= limits.max_message_bytes:
             return [body]
-    encoder = _Encoder(limits)
+    encoder = _Encoder(limits, warn)
     try:
         encoder.value(value, 0)
     except _UnknownType as unknown:
@@ -76,10 +80,11 @@ class _UnknownType(Exception):
 class _Encoder:
     """Writes one value. Objects are numbered as they begin, for back-references."""
 
-    __slots__ = ("_count", "_limits", "_out", "_seen", "segments")
+    __slots__ = ("_count", "_limits", "_out", "_seen", "_warn", "segments")
 
-    def __init__(self, limits: Limits) -> None:
+    def __init__(self, limits: Limits, warn: Callable[[str], None]) -> None:
         self._limits = limits
+        self._warn = warn
         self._out = bytearray()
         self.segments: list[Any] = [self._out]
         self._count = 0
@@ -111,7 +116,7 @@ class _Encoder:
                 self._out += _SCALARS[base](value)
                 return
         if numpy is not None and isinstance(value, numpy.generic):
-            item = value.item()
+            item = item_of(value, numpy)
             if not isinstance(item, numpy.generic):  # a long double stays what it is
                 self.value(item, depth)
                 return
@@ -137,6 +142,8 @@ class _Encoder:
             names = [field.name for field in dataclasses.fields(value)]
             self._mapping({name: getattr(value, name) for name in names}, depth)
         elif (array := array_of(value)) is not None:
+            if has_masked_items(value):
+                self._warn(_MASK_IS_LOST)
             self._array(array, depth)
         else:
             self._replace(value, _equivalent_of(value), depth)

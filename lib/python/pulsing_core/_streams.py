@@ -168,7 +168,8 @@ class Producer:
         """Returns whether the producer has to pause."""
         link = self._link
         head = self._id + varint(self._sequence)  # not the properties: they cost a tenth of an item
-        self._credit_bytes -= link.connection.send(Kind.ITEM, head, encode(item, link.limits))
+        segments = encode(item, link.limits, link.warn_once)
+        self._credit_bytes -= link.connection.send(Kind.ITEM, head, segments)
         self._credit_items -= 1
         self._sequence += 1
         if self._credit_items <= 0 or self._credit_bytes <= 0:
