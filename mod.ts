@@ -443,6 +443,9 @@ export { type Clock, systemClock, type Timer } from "./lib/base/platform/clock.t
 export { type Random, seededRandom, systemRandom } from "./lib/base/platform/random.ts";
 export { type Environment, systemEnvironment } from "./lib/base/platform/environment.ts";
 
+// Classes whose instances are sent and stored as themselves.
+export { valueClass, type ValueClassOptions } from "./lib/actors/wire/value_classes.ts";
+
 // Objects that are sent as their buffers.
 export {
   zerocopy,

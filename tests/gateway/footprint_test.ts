@@ -19,7 +19,7 @@ function reached(entry: string, importsOf: (file: SourceFile) => string[]): stri
   return [...found];
 }
 
-mixedTest("the client has no dependencies, and at most 23 kB minified and gzipped", async () => {
+mixedTest("the client has no dependencies, and at most 24 kB minified and gzipped", async () => {
   assert.deepEqual(
     reached("lib/client/mod.ts", staticImports).filter((path) => !path.startsWith("lib/")),
     [],
@@ -27,7 +27,7 @@ mixedTest("the client has no dependencies, and at most 23 kB minified and gzippe
   const code = await bundle("tests/e2e/browser/without_chat.ts");
   assert.doesNotMatch(code, /reset-step|keep-running/);
   const { length } = gzipSync(code);
-  assert.ok(length > 5_000 && length <= 23_000, `${length} bytes`);
+  assert.ok(length > 5_000 && length <= 24_000, `${length} bytes`);
 });
 
 // A call at the top level of a module stays in every bundle, unless it is marked as pure.

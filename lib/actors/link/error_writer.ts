@@ -137,7 +137,7 @@ function withoutStreams(hooks: CodecHooks): CodecHooks {
   return {
     ...hooks,
     detach: (value) => {
-      if (!isStream(value)) return hooks.detach(value);
+      if (!isStream(value)) return hooks.detach?.(value);
       // The error's details are left out.
       throw new TypeError("Cannot encode error: it holds a stream");
     },

@@ -21,6 +21,7 @@ import type { ActorId, NodeId } from "../../base/address.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import { asError, type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";
 import type { Connection } from "../../base/contracts/transport.ts";
+import { DECLARED_CLASSES, tooOldForInstance } from "../wire/class_rules.ts";
 import { type CodecHooks, Decoder } from "../wire/codec.ts";
 import { FULL_ERRORS } from "../wire/full_errors.ts";
 import { FrameKind } from "../wire/frame.ts";
@@ -34,7 +35,7 @@ import { FrameWriter } from "./frame_writer.ts";
 import { SentNames } from "./frames/interned_names.ts";
 import { Outbox } from "./frames/outbox.ts";
 import { Goodbye } from "./goodbye.ts";
-import { type Introduction, VALUE_FORMS } from "./handshake/handshake_messages.ts";
+import { type Introduction, VALUE_CLASSES, VALUE_FORMS } from "./handshake/handshake_messages.ts";
 import { InboundLoad } from "./inbound_load.ts";
 import { type KeptLink, Silence } from "./keep_alive.ts";
 import type { LinkHost } from "./link_host.ts";
@@ -367,14 +368,18 @@ export class Link implements StreamLink, KeptLink {
 function codecHooks(
   host: LinkHost,
   connection: Connection,
-  { features }: Introduction,
+  { features, nodeId }: Introduction,
   streams: StreamTable,
 ): CodecHooks {
   const distance = connection.hand === undefined ? "remote" : "worker";
   // An older peer lacks this feature. It is not told the type (form) of a stream, and gets the
   // iterators of collections as streams.
   const hasValueForms = features.includes(VALUE_FORMS);
+  const admit = (name: string) => {
+    if (!features.includes(VALUE_CLASSES)) throw tooOldForInstance("send", name, [nodeId]);
+  };
   return {
+    classes: { ...host.classes ?? DECLARED_CLASSES, admit },
     zeroCopy: { mode: host.zeroCopy, context: { distance } },
     hasValueForms,
     sendsStacks: host.sendsStacks,

@@ -11,6 +11,7 @@ import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import type { ActorId, NodeId } from "../../base/address.ts";
 import type { Limits } from "../../base/limits.ts";
 import type { RefRecord } from "../wire/codec.ts";
+import type { ClassRules } from "../wire/codec_hooks.ts";
 import type { ZeroCopyMode } from "../wire/zero_copy.ts";
 import type { Clock } from "../../base/platform/clock.ts";
 import type { Logger } from "../../base/platform/logger.ts";
@@ -53,6 +54,8 @@ export interface LinkHost {
   readonly slabs: SlabPool;
   /** How buffers in messages are sent. */
   readonly zeroCopy: ZeroCopyMode;
+  /** How instances of classes are sent; absent: as themselves if declared, and without warnings. */
+  readonly classes?: ClassRules;
   /** Whether errors are sent with their stacks. */
   readonly sendsStacks: boolean;
   readonly counters: ByteCounters;

@@ -7,7 +7,8 @@
  * references. There are three differences:
  *
  * - Holes of sparse arrays become `undefined`.
- * - Instances of classes become plain objects with their own enumerable properties.
+ * - Instances of classes become plain objects with their own enumerable properties, unless
+ *   `valueClass` has declared their class.
  * - Lone surrogates in strings become U+FFFD.
  *
  * References to actors, proxies and streams go through {@link CodecHooks}.
@@ -24,6 +25,8 @@
 
 import { DEFAULT_LIMITS, type Limits } from "../../base/limits.ts";
 import { ByteWriter } from "./byte_writer.ts";
+import { DECLARED_CLASSES } from "./class_rules.ts";
+import type { CodecHooks } from "./codec_hooks.ts";
 import { Decoder } from "./decoder.ts";
 import { Encoder } from "./encoder.ts";
 import { setMessageCodec } from "./typed_message.ts";
@@ -38,9 +41,13 @@ export type { CodecHooks, Detached, RefRecord } from "./codec_hooks.ts";
  *
  * @throws {PulsingRuntimeError} kind `"not-encodable"`.
  */
-export function encodeValue(value: unknown, limits: Limits = DEFAULT_LIMITS): Uint8Array {
+export function encodeValue(
+  value: unknown,
+  limits: Limits = DEFAULT_LIMITS,
+  hooks: CodecHooks | undefined = undefined,
+): Uint8Array {
   const writer = new ByteWriter();
-  new Encoder(limits).encode(value, writer);
+  new Encoder(limits, hooks).encode(value, writer);
   return writer.take();
 }
 
@@ -49,11 +56,15 @@ export function encodeValue(value: unknown, limits: Limits = DEFAULT_LIMITS): Ui
  *
  * @throws {PulsingRuntimeError} kind `"not-decodable"`.
  */
-export function decodeValue(bytes: Uint8Array, limits: Limits = DEFAULT_LIMITS): unknown {
-  return new Decoder(limits).decode(bytes, 0, bytes.length);
+export function decodeValue(
+  bytes: Uint8Array,
+  limits: Limits = DEFAULT_LIMITS,
+  hooks: CodecHooks | undefined = undefined,
+): unknown {
+  return new Decoder(limits, hooks).decode(bytes, 0, bytes.length);
 }
 
 setMessageCodec({
-  encode: (value) => encodeValue(value),
-  decode: (bytes) => decodeValue(bytes),
+  encode: (value) => encodeValue(value, DEFAULT_LIMITS, { classes: DECLARED_CLASSES }),
+  decode: (bytes) => decodeValue(bytes, DEFAULT_LIMITS, { classes: DECLARED_CLASSES }),
 });

@@ -51,13 +51,38 @@ export interface ErrorRules {
   read?(error: Error, record: { readonly fields?: unknown }): void;
 }
 
+/** How the instances of a class that `valueClass` has declared are encoded. */
+export interface ClassForm {
+  /** The name under which the class was declared. */
+  nameOf(value: object): string;
+  toData(value: object): unknown;
+  /** What a receiver gets that has no classes. Only for `Temporal` does it differ from the data. */
+  toPlain(value: object): unknown;
+}
+
+/** How instances of classes are encoded and decoded; see `class_rules.ts`. */
+export interface ClassRules {
+  /** The declared classes. */
+  readonly byPrototype: Pick<WeakMap<object, ClassForm>, "get">;
+  /** Whether the receiver has no classes, as in a browser, and gets only the data. */
+  readonly sendsPlain?: boolean;
+  /** Called before the first declared instance of a value is encoded. It throws to refuse it. */
+  admit?(name: string): void;
+  /** Called with the prototype of an instance that is encoded without its class. */
+  onUndeclared?(prototype: object): void;
+  /** Makes an instance of its data. It throws the kind `"not-decodable"`. */
+  revive(name: string, data: unknown): object;
+}
+
 /** Converts references, proxies and streams to what is sent, and back. */
 export interface CodecHooks {
+  /** Absent: no class counts as declared, and an encoded instance is refused. */
+  readonly classes?: ClassRules | undefined;
   /** How buffers are sent; absent: as to an actor of this node. */
   readonly zeroCopy?: ZeroCopyRules;
   /**
-   * Whether the receiver knows the extensions above {@link Ext.zeroCopy}, and the view
-   * {@link NODE_BUFFER}. Absent for bytes that are stored, which older nodes may read.
+   * Whether the receiver knows the extensions from {@link Ext.formedStream} to {@link Ext.match},
+   * and the view {@link NODE_BUFFER}. Absent for bytes that are stored, which older nodes may read.
    */
   readonly hasValueForms?: boolean;
   /**
@@ -78,9 +103,9 @@ export interface CodecHooks {
    *
    * @returns `undefined`: the object is encoded by its own enumerable properties.
    */
-  detach(value: object): Detached | undefined;
-  /** Makes a reference or proxy that can be called. */
-  attachRef(record: RefRecord): unknown;
+  detach?(value: object): Detached | undefined;
+  /** Makes a reference or proxy that can be called. Absent: references are refused. */
+  attachRef?(record: RefRecord): unknown;
   /**
    * Called for every `Message` that is a stream, when a message is copied within one process.
    *
@@ -90,11 +115,11 @@ export interface CodecHooks {
    */
   keepStreamMessage?(message: object): number;
   /**
-   * Makes the stream for an id.
+   * Makes the stream for an id. Absent: streams are refused.
    *
    * @param form What to make; a later version may have sent one that is not known here.
    */
-  attachStream(id: number, form?: string): unknown;
+  attachStream?(id: number, form?: string): unknown;
 }
 
 /** The extension types of MessagePack that are used; the numbers are part of the protocol. */
@@ -124,6 +149,8 @@ export const Ext = {
   iterator: 16,
   /** A regular expression match: its named properties, then its items. */
   match: 17,
+  /** An instance of a class that `valueClass` has declared: the name of the class, and its data. */
+  instance: 18,
 } as const;
 
 /** The class of a typed array, or `DataView`. */

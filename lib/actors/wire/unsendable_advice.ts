@@ -5,6 +5,9 @@
  * @module
  */
 
+/** The advice for a class of the user or of a library. */
+export const DECLARE_IT = "declare its class with valueClass()";
+
 /** The advice for classes that users try to send, by the name that the runtimes give them. */
 const ADVICE: Readonly<Record<string, string>> = {
   AbortController: "pass its signal with $with({ signal })",
@@ -33,5 +36,5 @@ export function adviceFor(value: object): string {
   if (name.startsWith("Temporal.")) return "send it as a text: String(value)";
   if (/^(?:String|Number|Boolean|BigInt)$/.test(name)) return "send the result of its valueOf()";
   const advice = Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined;
-  return advice ?? "send the data in it instead";
+  return advice ?? `send the data in it instead, or ${DECLARE_IT}`;
 }

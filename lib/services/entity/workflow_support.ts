@@ -31,7 +31,7 @@ import {
 } from "./instance/background_work.ts";
 import { WORKFLOW_PREFIX } from "./key.ts";
 import { routerOf } from "./node_entities.ts";
-import type { RecordCodec } from "./storage/record_codec.ts";
+import { holdsInstances, type RecordCodec } from "./storage/record_codec.ts";
 import type { StoredList } from "./stored_collections.ts";
 
 export type { BackgroundEnvelope, BackgroundWork, RunSearch };
@@ -107,6 +107,11 @@ export interface EntityInstance {
    * cannot read that version then refuse to load the record.
    */
   raiseVersion(version: number): void;
+  /**
+   * In a transaction: notes an encoded value that is stored within an item. If it has an instance
+   * of a declared class, the record gets a format that releases before 0.7.0 refuse to load.
+   */
+  noteValue(bytes: Uint8Array | undefined): void;
   /** In a transaction: stores the changes so far, which then stay if the transaction fails. */
   save(): Promise<void>;
   /**
@@ -270,6 +275,11 @@ class CellInstance implements EntityInstance {
   raiseVersion(version: number): void {
     const { body } = this.#cell;
     if (body !== undefined) body.state.version = Math.max(body.state.version, version);
+  }
+
+  noteValue(bytes: Uint8Array | undefined): void {
+    const { body } = this.#cell;
+    if (body !== undefined && holdsInstances(bytes)) body.state.addsInstances = true;
   }
 
   save(): Promise<void> {

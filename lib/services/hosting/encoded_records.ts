@@ -11,13 +11,14 @@
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { DEFAULT_LIMITS } from "../../base/limits.ts";
 import { ByteWriter } from "../../actors/wire/byte_writer.ts";
+import { DECLARED_CLASSES } from "../../actors/wire/class_rules.ts";
 import { Decoder, Encoder } from "../../actors/wire/codec.ts";
+import type { ClassRules } from "../../actors/wire/codec_hooks.ts";
 
 /** The size of the length before each value. */
 const LENGTH_BYTES = 4;
 
-const encoder: Encoder = new Encoder(DEFAULT_LIMITS);
-const decoder: Decoder = new Decoder(DEFAULT_LIMITS);
+const decoder: Decoder = new Decoder(DEFAULT_LIMITS, { classes: DECLARED_CLASSES });
 
 /**
  * Encodes values one after the other. It leaves room before them for a head, which the caller fills
@@ -26,11 +27,16 @@ const decoder: Decoder = new Decoder(DEFAULT_LIMITS);
 export class RecordWriter {
   readonly #headBytes: number;
   readonly #writer = new ByteWriter();
+  readonly #encoder: Encoder;
   #isAdding = false;
 
-  /** @param headBytes The size of the head. */
-  constructor(headBytes: number) {
+  /**
+   * @param headBytes The size of the head.
+   * @param classes See `stored_classes.ts`.
+   */
+  constructor(headBytes: number, classes: ClassRules = DECLARED_CLASSES) {
     this.#headBytes = headBytes;
+    this.#encoder = new Encoder(DEFAULT_LIMITS, { classes });
   }
 
   /** The bytes so far, including the head. */
@@ -41,7 +47,7 @@ export class RecordWriter {
   /**
    * Encodes a value and adds it.
    *
-   * @throws {PulsingRuntimeError} Kind `"not-encodable"`. Nothing was added.
+   * @throws {PulsingRuntimeError} Kind `"not-encodable"` or `"unsupported"`. Nothing was added.
    */
   add(value: unknown): void {
     if (this.#isAdding) throw addedByGetter();
@@ -59,9 +65,7 @@ export class RecordWriter {
     const mark = writer.pending;
     this.#skip(LENGTH_BYTES);
     try {
-      // A getter of the value may use the shared encoder meanwhile.
-      const free = encoder.isBusy ? new Encoder(DEFAULT_LIMITS) : encoder;
-      free.encode(value, writer);
+      this.#encoder.encode(value, writer);
     } catch (error) {
       writer.rewind(mark);
       throw error;

@@ -13,6 +13,7 @@ import {
   Encoder,
   encodeValue,
 } from "../../../lib/actors/wire/codec.ts";
+import { DECLARED_CLASSES } from "../../../lib/actors/wire/class_rules.ts";
 import { FULL_ERRORS } from "../../../lib/actors/wire/full_errors.ts";
 import { Message } from "../../../lib/actors/wire/typed_message.ts";
 import { ZeroCopyDescriptor } from "../../../lib/actors/wire/zero_copy.ts";
@@ -136,6 +137,16 @@ function encodedFor(hasValueForms: boolean, value: unknown): string {
   new Encoder(limits, hooks).encode(value, writer, "outOfBand");
   return writer.take().toHex();
 }
+
+const URL_TWICE = "92c9000000121292a355524cac687474703a2f2f612e622f63d7023ff0000000000000";
+
+test("an instance keeps its frozen bytes, and is numbered like any object", () => {
+  const hooks = { classes: DECLARED_CLASSES };
+  const url = new URL("http://a.b/c");
+  assert.equal(encodeValue([url, url], undefined, hooks).toHex(), URL_TWICE);
+  const [first, second] = decodeValue(Uint8Array.fromHex(URL_TWICE), undefined, hooks) as URL[];
+  assert.ok(first instanceof URL && first.href === url.href && first === second);
+});
 
 /** An error "bad" whose field `status` is 429, as a link sends it. */
 const ERROR_WITH_FIELDS =

@@ -39,12 +39,15 @@ export const PROTOCOL: { readonly oldest: number; readonly newest: number } = Ob
 
 /**
  * The feature flag of nodes that can decode the later additions to the codec's format: its
- * extension types from number 15 on, and the view type 14, which is Node's `Buffer`.
+ * extension types 15 to 17, and the view type 14, which is Node's `Buffer`.
  */
 export const VALUE_FORMS = "value-forms";
 
+/** The feature flag of nodes that can decode an instance of a class: the extension type 18. */
+export const VALUE_CLASSES = "value-classes";
+
 /** The optional parts of the protocol that this code knows. */
-export const FEATURES: readonly string[] = Object.freeze([VALUE_FORMS]);
+export const FEATURES: readonly string[] = Object.freeze([VALUE_FORMS, VALUE_CLASSES]);
 
 /**
  * The role of a node in a cluster with a head, a central node that replaces gossip; nodes that

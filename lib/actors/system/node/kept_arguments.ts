@@ -10,6 +10,7 @@
 
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
+import { classRulesOf } from "../../wire/class_rules.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
 import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import type { LocalNode } from "./local_node.ts";
@@ -23,7 +24,7 @@ import { refRecordOf } from "./ref_table.ts";
  */
 export function keepArguments(
   args: readonly unknown[],
-  { limits, zeroCopy }: Pick<LocalNode, "limits" | "zeroCopy">,
+  { limits, zeroCopy, logger }: Pick<LocalNode, "limits" | "zeroCopy" | "logger">,
 ): () => readonly unknown[] {
   const shared: object[] = [];
   const share = (value: object) => shared.push(value) - 1;
@@ -31,6 +32,7 @@ export function keepArguments(
     // An object can offer its buffers through a `[zerocopy]` method, which is told how far they
     // travel. Only arguments on their way to a worker can still have that method.
     zeroCopy: { mode: zeroCopy, context: { distance: "worker" } },
+    classes: classRulesOf(logger),
     hasValueForms: true,
     sendsStacks: true,
     errors: FULL_ERRORS,
@@ -39,7 +41,6 @@ export function keepArguments(
       return isShared ? { kind: "stream", id: share(value) } : undefined;
     },
     keepStreamMessage: share,
-    attachRef: () => undefined, // never called: references are shared as streams are
     attachStream: (id) => shared[id],
   };
   const writer = new ByteWriter();

@@ -13,6 +13,7 @@
 import { answerStreamsOf, noteAnswerStreams } from "../../actor/calls/answer_streams.ts";
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
+import { classRulesOf } from "../../wire/class_rules.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
 import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import { isTransferred } from "../../wire/transfer.ts";
@@ -20,7 +21,7 @@ import { LOCAL_RULES } from "../../wire/zero_copy.ts";
 import type { LocalNode } from "./local_node.ts";
 
 /** Encodes and decodes references. */
-type References = Pick<CodecHooks, "detach" | "attachRef">;
+type References = Required<Pick<CodecHooks, "detach" | "attachRef">>;
 
 /** Encodes each message into one reused buffer, and decodes it from there. */
 export class MessageCopier {
@@ -31,10 +32,11 @@ export class MessageCopier {
   /** The streams in the message that is being copied. */
   #streams: object[] = [];
 
-  constructor({ limits, zeroCopy, bytes }: LocalNode, refs: References) {
+  constructor({ limits, zeroCopy, bytes, logger }: LocalNode, refs: References) {
     this.#bytes = bytes;
     const hooks: CodecHooks = {
       zeroCopy: { ...LOCAL_RULES, mode: zeroCopy },
+      classes: classRulesOf(logger),
       hasValueForms: true,
       sendsStacks: true, // the copy stays within the process
       errors: FULL_ERRORS,

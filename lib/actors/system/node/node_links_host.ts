@@ -23,6 +23,7 @@ import type { Transport } from "../../../base/contracts/transport.ts";
 import type { LocalNode } from "./local_node.ts";
 import type { RefTable } from "./ref_table.ts";
 import type { NodeCluster } from "../network.ts";
+import { classRulesOf } from "../../wire/class_rules.ts";
 import { inRoom } from "../../../base/platform/logger.ts";
 
 /** The parts of a node that its links use. */
@@ -65,6 +66,7 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
     certificates,
     slabs: new SlabPool(node.limits),
     zeroCopy: node.zeroCopy,
+    classes: classRulesOf(node.logger),
     sendsStacks,
     counters: node.bytes,
     transport,

@@ -14,6 +14,7 @@
 
 import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import { randomId } from "../../../base/platform/random.ts";
+import { needsRelease } from "../../../base/releases.ts";
 import { itemsMissing, labelOf, malformedKey, notHere, storageFailed } from "../errors.ts";
 import { isKeyText } from "../key.ts";
 import { type CollectionHead, newFeatureOf } from "../storage/record_codec.ts";
@@ -176,6 +177,7 @@ export async function* importEntity(
   const feature = newFeatureOf(content);
   // Older hosts cannot read a record with stored collections or cron timers.
   if (feature !== undefined) host.owners.requireRelease("0.2.0", feature);
+  if (content.hasInstances) requireInstances(host, key);
   if (heads) assertMethods(storage, ["commit", "readItems", "stageItems"], "stored collections");
   const lock = await lockOwn(host, key);
   const staging = new Staging(storage, key, clock);
@@ -336,4 +338,10 @@ function checkOwn({ owners, services }: ExportHost, key: string): void {
 
 async function revisionOf({ storage }: ExportHost, key: string): Promise<number | undefined> {
   return await (storage.revision?.(key) ?? (await storage.load(key))?.revision);
+}
+
+/** Throws while the cluster has a member that could not read a record with instances of classes. */
+function requireInstances({ services, definition: { name } }: ExportHost, key: string): void {
+  const nodeIds = services.membersBefore("0.7.0");
+  if (nodeIds.length > 0) throw needsRelease("0.7.0", `import ${labelOf(name, key)}`, { nodeIds });
 }

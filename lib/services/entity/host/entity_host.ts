@@ -33,6 +33,7 @@ import { MapField } from "../instance/collections/map_field.ts";
 import { WriteLocks } from "../instance/write_locks.ts";
 import { MemoryStorage } from "../storage/memory_storage.ts";
 import type { KnownHost, KnownHosts } from "../ownership/known_hosts.ts";
+import { storedClassesOf } from "../../hosting/stored_classes.ts";
 import { RecordCodec, type RecordContent } from "../storage/record_codec.ts";
 import type { EntityStorage } from "../storage/entity_storage.ts";
 import { earliest } from "../timer_schedule.ts";
@@ -139,7 +140,8 @@ export class EntityHost implements InstanceHost, ExportHost {
     this.storage = storage;
     this.awake = new AwakeEntities(definition, node.clock);
     const isInMemory = definition.backend === "memory" && storage instanceof MemoryStorage;
-    this.codec = new RecordCodec(refs, isInMemory ? maxMovedBytes(node.limits) : Infinity);
+    const maxRecordBytes = isInMemory ? maxMovedBytes(node.limits) : Infinity;
+    this.codec = new RecordCodec(refs, maxRecordBytes, storedClassesOf(services, "store").admit);
     this.mover = isInMemory ? new RecordMover(this, storage) : undefined;
     this.handover = new Handover(this.services, owners, isInMemory ? "in-memory" : "shared");
     this.indexer = RunIndexer.of(this);

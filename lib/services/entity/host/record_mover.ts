@@ -23,7 +23,7 @@ import { hasRelease } from "../../../base/releases.ts";
 import { MemoryStorage } from "../storage/memory_storage.ts";
 import type { KnownHost } from "../ownership/known_hosts.ts";
 import type { MovedItem, MovedRecord, Shipment } from "../protocol.ts";
-import { FORMAT, type RecordContent } from "../storage/record_codec.ts";
+import { isKnownFormat, type RecordContent } from "../storage/record_codec.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 const TWO_STATES = "two nodes had a state for one key, as after a partition, and the one with " +
@@ -228,7 +228,7 @@ export class RecordMover {
   }
 
   #unpacked(record: MovedRecord, staged: MemoryStorage): MovedRecord {
-    if (record.bytes[0] !== FORMAT) return record;
+    if (record.bytes[0] === 1 || !isKnownFormat(record.bytes)) return record;
     const { codec } = this.#host;
     const { items, ...content }: Packed = codec.fromRecord(record.bytes, record.key);
     if (items === undefined) return record;

@@ -13,12 +13,16 @@ import { ActorRef } from "../../../actors/actor/actor_ref.ts";
 import { refOfProxy } from "../../../actors/actor/classes/proxy.ts";
 import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
+import { classFormOf } from "../../../actors/wire/class_rules.ts";
 import { bytesOf } from "../../../actors/wire/zero_copy.ts";
+import { instanceCheckOf } from "./instance_check.ts";
 
 type Fields = Record<string, unknown>;
 
 /** A value of at most this size is compared faster than the clock is read. */
 const SMALL_SIZE = 16;
+/** The size that an instance of a declared class counts for, since its check calls `toData`. */
+const INSTANCE_SIZE = 32;
 /**
  * The pause between optional comparisons, for each value in the state. A value takes about 10 ns.
  */
@@ -44,6 +48,7 @@ export class Snapshot {
       if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
       if (Array.isArray(value)) this.#addList(value, found);
       else if (isPlain(value)) this.#addObject(value, found);
+      else if (classFormOf(value) !== undefined) this.#addInstance(value);
       else this.#addOther(value, found);
     }
   }
@@ -116,6 +121,11 @@ export class Snapshot {
     this.#others.push(checkOf(value, contents));
     this.#subclass ??= subclassOf(value);
     this.#size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
+  }
+
+  #addInstance(instance: object): void {
+    this.#others.push(instanceCheckOf(instance));
+    this.#size += INSTANCE_SIZE;
   }
 
   #objectsMatch(): boolean {

@@ -10,7 +10,7 @@
  */
 
 import { checksumOf } from "../../../base/platform/checksum.ts";
-import type { CollectionHead } from "../storage/record_codec.ts";
+import { type CollectionHead, holdsInstances } from "../storage/record_codec.ts";
 import type { EntityCell } from "./entity_cell.ts";
 
 /** For how many keys of a class the initial state is remembered. */
@@ -21,6 +21,7 @@ const initialStates = new WeakMap<object, Map<string, number>>();
 
 /** Warns if a key without a record wakes with another state than before, such as a random id. */
 export function checkInitialState({ host, key, label }: EntityCell, state: Uint8Array): void {
+  if (holdsInstances(state)) return; // a `toData` that encrypts gives other bytes each time
   const known = initialStates.get(host.definition) ?? new Map<string, number>();
   const before = known.get(key);
   const now = checksumOf([state]);

@@ -12,6 +12,7 @@
 import { refOfProxy } from "../../../actors/actor/classes/proxy.ts";
 import { currentEnvelope } from "../../../actors/actor/current_call.ts";
 import type { EntityScope } from "../../../actors/actor/entity_context.ts";
+import { classFormOf } from "../../../actors/wire/class_rules.ts";
 import { isPlain } from "./change_check.ts";
 
 /** The methods that change each kind of value. Freezing alone stops only those of lists. */
@@ -27,10 +28,14 @@ const REFUSED_METHOD: PropertyDescriptor = { value: refuseChange };
 const FROZEN_MESSAGE =
   /read.?only property|not (?:extensible|writable)|(?:Cannot|Unable to) delete property/;
 
-/** Makes each change to a value throw a `TypeError`. Only bytes and errors stay changeable. */
+/**
+ * Makes each change to a value throw a `TypeError`. Bytes, errors and the instances of declared
+ * classes stay changeable: an instance may need to fill a cache of its own.
+ */
 export function deepFreeze(value: unknown): unknown {
   if (typeof value !== "object" || value === null || refOfProxy(value) !== undefined) return value;
   if (!Object.isExtensible(value)) return value; // frozen on another path already
+  if (classFormOf(value) !== undefined) return value;
   if (Array.isArray(value)) {
     const items = value.slice(); // Bun reads a frozen list slowly
     freezeWith(value, LIST_CHANGES);

@@ -12,6 +12,7 @@ import { currentEnvelope } from "../../../actors/actor/current_call.ts";
 import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import {
   type CollectionHead,
+  holdsInstances,
   newFeatureOf,
   type RecordCodec,
   type RecordContent,
@@ -50,6 +51,8 @@ export class WorkingState {
   collections: readonly CollectionHead[] | undefined;
   /** What was done to the collections since the last commit. */
   changes: ChangeSet | undefined = undefined;
+  /** Whether an item of `changes` has an instance of a declared class; see `record_codec.ts`. */
+  addsInstances = false;
   /** Whether the running call has asked to delete the entity. */
   isDeleting = false;
   /** Fields of the class that the loaded state has never had. */
@@ -144,12 +147,15 @@ export class WorkingState {
     const isSame = this.#snapshot.matches(value);
     if (isSame && timers === last.timers && version === last.version && !changes) return false;
     const state = isSame ? last.state : codec.encode(value);
-    const content = {
+    const hasInstances = last.hasInstances || this.addsInstances || holdsInstances(state) ||
+      timers.some(({ args }) => holdsInstances(args));
+    const content: RecordContent = {
       version,
       timers,
       state,
       fields: this.#fields,
       ...(collections && { collections }),
+      ...(hasInstances && { hasInstances }),
     };
     const isChanged = changes !== undefined || !isSameContent(content, last);
     const feature = newFeatureOf(last) === undefined ? newFeatureOf(content) : undefined;
@@ -165,6 +171,7 @@ export class WorkingState {
       });
     }
     this.changes = undefined;
+    this.addsInstances = false;
     if (!isSame) this.#snapshot = new Snapshot(value);
     this.#committed = content;
     return isChanged;
@@ -175,6 +182,7 @@ export class WorkingState {
     this.timers = this.#committed.timers;
     this.collections = this.#committed.collections;
     this.changes = undefined;
+    this.addsInstances = false;
     this.isDeleting = false;
     if (this.#snapshot.surelyMatches(this.value)) return;
     this.value = this.#store.codec.decode(this.#committed.state);
@@ -191,6 +199,7 @@ export class WorkingState {
     for (const change of changes) {
       this.changes ??= new ChangeSet();
       this.changes.add(change);
+      if (change.kind === "put" && holdsInstances(change.bytes)) this.addsInstances = true;
     }
   }
 

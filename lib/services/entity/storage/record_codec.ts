@@ -3,7 +3,7 @@
  * backend. The items of its stored lists and maps use the same encoding, without a head.
  *
  * ```text
- * 1 byte    the format, 1 or 2
+ * 1 byte    the format, 1 to 3
  * 4 bytes   CRC-32 of the rest, big-endian
  * the rest  { version, state, timers } in the codec of the wire; the state is encoded by itself
  * ```
@@ -12,6 +12,10 @@
  * record has format 2 exactly if such a node would damage it: if it has `collections` or a cron
  * timer.
  *
+ * Nodes before 0.7.0 cannot decode an instance of a class that `valueClass` has declared. An encoded
+ * value that has one begins with the byte {@link INSTANCES_MARK}. A record has format 3 from the
+ * first such value on, wherever that is: in its state, a timer or an item.
+ *
  * @module
  */
 
@@ -19,13 +23,17 @@ import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import { DEFAULT_LIMITS } from "../../../base/limits.ts";
 import { ENTITY_ID, type RefTable } from "../../../actors/system/node/ref_table.ts";
 import { ByteWriter } from "../../../actors/wire/byte_writer.ts";
+import { DECLARED_CLASSES } from "../../../actors/wire/class_rules.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../../actors/wire/codec.ts";
+import type { ClassRules } from "../../../actors/wire/codec_hooks.ts";
 import { checksumOf } from "../../../base/platform/checksum.ts";
 import type { EntityRecord } from "./entity_storage.ts";
 import { earliest, type Timers } from "../timer_schedule.ts";
 
 /** The highest format that this node can read. */
-export const FORMAT = 2;
+export const FORMAT = 3;
+/** A byte that MessagePack never uses. */
+const INSTANCES_MARK = 0xc1;
 /** The format byte and the checksum. */
 const HEAD_BYTES = 5;
 
@@ -53,6 +61,8 @@ export interface RecordContent {
   readonly fields?: readonly string[];
   /** Absent until a collection is changed. */
   readonly collections?: readonly CollectionHead[];
+  /** Whether the entity has ever stored an instance of a declared class. */
+  readonly hasInstances?: true;
 }
 
 /** Encodes and decodes states and records for one node. */
@@ -65,19 +75,32 @@ export class RecordCodec {
    * key moves to another node.
    */
   readonly #maxRecordBytes: number;
+  /** Whether the value that is being encoded has an instance of a declared class. */
+  #hasInstances = false;
 
-  constructor(refs: Pick<RefTable, "attach" | "detach">, maxRecordBytes: number = Infinity) {
+  /** @param admit Throws to refuse an instance of a declared class. */
+  constructor(
+    refs: Pick<RefTable, "attach" | "detach">,
+    maxRecordBytes: number = Infinity,
+    admit: ClassRules["admit"] = undefined,
+  ) {
     this.#maxRecordBytes = maxRecordBytes;
     const hooks: CodecHooks = {
-      // An instance of a class would be decoded as a plain object, and its methods would vanish at
-      // the next wake.
+      classes: {
+        ...DECLARED_CLASSES,
+        admit: (name) => {
+          admit?.(name);
+          this.#hasInstances = true;
+        },
+      },
+      // An instance of any other class would be decoded as a plain object, and its methods would
+      // vanish at the next wake.
       refusesInstances: true,
       detach(value) {
         const record = refs.detach(value);
         return record?.actorId === ENTITY_ID ? { kind: "ref", record } : undefined;
       },
       attachRef: (record) => refs.attach(record),
-      attachStream: () => undefined, // `detach` lets no stream in
     };
     // Not the limits of the node: every node must be able to read what another one has stored.
     this.#encoder = new Encoder(DEFAULT_LIMITS, hooks);
@@ -87,7 +110,7 @@ export class RecordCodec {
   /**
    * @param headBytes The room before the value.
    * @param fillHead Gets all bytes before they are copied. A first view of the copy is slow on Bun.
-   * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
+   * @throws {PulsingRuntimeError} Kind `"not-encodable"`, or the error of `admit`.
    */
   encode(value: unknown, headBytes = 0, fillHead: FillHead | undefined = undefined): Uint8Array {
     if (this.#encoder.isBusy) throw notStorable("a getter in it sends a message");
@@ -96,11 +119,13 @@ export class RecordCodec {
       for (let left = headBytes; left > 0; left--) writer.byte(0);
       this.#encoder.encode(value, writer);
       fillHead?.(writer.bytes.subarray(writer.indexOf(0), writer.position));
-      return writer.bytes.slice(writer.indexOf(0), writer.position);
+      if (!this.#hasInstances) return writer.bytes.slice(writer.indexOf(0), writer.position);
+      return withMark(writer.bytes.subarray(writer.indexOf(0), writer.position));
     } catch (error) {
       if (!isPulsingError(error, "not-encodable")) throw error;
       throw notStorable(error.message.replace(/^.*?: /, ""), error.cause);
     } finally {
+      this.#hasInstances = false;
       writer.rewind(0);
       writer.trim();
     }
@@ -115,7 +140,7 @@ export class RecordCodec {
   }
 
   decode(bytes: Uint8Array): unknown {
-    return this.#decoder.decode(bytes, 0, bytes.length);
+    return this.#decoder.decode(bytes, bytes[0] === INSTANCES_MARK ? 1 : 0, bytes.length);
   }
 
   /**
@@ -126,7 +151,7 @@ export class RecordCodec {
     const { version, state, timers, ...more } = content;
     const fillHead = (record: Uint8Array) => {
       const head = new DataView(record.buffer, record.byteOffset);
-      head.setUint8(0, newFeatureOf(content) === undefined ? 1 : FORMAT);
+      head.setUint8(0, formatOf(content));
       head.setUint32(1, checksumOf([record.subarray(HEAD_BYTES)]));
     };
     // PostgreSQL does not log the unchanged end of a row, and an append changes only `collections`.
@@ -150,8 +175,7 @@ export class RecordCodec {
         { kind: "storage-corrupt", actor },
       );
     }
-    const isKnown = stored[0] === 1 || stored[0] === FORMAT;
-    if (isKnown) return this.decode(body) as RecordContent; // `toRecord` wrote it
+    if (isKnownFormat(stored)) return this.decode(body) as RecordContent; // `toRecord` wrote it
     throw new PulsingRuntimeError(
       `Cannot load the state of ${actor}: it has format ${stored[0]}, update this package`,
       { kind: "not-decodable", actor },
@@ -165,6 +189,29 @@ export class RecordCodec {
       { kind: "limit-exceeded" },
     );
   }
+}
+
+/** Whether an encoded value has an instance of a class that `valueClass` has declared. */
+export function holdsInstances(bytes: Uint8Array | undefined): boolean {
+  return bytes?.[0] === INSTANCES_MARK;
+}
+
+/** Whether this node can read a record. */
+export function isKnownFormat(record: Uint8Array): boolean {
+  const format = record[0] ?? 0;
+  return format >= 1 && format <= FORMAT;
+}
+
+function formatOf(content: RecordContent): number {
+  if (content.hasInstances) return 3;
+  return newFeatureOf(content) === undefined ? 1 : 2;
+}
+
+function withMark(value: Uint8Array): Uint8Array {
+  const bytes = new Uint8Array(1 + value.length);
+  bytes[0] = INSTANCES_MARK;
+  bytes.set(value, 1);
+  return bytes;
 }
 
 /**

@@ -10,6 +10,7 @@
  * @module
  */
 
+import type { ClassRules } from "../../../actors/wire/codec_hooks.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
 import type { TimeSlice } from "../../../base/platform/time_slice.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
@@ -45,6 +46,8 @@ export interface BucketWriterOptions {
   /** When records must be durable, even if the bucket was opened with another durability. */
   readonly durability: "flush" | "always";
   readonly clock: Clock;
+  /** How instances of classes are stored. */
+  readonly classes: ClassRules;
   /** Paces the answers to puts; all buckets of a writer share it. */
   readonly slice: TimeSlice;
 }
@@ -62,7 +65,7 @@ export class BucketWriter {
   readonly #batchBytes: number;
   /** The size limit of one `put`. It is stored whole, in one batch. */
   readonly #putBytes: number;
-  readonly #records = new RecordWriter(HEADER_BYTES);
+  readonly #records: RecordWriter;
   #puts: PendingPut[] = [];
   /** How many records were added to the open batch, and how many of them belong to a `put`. */
   #added = 0;
@@ -91,6 +94,7 @@ export class BucketWriter {
     this.#client = client;
     this.#operation = `put into bucket ${client.name.bucketId} of queue "${client.name.queue}"`;
     this.#options = options;
+    this.#records = new RecordWriter(HEADER_BYTES, options.classes);
     this.#batchBytes = Math.min(BATCH_BYTES, options.maxMessageBytes / 4);
     this.#putBytes = options.maxMessageBytes / 2;
   }

@@ -10,6 +10,7 @@
  * @module
  */
 
+import type { ClassRules } from "../../../actors/wire/codec_hooks.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import {
@@ -41,6 +42,8 @@ const FULL_WAIT_MS = 1_000;
 export interface PublishBufferOptions {
   readonly topic: string;
   readonly clock: Clock;
+  /** How instances of classes are sent. */
+  readonly classes: ClassRules;
   /** The largest message that the links of this node take, in bytes. */
   readonly maxMessageBytes: number;
   /**
@@ -57,7 +60,7 @@ export class ResendBuffer {
   readonly #giveUp: (publication: Publication) => void;
   readonly #batchBytes: number;
   readonly #sentBytes: number;
-  readonly #records = new RecordWriter(0);
+  readonly #records: RecordWriter;
   #seq = 0;
   /** The number of messages that no broker has accepted, and the size of their closed batches. */
   #waiting = 0;
@@ -72,10 +75,11 @@ export class ResendBuffer {
   /** Messages whose publishers wait for readers, by their numbers. */
   readonly #awaited = new Map<number, Publication>();
 
-  constructor({ topic, clock, maxMessageBytes, giveUp }: PublishBufferOptions) {
+  constructor({ topic, clock, maxMessageBytes, classes, giveUp }: PublishBufferOptions) {
     this.#topic = topic;
     this.#clock = clock;
     this.#giveUp = giveUp;
+    this.#records = new RecordWriter(0, classes);
     this.#batchBytes = Math.min(BATCH_BYTES, maxMessageBytes / 2);
     this.#sentBytes = Math.min(SENT_BYTES, maxMessageBytes / 2);
   }

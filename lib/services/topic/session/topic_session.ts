@@ -24,6 +24,7 @@ import type { ServiceHost } from "../../../actors/system/services/service_host.t
 import type { PublishOptions, PublishResult, TopicStats } from "../../../base/contracts/topics.ts";
 import { ANSWER_MS, BrokerFinder } from "./broker_finder.ts";
 import { BrokerClient } from "./broker_client.ts";
+import { storedClassesOf } from "../../hosting/stored_classes.ts";
 import type { Delivery, Progress } from "../broker_protocol.ts";
 import { Inbox, type InboxOwner } from "./inbox.ts";
 import { ReaderRunner } from "./reader_runner.ts";
@@ -81,7 +82,8 @@ export class TopicSession {
     const giveUp = (late: Publication) => {
       void this.#giveUp(late);
     };
-    this.#buffer = new ResendBuffer({ topic, clock, maxMessageBytes, giveUp });
+    const classes = storedClassesOf(host, "publish");
+    this.#buffer = new ResendBuffer({ topic, clock, maxMessageBytes, classes, giveUp });
   }
 
   /** Whether nothing depends on the session. */

@@ -261,6 +261,14 @@ export interface PackedOutput {
   readonly value: Uint8Array;
 }
 
+/** The encoded value of the user in a record: its arguments, error, result, event or input. */
+export function encodedValueOf(record: JournalRecord): Uint8Array | undefined {
+  if ("args" in record) return record.args;
+  if ("error" in record && record.error) return record.error.bytes;
+  if ("value" in record) return record.value;
+  return "input" in record ? record.input : undefined;
+}
+
 /**
  * Copies a record without its encoded values, so that the history for `status` retains no results,
  * events or arguments.

@@ -50,7 +50,10 @@ export class Values {
       bytes = this.#codec.encodeItem(value);
     } catch (cause) {
       const kind = isPulsingError(cause) ? cause.kind : "not-encodable";
-      const why = asError(cause).message.replace(/^Cannot store the \w+: /, "");
+      const why = asError(cause).message.replace(
+        /^Cannot store (?:the \w+|an instance of ".*?"): /,
+        "",
+      );
       throw new PulsingRuntimeError(`Cannot store ${what}: ${why}`, { kind });
     }
     this.checkSize(bytes, what);

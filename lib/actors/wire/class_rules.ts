@@ -1,0 +1,138 @@
+/**
+ * The codec's rules for instances of classes, on a node. An instance of a class that `valueClass`
+ * has declared is sent as itself. For any other, the log says if data is lost.
+ *
+ * @module
+ */
+
+import { warnOnConsole } from "../../base/platform/console_warning.ts";
+import type { Logger } from "../../base/platform/logger.ts";
+import { needsRelease } from "../../base/releases.ts";
+import type { NodeId } from "../../base/address.ts";
+import type { ClassForm, ClassRules } from "./codec_hooks.ts";
+import { malformed } from "./malformed.ts";
+import { CLASSES } from "./value_classes.ts";
+
+/** Where the search for members that are not sent ends, since the codec knows these classes. */
+const KNOWN_PROTOTYPES: readonly unknown[] = [
+  null,
+  ...[Object, Date, Map, Set, RegExp].map(({ prototype }) => prototype),
+];
+
+/** A use of a private field in the source of a class. A call of a private method does not match. */
+const PRIVATE_FIELD = /\bthis\.(#[\w$]+)(?![\w$(])/;
+
+/** Names that the language looks for on any value. */
+const PROBED_NAMES: readonly string[] = ["then", "toJSON"];
+
+/** An instance of a class that this thread has not declared. It is encoded again as it came. */
+class UndeclaredValue {
+  readonly $class: string;
+  readonly $data: unknown;
+
+  constructor(name: string, data: unknown) {
+    this.$class = name;
+    this.$data = data;
+  }
+}
+
+const UNDECLARED_FORM: ClassForm = {
+  // The table passes these functions only instances of that class.
+  nameOf: (value) => (value as UndeclaredValue).$class,
+  toData: (value) => (value as UndeclaredValue).$data,
+  toPlain: (value) => (value as UndeclaredValue).$data,
+};
+CLASSES.byPrototype.set(UndeclaredValue.prototype, UNDECLARED_FORM);
+
+const usedNames = new Set<string>();
+
+// Code that takes such a value for an instance would read `undefined` without a word.
+Object.setPrototypeOf(
+  UndeclaredValue.prototype,
+  new Proxy({}, {
+    get(target, member, value: UndeclaredValue) {
+      const isMissing = typeof member === "string" && !(member in target);
+      if (isMissing && !PROBED_NAMES.includes(member)) warnOfUse(value, member);
+      return Reflect.get(target, member, value);
+    },
+  }),
+);
+
+/** The rules for code that has no node, and so no log. */
+export const DECLARED_CLASSES: ClassRules = { byPrototype: CLASSES.byPrototype, revive };
+
+const rulesByLogger = new WeakMap<Logger, ClassRules>();
+
+/** The rules of the node that has this logger. They warn once for each class that loses data. */
+export function classRulesOf(logger: Logger): ClassRules {
+  const rules = rulesByLogger.get(logger) ?? warningRules(logger);
+  rulesByLogger.set(logger, rules);
+  return rules;
+}
+
+/** The form of an instance of a declared class; `undefined` for any other object. */
+export function classFormOf(value: object): ClassForm | undefined {
+  return CLASSES.byPrototype.get(Object.getPrototypeOf(value));
+}
+
+/** The error for an instance that these nodes could not decode. */
+export function tooOldForInstance(verb: string, name: string, nodeIds: readonly NodeId[]): Error {
+  const alternative = "use plain data";
+  return needsRelease("0.7.0", `${verb} an instance of "${name}"`, { nodeIds, alternative });
+}
+
+function revive(name: string, data: unknown): object {
+  const rule = CLASSES.byName.get(name);
+  if (rule === undefined) return new UndeclaredValue(name, data);
+  let value: unknown;
+  try {
+    value = rule.fromData(data);
+  } catch (cause) {
+    throw malformed(`fromData of "${name}" has thrown, see the cause`, cause);
+  }
+  if (typeof value === "object" && value !== null && !(value instanceof Promise)) return value;
+  throw malformed(`fromData of "${name}" must be synchronous, and return an instance`);
+}
+
+function warnOfUse({ $class: name }: UndeclaredValue, member: string): void {
+  if (typeof name !== "string" || usedNames.has(name)) return;
+  usedNames.add(name);
+  warnOnConsole(
+    `"${member}" of a "${name}" is undefined, because this thread has not declared the class: ` +
+      "import the module that calls valueClass() for it",
+  );
+}
+
+function warningRules(logger: Logger): ClassRules {
+  const checked = new WeakSet<object>();
+  return {
+    ...DECLARED_CLASSES,
+    onUndeclared(prototype) {
+      if (checked.has(prototype)) return;
+      checked.add(prototype);
+      const lost = lostMemberOf(prototype);
+      if (lost === undefined) return;
+      logger.warn(
+        "an instance is sent without its class, and loses what is not in its public fields: " +
+          "declare the class with valueClass(), or send plain data",
+        { class: prototype.constructor?.name, lost },
+      );
+    },
+  };
+}
+
+/** A getter, a `toJSON` or a private field of a class: a sign that it has more than its fields. */
+function lostMemberOf(prototype: object): string | undefined {
+  for (let level = prototype; !KNOWN_PROTOTYPES.includes(level);) {
+    const members = Object.entries(Object.getOwnPropertyDescriptors(level));
+    const [hidden] = members.find(([name, { get }]) => get || name === "toJSON") ?? [];
+    const lost = hidden ?? PRIVATE_FIELD.exec(sourceOf(level.constructor))?.[1];
+    if (lost !== undefined) return lost;
+    level = Object.getPrototypeOf(level);
+  }
+  return undefined;
+}
+
+function sourceOf(cls: unknown): string {
+  return typeof cls === "function" ? Function.prototype.toString.call(cls) : "";
+}
