@@ -124,6 +124,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/link",
     "lib/actors/worker",
     "lib/actors/system",
+    "lib/actors/wire/class_rules.ts",
     "transports/sockets/socket_connection.ts",
     "mod.ts", // the child node is a program
   ],

@@ -11,6 +11,8 @@ import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { classRulesOf, tooOldForInstance } from "../../actors/wire/class_rules.ts";
 import type { ClassRules } from "../../actors/wire/codec_hooks.ts";
 
+export type { ClassRules };
+
 /** @param verb What is done with the values, for the error of the kind `"unsupported"`. */
 export function storedClassesOf(host: ServiceHost, verb: "store" | "publish"): ClassRules {
   return {

@@ -1,0 +1,71 @@
+/** Classes for the tests of `valueClass`. Each call declares new ones, under names of their own. */
+
+import * as pul from "../../mod.ts";
+import { CLASSES } from "../../lib/actors/wire/value_classes.ts";
+
+let declared = 0;
+
+/** A class whose whole value is private. `control` makes its conversions fail or vary. */
+export function declareBox() {
+  class Box {
+    #value: unknown;
+    constructor(value: unknown) {
+      this.#value = value;
+    }
+    read() {
+      return this.#value;
+    }
+    write(value: unknown) {
+      this.#value = value;
+    }
+  }
+  declared++;
+  const name = `Box${declared}`;
+  const control = { toDataThrows: false, fromDataThrows: false };
+  const declare = () =>
+    pul.valueClass(Box, {
+      name,
+      toData(box) {
+        if (control.toDataThrows) throw new Error("no key to encrypt");
+        return box.read();
+      },
+      fromData(value) {
+        if (control.fromDataThrows) throw new Error("no key to decrypt");
+        return new Box(value);
+      },
+    });
+  declare();
+  /** Decodes from now on as a thread would that has not declared the class. */
+  const undeclare = () => CLASSES.byName.delete(name);
+  return { Box, name, control, declare, undeclare };
+}
+
+/** The value in a box of any of these classes. Throws for plain data. */
+export function opened(box: unknown): unknown {
+  return (box as { read(): unknown }).read();
+}
+
+/** A class whose `toData` gives other bytes each time, as encryption does. */
+export function declareSecret() {
+  class Secret {
+    label = "";
+    #text: string;
+    constructor(text: string) {
+      this.#text = text;
+    }
+    get text() {
+      return this.#text;
+    }
+    set text(text) {
+      this.#text = text;
+    }
+  }
+  declared++;
+  let nonce = 0;
+  pul.valueClass(Secret, {
+    name: `Secret${declared}`,
+    toData: ({ label, text }) => ({ nonce: Uint32Array.of(nonce++), label, text }),
+    fromData: ({ label, text }) => Object.assign(new Secret(text), { label }),
+  });
+  return Secret;
+}

@@ -1,0 +1,265 @@
+/** Instances of classes in the codec: `valueClass`, `URL`, `Temporal`, and the warning for others. */
+
+// deno-lint-ignore-file no-console -- a test reads a warning from it
+
+import assert from "node:assert/strict";
+import { inspect } from "node:util";
+import { classRulesOf, DECLARED_CLASSES } from "../../../lib/actors/wire/class_rules.ts";
+import { decodeValue, encodeValue, Message } from "../../../lib/actors/wire/codec.ts";
+import type { ClassRules } from "../../../lib/actors/wire/codec_hooks.ts";
+import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/base/limits.ts";
+import * as pul from "../../../mod.ts";
+import { skip, test } from "../../harness.ts";
+import { declareBox, opened } from "../declared_classes.ts";
+
+const encode = (value: unknown, classes: ClassRules = DECLARED_CLASSES) =>
+  encodeValue(value, DEFAULT_LIMITS, { classes });
+const decode = <T>(bytes: Uint8Array) =>
+  decodeValue(bytes, DEFAULT_LIMITS, { classes: DECLARED_CLASSES }) as T;
+const copy = <T>(value: T, classes?: ClassRules) => decode<T>(encode(value, classes));
+
+test("an instance of a declared class arrives as itself, with any data, in any container", () => {
+  const { Box } = declareBox();
+  for (const data of [0, "a", null, undefined, 7n, [1], { a: new Date(5) }, Uint8Array.of(1)]) {
+    const box = new Box(data);
+    const [inList, { inObject }, inMap, inSet, inBox] = copy(
+      [
+        box,
+        { inObject: new Box(data) },
+        new Map([[box, 1]]),
+        new Set([box]),
+        new Box(box),
+      ] as const,
+    );
+    for (const one of [inList, inObject, ...inMap.keys(), ...inSet, opened(inBox)]) {
+      assert.ok(one instanceof Box);
+      assert.deepEqual(one.read(), data);
+    }
+  }
+});
+
+test("one instance that occurs twice arrives as one, and so do the objects around it", () => {
+  const { Box } = declareBox();
+  for (const objectsBefore of [0, 29, 30, 31, 32, 100]) {
+    const before = Array.from({ length: objectsBefore }, () => ({}));
+    const inner = new Box({ own: [] });
+    const shared = { a: 1 };
+    const late = { b: 2 };
+    const [, one, outer, two, again, first, second] = copy(
+      [before, shared, new Box([inner, shared]), inner, shared, late, late] as const,
+    );
+    assert.deepEqual([again === one, first === second, first], [true, true, late]);
+    const [innerCopy, sharedCopy] = opened(outer) as unknown[];
+    assert.deepEqual([innerCopy === two, sharedCopy], [true, shared]);
+  }
+});
+
+test("a cycle through an instance is refused, and one within its data is kept", () => {
+  const { Box } = declareBox();
+  const self = new Box(undefined);
+  self.write(self);
+  const root: Record<string, unknown> = {};
+  root.finished = { root };
+  root.box = new Box(root.finished);
+  const parent: unknown[] = [];
+  parent.push(new Box(new Box(parent)));
+  for (const classes of [DECLARED_CLASSES, { ...DECLARED_CLASSES, sendsPlain: true }]) {
+    for (const value of [self, root, parent]) {
+      assert.throws(() => encode(value, classes), { kind: "not-encodable" });
+    }
+  }
+  const ring: unknown[] = [];
+  ring.push(ring);
+  const arrived = copy(new Box(ring)).read() as unknown[];
+  assert.equal(arrived[0], arrived);
+});
+
+test("a receiver without classes gets the data, and shared objects stay shared", () => {
+  const { Box } = declareBox();
+  const box = new Box({ inner: new Box(1) });
+  const shared = { a: 1 };
+  const sent = [box, shared, box, new URL("http://a.b/"), shared];
+  const arrived = decodeValue(encode(sent, { ...DECLARED_CLASSES, sendsPlain: true })) as unknown[];
+  assert.deepEqual(arrived, [{ inner: 1 }, shared, { inner: 1 }, "http://a.b/", shared]);
+  assert.equal(arrived[1], arrived[4]);
+});
+
+test("a decoder without rules for classes, as in a handshake, makes no instance", () => {
+  assert.throws(() => decodeValue(encode(new URL("http://a.b/"))), { kind: "not-decodable" });
+});
+
+test("instances count toward the limits on objects and depth", () => {
+  const { Box } = declareBox();
+  const limits = resolveLimits({ maxMessageObjects: 4, maxDepth: 3 });
+  const hooks = { classes: DECLARED_CLASSES };
+  const boxes = (length: number) => Array.from({ length }, () => new Box(1));
+  for (const value of [boxes(3), [new Box(new Box(1))]]) {
+    decodeValue(encodeValue(value, limits, hooks), limits, hooks);
+  }
+  for (const value of [boxes(4), [new Box(new Box([]))]]) {
+    assert.throws(() => encodeValue(value, limits, hooks), { kind: "not-encodable" });
+  }
+});
+
+test("a conversion that throws or is asynchronous fails with its kind, and the cause", () => {
+  const { Box, name, control } = declareBox();
+  const bytes = encode(new Box(1));
+  control.toDataThrows = true;
+  control.fromDataThrows = true;
+  assert.throws(() => encode(new Box(1)), {
+    kind: "not-encodable",
+    cause: new Error("no key to encrypt"),
+  });
+  assert.throws(() => decode(bytes), {
+    kind: "not-decodable",
+    cause: new Error("no key to decrypt"),
+  });
+  for (const made of [Promise.resolve({}), undefined]) {
+    pul.valueClass(Box, { name, toData: () => Promise.resolve(1), fromData: () => made as never });
+    assert.throws(() => encode(new Box(1)), { kind: "not-encodable" });
+    assert.throws(() => decode(bytes), { kind: "not-decodable" });
+  }
+});
+
+test("a thread without the declaration passes a value on intact, and warns once of its use", () => {
+  const { Box, name, declare, undeclare } = declareBox();
+  const box = new Box({ url: new URL("http://a.b/") });
+  const bytes = encode([box, box]);
+  undeclare();
+  const said: unknown[] = [];
+  const { warn } = console;
+  console.warn = (text) => said.push(text);
+  try {
+    const passed = decode<{ cents?: number }[]>(bytes);
+    assert.deepEqual(encode(passed), bytes);
+    assert.deepEqual(JSON.parse(JSON.stringify(passed[0])), {
+      $class: name,
+      $data: { url: "http://a.b/" },
+    });
+    assert.ok(inspect(passed).includes(name));
+    assert.deepEqual(said, []);
+    assert.deepEqual([passed[0]!.cents, passed[0]!.cents, said.length], [undefined, undefined, 1]);
+  } finally {
+    console.warn = warn;
+  }
+  declare();
+  assert.ok(decode<unknown[]>(bytes)[0] instanceof Box);
+});
+
+test("a declaration does not cover subclasses, and may be that of a subclass of Date or Map", () => {
+  const { Box } = declareBox();
+  class Labelled extends Box {
+    label = "a";
+  }
+  assert.deepEqual(copy(new Labelled(1)), { label: "a" });
+  class Zoned extends Date {
+    zone = "UTC";
+  }
+  pul.valueClass(Zoned, {
+    name: "Zoned",
+    toData: (date) => [date.getTime(), date.zone] as const,
+    fromData: ([time, zone]) => Object.assign(new Zoned(time), { zone }),
+  });
+  const date = Object.assign(new Zoned(5), { zone: "Asia/Tokyo" });
+  assert.deepEqual(copy(date), date);
+});
+
+test("a name that is declared again makes the new class, also of instances of the old one", () => {
+  const { Box, name } = declareBox();
+  class Reloaded {
+    constructor(readonly value: unknown) {}
+  }
+  const rules = { toData: (one: Reloaded) => one.value, fromData: (v: unknown) => new Reloaded(v) };
+  pul.valueClass(Reloaded, { name, ...rules });
+  assert.deepEqual(copy(new Box(1)), new Reloaded(1));
+  const stored = encode(new Reloaded(2));
+  pul.valueClass(Reloaded, { name: `${name} renamed`, ...rules });
+  assert.deepEqual(decode(stored), new Reloaded(2));
+  assert.notDeepEqual(encode(new Reloaded(2)), stored);
+});
+
+test("valueClass refuses wrong options, and classes that have a form of their own", () => {
+  const options = { name: "Refused", toData: () => 1, fromData: () => ({}) };
+  const declare = pul.valueClass as (cls: unknown, options: unknown) => void;
+  const classes = [Object, Date, Map, Uint8Array, class extends Array {}, class extends Error {}];
+  for (const cls of [...classes, {}, undefined, () => {}]) {
+    assert.throws(() => declare(cls, options), TypeError);
+  }
+  const wrong = [{ name: "" }, { name: undefined }, { toData: undefined }, { fromData: 1 }];
+  for (const change of wrong) {
+    assert.throws(() => declare(class {}, { ...options, ...change }), TypeError);
+  }
+  assert.throws(() => declare(class {}, undefined), TypeError);
+});
+
+test("a URL arrives as one, also through the bytes of a Message", () => {
+  const url = new URL("https://u:p@a.b:8/c d?e=ü#f");
+  const { payload } = Message.pack("Link", url);
+  for (const arrived of [copy(url), Message.single("Link", payload).unpack()]) {
+    assert.ok(arrived instanceof URL && arrived.href === url.href);
+  }
+});
+
+if (!("Temporal" in globalThis)) skip("the values of Temporal arrive as themselves", "no Temporal");
+else {
+  test("the values of Temporal arrive as themselves", () => {
+    const zoned = Temporal.ZonedDateTime.from(
+      "2024-11-03T01:30:00.000000001-05:00[America/New_York]",
+    );
+    const date = zoned.toPlainDate();
+    const values = [
+      ...[zoned, zoned.toInstant(), zoned.toPlainDateTime(), zoned.toPlainTime()],
+      ...[date, date.toPlainYearMonth(), date.toPlainMonthDay()],
+      Temporal.Duration.from({ days: -1, minutes: -90 }),
+    ];
+    for (const value of values) {
+      const arrived = copy(value);
+      assert.deepEqual([arrived.constructor, `${arrived}`], [value.constructor, `${value}`]);
+    }
+    const duration = Temporal.Duration.from({ milliseconds: 1_500 });
+    assert.deepEqual([copy(duration).seconds, copy(duration).milliseconds], [0, 1_500]);
+    assert.equal(copy(duration, { ...DECLARED_CLASSES, sendsPlain: true }), "PT1.5S");
+  });
+}
+
+test("an undeclared class that may lose data gets one warning, and no other class does", () => {
+  const warned: unknown[] = [];
+  const warn = (_: string, fields?: pul.LogFields) => warned.push(`${fields?.class}`);
+  const classes = classRulesOf({ ...pul.silentLogger, warn });
+  class Row {
+    id = 1;
+    describe() {
+      return this.#text();
+    }
+    #text() {
+      return `${this.id}`;
+    }
+  }
+  class WithGetter extends Row {
+    get twice() {
+      return 2;
+    }
+  }
+  class WithJson extends Row {
+    toJSON() {}
+  }
+  class WithPrivate extends Row {
+    #cents = 1;
+    add() {
+      this.#cents++;
+    }
+  }
+  class Inheriting extends WithPrivate {}
+  class ZonedDate extends Date {
+    get zone() {
+      return "UTC";
+    }
+  }
+  class Tags extends Set {}
+  const lossy = [WithGetter, WithJson, WithPrivate, Inheriting, ZonedDate];
+  for (const Class of [Row, Tags, Date, Map, ...lossy, ...lossy]) {
+    encode([new Class(), { plain: 1 }], classes);
+  }
+  encode(new (declareBox().Box)(1), classes);
+  assert.deepEqual(warned, lossy.map(({ name }) => name));
+});

@@ -1,0 +1,76 @@
+/** Instances of declared classes in what a run stores. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { declareBox, declareSecret, opened } from "../wire/declared_classes.ts";
+import { ONCE, Rig } from "./rig.ts";
+
+test("workflow: arguments, events, steps, items, errors and the result keep their classes in a replay", async () => {
+  const { Box } = declareBox();
+  const Secret = declareSecret();
+  let steps = 0;
+  await using rig = await Rig.start(async (run, argument) => {
+    const result = await run.step("a", ({ emit }) => {
+      steps++;
+      emit(new Box("item"));
+      return [new Box("step"), new Secret("secret")] as const;
+    });
+    const details = await run.step("b", () => {
+      throw new pul.PulsingBusinessError("declined", "no", new Box("details"));
+    }).catch((error) => error.details);
+    const event = await run.waitFor("go");
+    return new Box([argument, result[0], details, event].map(opened).concat(result[1].text));
+  });
+  const run = await rig.started(new Box("argument"));
+  await rig.until("waiting");
+  await rig.crash();
+  await run.send("go", new Box("event"));
+  assert.deepEqual(opened(await run.result()), ["argument", "step", "details", "event", "secret"]);
+  const items = (await Array.fromAsync(run.output())).filter((event) => event.kind === "item");
+  assert.deepEqual([items.map(({ value }) => opened(value)), steps], [["item"], 1]);
+});
+
+test("workflow: children and rounds get and return instances", async () => {
+  const { Box } = declareBox();
+  await using rig = await Rig.start(async (run, box) => {
+    if (opened(box) === "first") return run.continueWith(new Box("second"));
+    if (opened(box) === "child") return new Box("of the child");
+    return await run.child("c", pul.workflow("w"), { args: [new Box("child")] });
+  });
+  assert.equal(opened(await (await rig.started(new Box("first"))).result()), "of the child");
+});
+
+test("workflow: a fromData that throws fails the run, which a retry continues with its steps", async () => {
+  const { Box, control } = declareBox();
+  let steps = 0;
+  await using rig = await Rig.start(async (run) => {
+    const box = await run.step("a", () => new Box(++steps), ONCE);
+    await run.waitFor("go");
+    return opened(box);
+  });
+  for (const id of ["r", "deleted"]) {
+    await rig.at(id).start();
+    await rig.until("waiting", id);
+  }
+  control.fromDataThrows = true;
+  await rig.crash();
+  for (const id of ["r", "deleted"]) {
+    await rig.at(id).send("go");
+    await assert.rejects(rig.at(id).result(), { kind: "not-decodable" });
+  }
+  await rig.at("deleted").$delete();
+  control.fromDataThrows = false;
+  await rig.at().retry();
+  assert.deepEqual([await rig.at().result(), steps], [1, 2]);
+});
+
+test("workflow: a toData that throws fails its step, and not the write of the run", async () => {
+  const { Box, control } = declareBox();
+  control.toDataThrows = true;
+  await using rig = await Rig.start((run) => run.step("a", () => new Box(1), ONCE));
+  await assert.rejects((await rig.started()).result(), { kind: "not-encodable" });
+  control.toDataThrows = false;
+  await rig.at().retry();
+  assert.equal(opened(await rig.at().result()), 1);
+});
