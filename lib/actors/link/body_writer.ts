@@ -12,6 +12,7 @@
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import type { Limits } from "../../base/limits.ts";
 import { type CodecHooks, Encoder } from "../wire/codec.ts";
+import { EncodedArguments } from "../wire/encoded_arguments.ts";
 import { FrameKind, LENGTH_BYTES } from "../wire/frame.ts";
 import { copyBytes } from "../../base/platform/byte_allocation.ts";
 import type { Backlog } from "./backlog.ts";
@@ -108,9 +109,10 @@ export class BodyWriter {
     const bodyMark = writer.pending;
     const encoder = this.#encoder.isBusy ? new Encoder(this.#limits, this.#hooks) : this.#encoder;
     const role = call?.method === undefined ? undefined : "arguments";
-    let buffers: readonly Uint8Array[];
+    let buffers = NO_BUFFERS;
     try {
-      buffers = value === undefined ? NO_BUFFERS : encoder.encode(value, writer, "outOfBand", role);
+      if (value instanceof EncodedArguments) value.writeTo(writer);
+      else if (value !== undefined) buffers = encoder.encode(value, writer, "outOfBand", role);
     } catch (error) {
       this.#outbox.abandon(mark);
       throw error;

@@ -18,6 +18,8 @@
 import type { ActorTarget } from "../../actors/actor/actor_ref.ts";
 import type { CallHeaders, Envelope } from "../../actors/actor/calls/envelope.ts";
 import type { CellNode } from "../../actors/actor/cell/cell_node.ts";
+import { takesEncodedArguments } from "../../actors/system/node/ref_table.ts";
+import { EncodedArguments } from "../../actors/wire/encoded_arguments.ts";
 import type { EntityCall } from "./entity_target.ts";
 
 /**
@@ -54,10 +56,15 @@ export function askHost(
   { interceptors, observer }: CellNode,
   host: ActorTarget,
   address: string,
-  { method, payload, options, onRefused }: Omit<EntityCall, "key">,
+  { method, payload: kept, options, onRefused }: Omit<EntityCall, "key">,
 ): Promise<unknown> {
   const isWatched = interceptors !== undefined || observer !== undefined;
   try {
+    const isEncoded = kept instanceof EncodedArguments;
+    if (isEncoded && method !== undefined && !isWatched && takesEncodedArguments(host)) {
+      return host.ask(marked(method), kept.withLast(address), options, onRefused);
+    }
+    const payload = isEncoded ? kept.decode() : kept;
     if (method !== undefined && Array.isArray(payload) && (!isWatched || method[0] === MARK)) {
       return host.ask(marked(method), [...payload, address], options, onRefused);
     }

@@ -12,6 +12,7 @@
 import { type CallOptions, checkCallOptions } from "../../actors/actor/calls/call_options.ts";
 import { captureSender } from "../../actors/actor/current_call.ts";
 import { ReplyStream } from "../../actors/actor/reply_stream.ts";
+import type { EncodedArguments } from "../../actors/wire/encoded_arguments.ts";
 import { NEW_RUN } from "../entity/key.ts";
 import {
   boolean,
@@ -129,11 +130,15 @@ export function handleOf(access: RunAccess): Handle {
     [FOLLOW]: (from) => streamOf("follow", from),
     async start(...given) {
       const { refs, random, clock } = access.services();
-      // The caller may change its values before a repetition. A copy of a list is a list.
-      const [args] = refs.copy([given]) as unknown[];
       const call: StartCall = { id: randomId(random), at: clock.wallTime() };
-      const again = (run: RunProxy) => run.startAgain(args, call);
-      return await callRepeatedly("start", (run) => run.start(args, undefined, call.id), again);
+      // The caller may change its values before a repetition. A copy of a list is a list.
+      const kept = refs.snapshot([given, undefined, call.id]) as EncodedArguments | unknown[];
+      const args = () => (Array.isArray(kept) ? kept : kept.decode())[0];
+      const first = (run: RunProxy) => {
+        if (Array.isArray(kept)) return run.start(args(), undefined, call.id);
+        return run.$ref.target.ask("start", kept, access.options) as Promise<boolean>; // as above
+      };
+      return await callRepeatedly("start", first, (run) => run.startAgain(args(), call));
     },
     async send(name, value, options) {
       const { id } = readOptionBag("send", options, { id: nonEmptyText });

@@ -15,10 +15,14 @@ import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
 import { classRulesOf } from "../../wire/class_rules.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
+import { EncodedArguments } from "../../wire/encoded_arguments.ts";
 import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import { isTransferred } from "../../wire/transfer.ts";
 import { LOCAL_RULES } from "../../wire/zero_copy.ts";
 import type { LocalNode } from "./local_node.ts";
+
+/** Fewer bytes are decoded and encoded again faster than an array for them is allocated. */
+const MIN_SNAPSHOT_BYTES = 512;
 
 /** Encodes and decodes references. */
 type References = Required<Pick<CodecHooks, "detach" | "attachRef">>;
@@ -29,18 +33,29 @@ export class MessageCopier {
   readonly #writer = new ByteWriter();
   readonly #encoder: Encoder;
   readonly #decoder: Decoder;
+  /** Another one, since a snapshot may be decoded by a `fromData` that `#decoder` has called. */
+  readonly #snapshotDecoder: Decoder;
   /** The streams in the message that is being copied. */
   #streams: object[] = [];
+  /** Whether that message has only values whose bytes are the same for every receiver. */
+  #isPlain = true;
 
   constructor({ limits, zeroCopy, bytes, logger }: LocalNode, refs: References) {
     this.#bytes = bytes;
     const hooks: CodecHooks = {
       zeroCopy: { ...LOCAL_RULES, mode: zeroCopy },
-      classes: classRulesOf(logger),
+      classes: { ...classRulesOf(logger), admit: () => this.#noteSpecial() },
       hasValueForms: true,
       sendsStacks: true, // the copy stays within the process
-      errors: FULL_ERRORS,
+      errors: {
+        ...FULL_ERRORS,
+        write: (record, error) => {
+          this.#noteSpecial();
+          return FULL_ERRORS.write?.(record, error) ?? record;
+        },
+      },
       detach: (value) => {
+        this.#noteSpecial();
         const detached = refs.detach(value);
         if (detached !== undefined || !isStream(value)) return detached;
         return { kind: "stream", id: this.#streams.push(value) - 1 };
@@ -51,6 +66,7 @@ export class MessageCopier {
     };
     this.#encoder = new Encoder(limits, hooks);
     this.#decoder = new Decoder(limits, hooks);
+    this.#snapshotDecoder = new Decoder(limits);
   }
 
   /**
@@ -59,21 +75,33 @@ export class MessageCopier {
    * Streams are not copied, nor is a `Message` that is a stream: the copy refers to the same ones.
    * Large buffers that the sender has marked as transferred are not copied either. The method is
    * not reentrant: a getter of the message must not call it.
+   *
+   * @param role `"snapshot"`: the message is a list, and the result may be `EncodedArguments`.
    */
-  copy(message: unknown, role?: "arguments"): unknown {
+  copy(message: unknown, role?: "arguments" | "snapshot"): unknown {
     const writer = this.#writer;
     try {
-      const large = this.#encoder.encode(message, writer, "outOfBand", role);
+      const large = this.#encoder.encode(message, writer, "outOfBand", role && "arguments");
       const buffers = large.length === 0 ? large : large.map((buffer) => this.#copyBuffer(buffer));
       this.#bytes.bytesCopied += writer.pending;
+      const isPlain = this.#isPlain && large.length === 0 && this.#streams.length === 0;
+      if (role === "snapshot" && isPlain && writer.pending >= MIN_SNAPSHOT_BYTES) {
+        const bytes = writer.bytes.slice(writer.indexOf(0), writer.position);
+        return new EncodedArguments(bytes, this.#snapshotDecoder);
+      }
       const copy = this.#decoder.decode(writer.bytes, writer.indexOf(0), writer.position, buffers);
       if (this.#streams.length > 0) noteAnswerStreams(copy, answerStreamsOf(message) ?? []);
       return copy;
     } finally {
       writer.rewind(0); // the decoded message has no reference to these bytes
       writer.trim();
+      this.#isPlain = true;
       if (this.#streams.length > 0) this.#streams = [];
     }
+  }
+
+  #noteSpecial(): void {
+    this.#isPlain = false;
   }
 
   #copyBuffer(buffer: Uint8Array): Uint8Array {

@@ -24,6 +24,7 @@ import {
   type RemoteTargetNode,
 } from "../../link/calls/remote_target.ts";
 import type { RefRecord } from "../../wire/codec.ts";
+import { EncodedArguments, MAX_ENCODED_ARGUMENTS } from "../../wire/encoded_arguments.ts";
 import { WeakValues } from "../../../base/platform/weak_values.ts";
 import type { LocalNode } from "./local_node.ts";
 import { MessageCopier } from "./message_copier.ts";
@@ -99,7 +100,8 @@ export class RefTable {
   }
 
   /** Copies a message as if it had crossed the network; see {@link MessageCopier.copy}. */
-  copy(message: unknown, role?: "arguments"): unknown {
+  copy(message: unknown, role?: "arguments" | "snapshot"): unknown {
+    if (message instanceof EncodedArguments) return message.decode();
     const copier = this.#copier ?? this.#newCopier();
     this.#copier = undefined; // a getter of the message may need a copier meanwhile
     try {
@@ -107,6 +109,16 @@ export class RefTable {
     } finally {
       this.#copier = copier;
     }
+  }
+
+  /**
+   * Like {@link RefTable.copy}, for the arguments of a call that will probably go to another node.
+   * The result may be {@link EncodedArguments}, which `copy` turns into a list.
+   */
+  snapshot(args: unknown): unknown {
+    if (args instanceof EncodedArguments) return args;
+    const isShortList = Array.isArray(args) && args.length <= MAX_ENCODED_ARGUMENTS;
+    return this.copy(args, isShortList ? "snapshot" : undefined);
   }
 
   #newRef(record: RefRecord): ActorRef {
@@ -135,6 +147,11 @@ export function refRecordOf(value: object): RefRecord | undefined {
   if (value instanceof ActorRef) return recordOf(value.target, "ref");
   const ref = refOfProxy(value);
   return ref === undefined ? undefined : recordOf(ref.target, "proxy");
+}
+
+/** Whether a target's `ask` takes the result of {@link RefTable.snapshot}, unless it is watched. */
+export function takesEncodedArguments(target: ActorTarget): boolean {
+  return target instanceof RemoteTarget;
 }
 
 function isOfEntity({ actorId, className }: RefRecord): boolean {

@@ -93,7 +93,7 @@ export class Lane {
     return this.#inFlight === 0 && this.#held.size === 0 && !this.#isPausing;
   }
 
-  /** @param call Its payload is a copy, which the caller cannot change. */
+  /** @param call Its payload is a copy or `EncodedArguments`, which the caller cannot change. */
   ask(call: EntityCall): Promise<unknown> {
     const { services: { node }, owners } = this.#router;
     const sender = captureSender(node, call.options);

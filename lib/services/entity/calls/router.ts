@@ -15,6 +15,7 @@ import { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { CHANGES, DELETE } from "../../../actors/actor/classes/methods.ts";
 import { currentEnvelope, runInEnvelope } from "../../../actors/actor/current_call.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import { EncodedArguments } from "../../../actors/wire/encoded_arguments.ts";
 import { addressOf, askHost } from "../call_address.ts";
 import type { CallRouter, EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
@@ -67,7 +68,9 @@ export class Router implements CallRouter, LaneRouter {
       tell: () => this.tell(call),
     };
     machine.adoptTarget(target);
-    return target.ask(call.method, call.payload, call.options, call.onRefused);
+    // The simulator's reports show the values of the arguments.
+    const payload = call.payload instanceof EncodedArguments ? call.payload.decode() : call.payload;
+    return target.ask(call.method, payload, call.options, call.onRefused);
   }
 
   #ask({ key, method, payload, options: given, onRefused }: EntityCall): Promise<unknown> {
@@ -88,8 +91,14 @@ export class Router implements CallRouter, LaneRouter {
     if (options !== undefined) checkCallOptions(options);
     // The copy is needed because an argument may become part of the state, and because a refused
     // call is resent with its original arguments.
-    const copy = method !== undefined && isFlatList(payload) ? payload : refs.copy(payload);
+    const copy = method === undefined ? refs.copy(payload) : this.#copyArguments(key, payload);
     return this.#laneFor(key, method).ask({ key, method, payload: copy, options, onRefused });
+  }
+
+  #copyArguments(key: string, args: unknown): unknown {
+    if (isFlatList(args)) return args;
+    const { refs } = this.services;
+    return this.owners.isOwn(key) ? refs.copy(args) : refs.snapshot(args);
   }
 
   /**
