@@ -13,7 +13,7 @@ import type {
 } from "../../lib/services/entity/storage/entity_storage.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { randomInteger, seededRandom } from "../../lib/base/platform/random.ts";
-import { type Clock, silentLogger, systemClock, systemRandom } from "../../mod.ts";
+import { type Clock, type Logger, silentLogger, systemClock, systemRandom } from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
@@ -40,6 +40,13 @@ async function open(storagePath: string, clock: Clock = systemClock, logger = si
     backendOptions: {},
   });
   return Object.assign(storage as Required<EntityStorage>, { [Symbol.dispose]: storage.close });
+}
+
+/** A clock whose timers wait for the test, while writes are committed as usual. */
+function manualTimers(): ManualClock {
+  const clock = new ManualClock();
+  clock.defer = (flush) => systemClock.defer(flush);
+  return clock;
 }
 
 function revisionSeenOutside(path: string): number {
@@ -89,16 +96,31 @@ test("entity sqlite: a file keeps version 1 until it gets an item or loses a key
 
 test("entity sqlite: a copy of the main file of an idle node has all writes", async () => {
   await using folder = await temporaryFolder();
-  using storage = await open(`${folder.path}/live`);
+  const clock = manualTimers();
+  using storage = await open(`${folder.path}/live`, clock);
   for (let revision = 0; revision < 5; revision++) {
     await storage.store("a", recordOf("x"), revision);
   }
-  await eventually(() => fs.statSync(`${folder.path}/live/Box.sqlite-wal`).size === 0);
+  await clock.advance(10_000);
   fs.cpSync(`${folder.path}/live/Box.sqlite`, `${folder.path}/copy/Box.sqlite`);
   using copy = await open(`${folder.path}/copy`);
   assert.equal(await copy.revision("a"), 5);
   assert.equal(copy.id, storage.id);
   assert.notEqual(copy.place?.disk, storage.place?.disk);
+});
+
+test("entity sqlite: the log is emptied within 10 s of a write, but not after each", async () => {
+  await using folder = await temporaryFolder();
+  const clock = manualTimers();
+  using storage = await open(folder.path, clock);
+  const emptiedAt = [0];
+  for (let second = 1; second <= 30; second++) {
+    await storage.store("a", recordOf("x"), second - 1);
+    await clock.advance(1_000);
+    if (fs.statSync(`${folder.path}/Box.sqlite-wal`).size === 0) emptiedAt.push(second);
+  }
+  const gaps = [...emptiedAt.slice(1), 30].map((second, index) => second - emptiedAt[index]!);
+  assert.ok(emptiedAt.length <= 5 && Math.max(...gaps) <= 10, `${emptiedAt}`);
 });
 
 const MISHAPS: Record<string, (path: string) => unknown> = {
@@ -176,6 +198,19 @@ test("entity sqlite: warns when an older copy is written over the file", async (
   assert.match(warnings.join(), /has lost a write/);
 }, POSIX);
 
+test("entity sqlite: an update of another key warns once that the last write is gone", async () => {
+  await using folder = await temporaryFolder();
+  const lostKeys: unknown[] = [];
+  const warn: Logger["warn"] = (_, fields) => void (fields?.key && lostKeys.push(fields.key));
+  using storage = await open(folder.path, systemClock, { ...silentLogger, warn });
+  for (const key of "ab") await storage.store(key, recordOf("x"), 0);
+  using shell = new DatabaseSync(`${folder.path}/Box.sqlite`);
+  shell.exec("DELETE FROM entities WHERE key = 'b'");
+  assert.equal(await storage.store("a", recordOf("x"), 1), 2);
+  assert.equal(await storage.store("a", recordOf("x"), 2), 3);
+  assert.deepEqual(lostKeys, ["b"]);
+});
+
 test("entity sqlite: a deleted key is in no file when its delete resolves", async () => {
   await using folder = await temporaryFolder();
   using storage = await open(folder.path);
@@ -248,8 +283,7 @@ test("entity sqlite: what was replaced, trimmed or dropped is in no file", async
 for (const occasion of ["a delete", "ten minutes"]) {
   test(`entity sqlite: a small file has no stray copies of rows after ${occasion}`, async () => {
     await using folder = await temporaryFolder();
-    const clock = new ManualClock();
-    clock.defer = (flush) => systemClock.defer(flush);
+    const clock = manualTimers();
     using storage = await open(folder.path, clock);
     await storage.store("deleted", recordOf("x"), 0);
     const kept = await churn(storage);

@@ -45,10 +45,11 @@ export interface Connection {
   /**
    * Makes everything durable that was committed or read so far, also what others have committed.
    *
+   * @param after With `"commit"`, the last use of the database must be a confirmed commit.
    * @returns A promise only if it has to wait for a slow disk.
    * @throws If the sync fails; it may also reject.
    */
-  makeDurable(): void | Promise<void>;
+  makeDurable(after: "commit" | "read"): void | Promise<void>;
   /** Closes the database at once. Returns a promise if a sync is still running. */
   close(): void | Promise<void>;
 }

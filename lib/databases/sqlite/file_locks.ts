@@ -1,7 +1,8 @@
 /**
  * Lets `guarded_connection.ts` check that this process still has its locks on a SQLite file. It
  * reads them from `/proc` on Linux. Deno needs `--allow-all` for that. The file also reads the id
- * of the kernel, which tells whether two processes can share locks at all.
+ * of the kernel, which tells whether two processes can share locks at all, and the present path of
+ * an open file.
  *
  * @module
  */
@@ -19,7 +20,7 @@ export class LockProbe {
 
   constructor(paths: readonly string[]) {
     for (const descriptor of fromProc("self/fd", (path) => readdirSync(path)) ?? []) {
-      const file = fromProc(`self/fd/${descriptor}`, (path) => readlinkSync(path));
+      const file = pathOfOpenFile(Number(descriptor));
       if (file === undefined || !paths.includes(file)) continue;
       const report = fromProc(`self/fdinfo/${descriptor}`, (path) => openSync(path, "r"));
       if (report === undefined) continue;
@@ -50,6 +51,11 @@ export class LockProbe {
 /** The id of the running kernel. Only processes under one kernel can share locks. */
 export function kernelId(): string | undefined {
   return fromProc("sys/kernel/random/boot_id", (path) => readFileSync(path, "utf8"))?.trim();
+}
+
+/** The path that an open file has now. That of a deleted or replaced file ends in " (deleted)". */
+export function pathOfOpenFile(descriptor: number): string | undefined {
+  return fromProc(`self/fd/${descriptor}`, (path) => readlinkSync(path));
 }
 
 let mayAsk: boolean | undefined;

@@ -108,7 +108,7 @@ class GuardedConnection implements Connection {
     const mtimeMs = Number(this.#mainFile().mtime);
     const files = this.#open();
     const isUntouched = mtimeMs === this.#modifiedAt;
-    const log = inodeOf(statOf(`${this.#path}-wal`));
+    const log = this.#logInode();
     const isSame = log === files.log && inodeOf(statOf(`${this.#path}-shm`)) === files.index;
     if (isSame && files.locks.isLocked) {
       if (isUntouched) return undefined;
@@ -128,7 +128,7 @@ class GuardedConnection implements Connection {
   confirm(): void {
     this.#files?.sync?.noteCommit("own");
     this.#modifiedAt = Number(this.#mainFile().mtime);
-    if (inodeOf(statOf(`${this.#path}-wal`)) === this.#files?.log) return;
+    if (this.#logInode() === this.#files?.log) return;
     throw new Error("Cannot confirm the write: the log was deleted meanwhile");
   }
 
@@ -136,9 +136,12 @@ class GuardedConnection implements Connection {
    * Waits for the sync of the log (`log_sync.ts`). If another connection has committed meanwhile,
    * it also warns of a SQLite version that can corrupt a shared file (`hasWalResetBug`).
    */
-  makeDurable(): void | Promise<void> {
+  makeDurable(after: "commit" | "read"): void | Promise<void> {
     const files = this.#open();
-    if (files.sync === undefined && !this.#hasWalResetBug) return;
+    // The sync of an own commit covers those of others. Reads need a first version to compare with.
+    const isCovered = files.sync === undefined ||
+      (after === "commit" && files.version !== undefined);
+    if (isCovered && !this.#hasWalResetBug) return files.sync?.wait();
     const version = files.sql("PRAGMA data_version").get()?.["data_version"];
     if (version !== files.version) files.sync?.noteCommit("other");
     const isShared = files.version !== undefined && version !== files.version;
@@ -158,6 +161,12 @@ class GuardedConnection implements Connection {
     const file = statOf(this.#path);
     if (file !== undefined && inodeOf(file) === this.#inode) return file;
     throw fileGone();
+  }
+
+  /** The inode of the file that has the name of the log now. */
+  #logInode(): string | undefined {
+    const files = this.#files;
+    return files?.sync?.isLogInPlace ? files.log : inodeOf(statOf(`${this.#path}-wal`));
   }
 
   #open(): OpenFiles {

@@ -31,6 +31,7 @@ import type { DatabaseSync } from "node:sqlite";
 import { type Clock, sleep } from "../../base/platform/clock.ts";
 import { emptyLog } from "./connection.ts";
 import { isBusy, syncFailed } from "./errors.ts";
+import { pathOfOpenFile } from "./file_locks.ts";
 import { SyncPlace } from "./sync_place.ts";
 
 /** How long a repair waits for other processes, and how often it tries. */
@@ -53,6 +54,7 @@ interface RunningSync {
 /** Makes the commits of one open database durable, with one sync at a time. */
 export class LogSync {
   readonly #database: DatabaseSync;
+  readonly #logPath: string;
   readonly #markerPath: string;
   readonly #clock: Clock;
   /** SQLite has no locks on the log, so closing this descriptor drops none. */
@@ -74,9 +76,21 @@ export class LogSync {
   /** @param path The real path of a database that is open in WAL mode. */
   constructor(database: DatabaseSync, path: string, clock: Clock) {
     this.#database = database;
+    this.#logPath = `${path}-wal`;
     this.#markerPath = markerPathOf(path);
     this.#clock = clock;
-    this.#log = openSync(`${path}-wal`, "r");
+    this.#log = openSync(this.#logPath, "r");
+  }
+
+  /**
+   * Whether the open log is known to be still in its place. If not, only a `stat` can tell.
+   *
+   * After a `stat`, Linux gives the next write a new timestamp, and that makes the write and its
+   * sync slower. So this asks for the path instead. Looking the path up first lets a file
+   * system that is shared with a host notice a change from there.
+   */
+  get isLogInPlace(): boolean {
+    return existsSync(this.#logPath) && pathOfOpenFile(this.#log) === this.#logPath;
   }
 
   /** Notes that others have written the log so far. The next sync empties it, if it can. */

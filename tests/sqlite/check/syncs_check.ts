@@ -2,7 +2,8 @@
  * No answer of an entity, a workflow or a queue leaves before the sync that makes it durable.
  *
  * The check records the writes and syncs of real processes. Then it takes parts out of the runtime,
- * and expects to find early answers. Needs Linux and a C compiler.
+ * and expects to find early answers. It also counts the syncs of rare calls. Needs Linux and a C
+ * compiler.
  *
  * @module
  */
@@ -19,6 +20,7 @@ import { buildSlowDisk, type SlowDisk, slowDiskEnv, whyNoSlowDisk } from "../slo
 import { eventsIn, judge, type Verdict } from "./trace.ts";
 
 const SCENES = new URL("./scenes.ts", import.meta.url);
+const SPACED_CALLS = new URL("./spaced_calls.ts", import.meta.url);
 const SLOW = [5, 10] as const;
 
 /** The subjects that must have early answers if nothing waits for a sync. */
@@ -95,6 +97,18 @@ for (const trial of TRIALS) {
       return summaryOf(verdicts);
     });
   }
+}
+
+for (const runtime of ["deno", "bun"] as const) {
+  check(`calls a second apart take 1 to 2 syncs each, on ${runtime}`, async (shared) => {
+    const folder = mkdtempSync(join(shared.folder, "spaced-"));
+    const counts = join(folder, "counts");
+    const env = slowDiskEnv(shared.library, { syncMs: [0, 0], counts });
+    await using child = await startScript(runtime, SPACED_CALLS, [folder, counts], env);
+    const syncs = Number(child.line);
+    assert.ok(syncs >= 1 && syncs <= 2, `${child.line} syncs`);
+    return `${syncs.toFixed(2)} syncs a call`;
+  });
 }
 
 async function play(trial: Trial, runtime: Runtime, library: string, folder: string) {

@@ -1,7 +1,7 @@
 /** The file `-writes`, on which released nodes rely, and which today's nodes do not read. */
 
 import assert from "node:assert/strict";
-import { readFileSync, symlinkSync } from "node:fs";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { WriteCounter } from "../../../../lib/services/entity/storage/sqlite/write_counter.ts";
 import * as pul from "../../../../mod.ts";
@@ -27,7 +27,7 @@ function counted(path: string): number[] {
 }
 
 test(
-  "WriteCounter: a write is counted before it commits, also through a link to the file",
+  "WriteCounter: the numbers differ before a write commits, also through a link to the file",
   async () => {
     await using folder = await temporaryFolder();
     const path = `${folder.path}/file`;
@@ -35,21 +35,24 @@ test(
     symlinkSync(path, `${folder.path}/link`);
     using other = open(`${folder.path}/link`);
     for (const [before, writer] of [one, other, one].entries()) {
-      assert.deepEqual(writer.write(() => counted(path)), [before + 1, before]);
-      assert.deepEqual(counted(path), [before + 1, before + 1]);
+      assert.deepEqual(writer.write(() => counted(path)), [before + 1, 0]);
     }
   },
   { needs: ["symbolic links"] },
 );
 
-test("WriteCounter: after a writer has died, the numbers differ until the next write", async () => {
+test("WriteCounter: a number lasts until another process begins one, which it may end late", async () => {
   await using folder = await temporaryFolder();
   const path = `${folder.path}/file`;
-  using one = open(path), other = open(path);
-  assert.throws(() => one.write(() => assert.fail("killed")), /killed/);
-  assert.deepEqual(counted(path), [1, 0]);
-  other.write(() => {});
-  assert.deepEqual(counted(path), [2, 2]);
+  using one = open(path);
+  const countedInWrite = () => one.write(() => counted(path));
+  const setCounted = (...numbers: number[]) =>
+    writeFileSync(`${path}-writes`, new Uint8Array(Uint32Array.from(numbers).buffer));
+  assert.deepEqual([countedInWrite(), countedInWrite()], [[1, 0], [1, 0]]);
+  setCounted(2, 0);
+  assert.deepEqual(countedInWrite(), [3, 0]);
+  setCounted(4, 4);
+  assert.deepEqual(countedInWrite(), [5, 4]);
 });
 
 test("an awake entity notices that another program has deleted its row", async () => {

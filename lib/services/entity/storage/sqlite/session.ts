@@ -5,8 +5,8 @@
  * those that arrive during that wait. A commit can be read before it is durable, so reads wait for
  * the disk too.
  *
- * Soon after a write, the write-ahead log is emptied. The main file is then complete, and the log
- * no longer holds deleted data.
+ * The write-ahead log is emptied within 10 s of a write, and at once after a delete. The main file
+ * is then complete, and the log no longer holds deleted data.
  *
  * @module
  */
@@ -33,10 +33,13 @@ const EAGER_MS = 1_000;
 const LONG_PAUSE_MS = 10;
 /** How long reads rely on the last check of the files, because a check costs more than a read. */
 const TRUST_MS = 20;
-/** The log is emptied after this long without writes. */
-const TICK_MS = 500;
-/** Under constant writes it is emptied only after this many ticks, because it is slow to regrow. */
-const MAX_BUSY_TICKS = 20;
+/**
+ * How long a write stays in the log. Emptying the log costs three syncs, so it waits nearly as long
+ * as the manual allows.
+ */
+const LOG_MS = 9_000;
+/** How soon the log is emptied after the opening, or after another process was in the way. */
+const SOON_MS = 500;
 /** How often {@link Session.erase} tries while other processes read, a millisecond apart. */
 const ERASE_TRIES = 100;
 
@@ -65,9 +68,8 @@ export class Session {
   #isFlushing = false;
   #transactions = 0;
   #trustedUntil = -Infinity;
-  #tick: Timer | undefined = undefined;
-  /** Whether there was a write since the last tick. */
-  #hasWritten = false;
+  /** Empties the log. */
+  #logTimer: Timer | undefined = undefined;
   /** The wait for readers that all deletes share. Only an emptied log allows a new one. */
   #erasing: Promise<void> | undefined = undefined;
   #isClosed = false;
@@ -82,7 +84,7 @@ export class Session {
       emptyLog: () => this.#emptyLog(),
       rebuild: () => this.#tidy(() => rebuildIfSmall(this.#file.database)),
     });
-    this.#tidyLater(); // a process that was killed has left its log
+    this.#planEmptying(SOON_MS); // a process that was killed has left its log
   }
 
   /** How many transactions have begun, including those that were rolled back. */
@@ -118,7 +120,7 @@ export class Session {
 
   /**
    * Empties the write-ahead log now, so that it no longer holds the data of a deleted entity. If
-   * another process keeps reading, that is left to a later tick.
+   * another process keeps reading, that is tried again later.
    */
   async erase(): Promise<void> {
     this.#strays?.after("delete");
@@ -130,8 +132,8 @@ export class Session {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#strays?.close();
-    this.#tick?.cancel();
     this.#emptyLog();
+    this.#logTimer?.cancel();
     this.#isClosed = true;
     this.#trustedUntil = -Infinity;
     this.#counter?.close();
@@ -182,9 +184,8 @@ export class Session {
     }
     this.#isFlushing = false;
     this.#flushSoon();
-    this.#hasWritten = true;
     this.#strays?.after("change");
-    this.#tidyLater();
+    this.#planEmptying(LOG_MS);
   }
 
   async #answerWhenDurable(answers: readonly (() => void)[]): Promise<void> {
@@ -194,28 +195,22 @@ export class Session {
   }
 
   /** Makes the commits so far durable. An error is final: their work must not be repeated. */
-  #makeDurable(verb: string): Promise<void> | undefined {
+  #makeDurable(verb: "load" | "store"): Promise<void> | undefined {
     const fail = (cause: unknown) => {
       throw explained(verb, this.#opening, cause);
     };
     try {
-      const synced = this.#file.makeDurable();
+      const synced = this.#file.makeDurable(verb === "store" ? "commit" : "read");
       return synced instanceof Promise ? synced.catch(fail) : undefined;
     } catch (error) {
       return fail(error);
     }
   }
 
-  #tidyLater(ticks = 1): void {
+  /** Empties the log after a delay, unless that is planned already. */
+  #planEmptying(delayMs: number): void {
     if (this.#counter === undefined || this.#isClosed) return;
-    this.#tick ??= this.#opening.clock.setTimer(() => this.#onTick(ticks), TICK_MS);
-  }
-
-  #onTick(ticks: number): void {
-    const isIdle = !this.#hasWritten;
-    this.#tick = undefined;
-    this.#hasWritten = false;
-    if ((!isIdle && ticks < MAX_BUSY_TICKS) || !this.#emptyLog()) this.#tidyLater(ticks + 1);
+    this.#logTimer ??= this.#opening.clock.setTimer(() => this.#emptyLog(), delayMs);
   }
 
   async #emptyLogAfterReaders(): Promise<void> {
@@ -226,8 +221,11 @@ export class Session {
   }
 
   #emptyLog(): boolean {
+    this.#logTimer?.cancel();
+    this.#logTimer = undefined;
     const isEmpty = this.#tidy(() => emptyLog(this.#file.database));
     if (isEmpty) this.#erasing = undefined;
+    else this.#planEmptying(SOON_MS);
     return isEmpty;
   }
 

@@ -47,8 +47,9 @@ const DUE =
   `ORDER BY due_at, key LIMIT ${PAGE}`;
 const UPDATE =
   "UPDATE entities SET revision = revision + 1, record = ?, due_at = ? WHERE key = ? AND revision = ?";
-const UPDATE_RECORD =
-  "UPDATE entities SET revision = revision + 1, record = ? WHERE due_at IS ? AND key = ? AND revision = ?";
+const UPDATE_RECORD = "UPDATE entities SET revision = revision + 1, record = ? " +
+  "WHERE due_at IS ? AND key = ? AND revision = ? " +
+  "AND (SELECT revision FROM entities WHERE key = ?) >= ?";
 
 /** Opens the file of a class. */
 export const openSqliteStorage: EntityBackend = async (opening) => {
@@ -243,10 +244,7 @@ class SqliteStorage implements IndexingStorage {
   }
 
   async #write(key: string, write: () => number | undefined): Promise<number | undefined> {
-    const revision = await this.#session.write(() => {
-      this.#checkWritten();
-      return write();
-    });
+    const revision = await this.#session.write(write);
     if (revision !== undefined) this.#written = { key, revision };
     return revision;
   }
@@ -272,24 +270,31 @@ class SqliteStorage implements IndexingStorage {
     );
   }
 
-  #store(key: string, { bytes, dueAt }: EntityRecord, expected: number): number | undefined {
+  #store(key: string, record: EntityRecord, expected: number): number | undefined {
+    if (expected > 0 && this.#updateRecord(key, record, expected)) return expected + 1;
+    this.#checkWritten();
+    const { bytes, dueAt } = record;
     const file = this.#file;
     const hasFloor = expected === 0 && isExtended(file);
     const revision = 1 + (hasFloor ? this.#number("SELECT floor AS n FROM storage") : expected);
     const { changes } = expected === 0
       ? file.sql("INSERT INTO entities VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING")
         .run(key, revision, dueAt ?? null, bytes)
-      : this.#update(bytes, dueAt ?? null, key, expected);
+      : file.sql(UPDATE).run(bytes, dueAt ?? null, key, expected);
     return Number(changes) === 1 ? revision : undefined;
   }
 
   /**
-   * Updates a row. Setting `due_at` rewrites its index even if it is unchanged, so it is set only
-   * if needed.
+   * Makes the usual write with one statement. It changes nothing unless the last write is still in
+   * the file and `due_at` stays as it is. Setting that column would rewrite its index in any case.
    */
-  #update(...values: [bytes: Uint8Array, dueAt: number | null, key: string, expected: number]) {
-    const result = this.#file.sql(UPDATE_RECORD).run(...values);
-    return Number(result.changes) === 1 ? result : this.#file.sql(UPDATE).run(...values);
+  #updateRecord(key: string, { bytes, dueAt }: EntityRecord, expected: number): boolean {
+    const last = this.#written ?? { key, revision: expected };
+    const { changes } = this.#file.sql(UPDATE_RECORD)
+      .run(bytes, dueAt ?? null, key, expected, last.key, last.revision);
+    if (Number(changes) === 0) return false;
+    this.#written = undefined;
+    return true;
   }
 
   #change(key: string, changes: readonly ItemChange[]): void {

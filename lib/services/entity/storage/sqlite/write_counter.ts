@@ -8,8 +8,11 @@
  *
  * The file has two numbers: the last transaction that has begun, and the last that has ended. If a
  * reader finds them equal, and later finds the same value again, nothing was committed in between.
- * If a writer dies between the two, they differ until the next write. Only running processes
+ * While they differ, as after a writer has died, it asks the database. Only running processes
  * compare them, so the file is never synced.
+ *
+ * This version begins a number and never ends it, which saves two writes in each commit. One number
+ * covers all its transactions until another process begins the next one.
  *
  * @module
  */
@@ -18,18 +21,14 @@ import { closeSync, constants, openSync, readSync, realpathSync, writeSync } fro
 import { inTransaction } from "../../../../databases/sqlite/transaction.ts";
 import type { Database } from "./file.ts";
 
-/** The index of the number of the last transaction that has begun. */
-const BEGUN = 0;
-/** The index of the number of the last transaction that has ended. */
-const ENDED = 1;
-/** The bytes of each number. */
-const WIDTH = Uint32Array.BYTES_PER_ELEMENT;
-
 /** The file `<database>-writes`. */
 export class WriteCounter {
-  readonly #numbers = new Uint32Array(2);
-  readonly #bytes = new Uint8Array(this.#numbers.buffer);
+  /** The first number of the file: the last transaction that has begun. */
+  readonly #begun = new Uint32Array(1);
+  readonly #bytes = new Uint8Array(this.#begun.buffer);
   readonly #file: number;
+  /** The last number that this counter has begun. No other process ends it. */
+  #own: number | undefined = undefined;
 
   constructor(databasePath: string) {
     const path = `${realpathSync(databasePath)}-writes`;
@@ -38,16 +37,11 @@ export class WriteCounter {
 
   /** Runs a transaction. It is counted under the write lock, before anybody can see its changes. */
   transaction<R>(database: Database, work: () => R): R {
-    let number = 0;
-    const result = inTransaction(database, () => {
-      number = this.#read() + 1;
-      this.#write(BEGUN, number);
+    return inTransaction(database, () => {
+      const begun = this.#read();
+      if (begun !== this.#own) this.#begin(begun + 1);
       return work();
     });
-    try {
-      this.#write(ENDED, number);
-    } catch { /* the commit stands, and readers ask the database until the next one */ }
-    return result;
   }
 
   close(): void {
@@ -56,12 +50,13 @@ export class WriteCounter {
 
   /** The number of the last transaction that has begun; 0 in a new file. */
   #read(): number {
-    const length = readSync(this.#file, this.#bytes, 0, WIDTH, 0);
-    return length < WIDTH ? 0 : this.#numbers[BEGUN] ?? 0;
+    const length = readSync(this.#file, this.#bytes, 0, this.#bytes.length, 0);
+    return length < this.#bytes.length ? 0 : this.#begun[0] ?? 0;
   }
 
-  #write(index: number, number: number): void {
-    this.#numbers[index] = number;
-    writeSync(this.#file, this.#bytes, index * WIDTH, WIDTH, index * WIDTH);
+  #begin(number: number): void {
+    this.#begun[0] = number;
+    writeSync(this.#file, this.#bytes, 0, this.#bytes.length, 0);
+    this.#own = this.#begun[0];
   }
 }
