@@ -28,7 +28,7 @@ test("postgres: finding that tables are up to date takes 1 round trip", async ()
   assert.equal(endpoint.requests.length, 1);
 });
 
-test("postgres: reading a list takes 2 round trips, a lone job 3, and a run of one step 5", async () => {
+test("postgres: reading a list takes 2 round trips, a lone job 3, and a run of three steps 6", async () => {
   await using server = await PostgresProcess.start();
   await using endpoint = await Endpoint.to(server);
   await using system = await pul.actorSystem();
@@ -65,11 +65,13 @@ test("postgres: reading a list takes 2 round trips, a lone job 3, and a run of o
     await eventually(() => endpoint.requests.some(isCommitted), PATIENT);
   });
 
-  const Once = pul.workflow("once", (run) => run.step("step", () => 1), { ...storage, system });
-  await Once.counts(); // waits for the index of runs, whose set-up would be counted
+  const Thrice = pul.workflow("thrice", async (run) => {
+    for (const name of ["a", "b", "c"]) await run.step(name, () => 1);
+  }, { ...storage, system });
+  await Thrice.counts(); // waits for the index of runs, whose set-up would be counted
   const run = await roundTrips(async (id) => {
-    await Once.at(id).start();
-    await Once.at(id).result();
+    await Thrice.at(id).start();
+    await Thrice.at(id).result();
   });
-  assert.ok(list <= 2 && job <= 3 && run <= 5, JSON.stringify({ list, job, run }));
+  assert.ok(list <= 2 && job <= 3 && run <= 6, JSON.stringify({ list, job, run }));
 });

@@ -159,6 +159,17 @@ test("another replica cancels and deletes streaming runs", async () => {
   assert.deepEqual(seen, { attempts: 12, aborts: 12, events: [] });
 });
 
+test("result notices within seconds that a replica has ended a run that still works here", async () => {
+  await using replicas = await Replicas.start();
+  const [here, there] = await replicas.run((run) => run.step("a", never, ONCE));
+  await here.start();
+  await replicas.cluster.advance(100);
+  await there.$delete();
+  await there.start();
+  await there.cancel({ force: true });
+  await assert.rejects(here.$with({ timeoutMs: 2_000 }).result(), { kind: "cancelled" });
+});
+
 test("of replicas that start or retry a run at once, one does it", async () => {
   await using replicas = await Replicas.start();
   let attempts = 0;

@@ -36,6 +36,24 @@ test("a run with a new id reaches its first steps after one write", async () => 
   assert.deepEqual(seen, [["write"], []]);
 });
 
+test("the result of a working run needs no check, and that of a waiting run does", async () => {
+  const storage = new CountedStorage();
+  await using rig = await Rig.start(async (run) => {
+    await run.step("a", () => pause(100));
+    await run.waitFor("never");
+  }, { backend: storage.backend });
+  const run = await rig.started();
+  const checksOfResult = async () => {
+    storage.take();
+    run.result().catch(() => {});
+    await rig.cluster.advance(50);
+    return storage.take().filter((request) => request === "check").length;
+  };
+  assert.equal(await checksOfResult(), 0);
+  await rig.until("waiting");
+  assert.ok(await checksOfResult() > 0);
+});
+
 test("the first slot of a run is stored with its first attempt", async () => {
   const storage = new CountedStorage();
   await using rig = await Rig.start((run) => {

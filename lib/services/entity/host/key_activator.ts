@@ -420,13 +420,16 @@ export class KeyActivator implements CellActivator, Runnable {
   }
 
   /**
-   * Whether all waiting calls are of methods that check the revision at their end, and so need no
-   * check now; see `EntityDefinition.selfChecking`.
+   * Whether the revision is checked before any of the waiting calls is answered, so that they need
+   * no check now; see `EntityDefinition.selfChecking` and `BackgroundWork.answersAfterWrite`.
    */
   get #areAllSelfChecking(): boolean {
     const { selfChecking } = this.host.definition;
+    const work = this.cell?.backgroundWork;
     return selfChecking !== undefined &&
-      this.#waiting.every(({ method }) => selfChecking.has(method));
+      this.#waiting.every(({ method }) =>
+        selfChecking.has(method) || work?.answersAfterWrite?.(method)
+      );
   }
 
   get #stopReason(): "shutdown" | "stopped" {

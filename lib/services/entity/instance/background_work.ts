@@ -40,6 +40,11 @@ export interface BackgroundWork {
    * @returns Resolves when it is no longer busy, and never rejects; `undefined` if it is not busy.
    */
   finish(): Promise<void> | undefined;
+  /**
+   * Whether a call of this method is answered only after a write that has not begun yet. That write
+   * checks the revision of the record, so the call needs no check before it runs.
+   */
+  answersAfterWrite?(method: string | undefined): boolean;
   /** Is called when the operator's holds have changed, and none of them covers this class. */
   onHoldLifted?(): void;
   /**

@@ -114,6 +114,15 @@ export class RunController implements BackgroundWork {
   }
 
   /**
+   * `result` waits for the write of the run's end. Only a run that is working here counts, since a
+   * replica may have ended any other long ago.
+   */
+  answersAfterWrite(method: string | undefined): boolean {
+    const run = this.#loader.current;
+    return method === "result" && run?.isBusy === true && run.journal.history.end === undefined;
+  }
+
+  /**
    * Starts the run. Returns `false` if it has been started before.
    *
    * @param mark `NEW_RUN` if the call comes from `startNew`, whose caller has just made up the id.
