@@ -228,8 +228,10 @@ export class BucketLog {
 
   /** Announces a batch that was appended within {@link BucketLog.use}. Returns its offset. */
   noteAppend(offset: number, { count, bytes }: RecordBatch): number {
-    // Only a server is slow to ask. The bytes are copied, since they may be part of a large buffer.
-    const isKept = this.canConfirm && bytes.length <= KEPT_BATCH_BYTES;
+    // A server is slow to ask. For a file, the copy pays only if a worker waits for the batch.
+    const isWanted = this.canConfirm || (this.newRecords.waiting > 0 && !isVolatile(this.#storage));
+    const isKept = isWanted && bytes.length <= KEPT_BATCH_BYTES;
+    // The bytes are copied, since they may be part of a large buffer.
     this.#lastBatch = isKept ? { offset, count, bytes: new Uint8Array(bytes) } : undefined;
     this.noteWrite();
     this.newRecords.notify();

@@ -29,6 +29,11 @@ export class SqliteTable {
   readonly #selectRange: Statement;
   readonly #replace: (keysAndValues: readonly string[]) => void;
   readonly #delete: (keys: readonly string[]) => void;
+  /**
+   * The last range that had no rows. Most jobs have no label, and each looks for one. Rows of a
+   * later owner are missed, but then the next write is refused.
+   */
+  #emptyRange: { readonly from: string; readonly to: string } | undefined = undefined;
 
   /** Creates the table if the file has none. */
   constructor(database: Database, epoch: number) {
@@ -57,7 +62,9 @@ export class SqliteTable {
   }
 
   range(from: string, to: string, limit: number): readonly TableRow[] {
+    if (this.#emptyRange?.to === to && this.#isInEmptyRange(from)) return [];
     const rows = this.#selectRange.all(from, to, limit);
+    if (rows.length === 0 && limit > 0) this.#emptyRange = { from, to };
     return rows.map(({ key, value }) => [key as string, value as string]); // the table is strict
   }
 
@@ -74,12 +81,18 @@ export class SqliteTable {
       for (const [key, value] of changes) {
         if (value === undefined) deleted.push(key);
         else replaced.push(key, value);
+        if (this.#isInEmptyRange(key)) this.#emptyRange = undefined;
       }
       this.#delete(deleted);
       this.#replace(replaced);
       writeMore?.();
       return true;
     });
+  }
+
+  #isInEmptyRange(key: string): boolean {
+    const range = this.#emptyRange;
+    return range !== undefined && range.from <= key && key < range.to;
   }
 }
 

@@ -15,6 +15,7 @@ import type { BucketStorage } from "../../../../lib/services/queue/storage.ts";
 import { randomInteger, seededRandom } from "../../../../lib/base/platform/random.ts";
 import { isNotOwner, Opener } from "../../contract/bucket_storage_contract.ts";
 import { test } from "../../../harness.ts";
+import { countStatements } from "../../../sqlite/statement_count.ts";
 import { temporaryFolder } from "../../../tools/temporary_folder.ts";
 
 const openLog = (backendOptions = {}) =>
@@ -58,6 +59,24 @@ test("a logged table has the rows of one in a file, also after compaction and re
     next.range("", LAST_KEY, 9_999),
   );
   await assert.rejects(async () => await file.write(new Map()), isNotOwner);
+});
+
+test("a table in a file reads an empty range once, until a row is written into it", async () => {
+  await using folder = await temporaryFolder();
+  await using files = new Opener({
+    backend: openSqliteBucket,
+    opening: { storagePath: folder.path },
+    async [Symbol.asyncDispose]() {},
+  });
+  const table = await (await files.open()).openStateTable!();
+  await table.write(new Map([["a", "1"]]));
+  assert.deepEqual([table.range("a", "m", 0), table.range("b", "m", 9)], [[], []]);
+  await table.write(new Map([["m", "2"]]));
+  assert.equal(await countStatements(() => table.range("c", "m", 9)), 0);
+  assert.deepEqual(table.range("a", "m", 9), [["a", "1"]]);
+  assert.deepEqual(table.range("b", "n", 9), [["m", "2"]]);
+  await table.write(new Map([["b", "3"]]));
+  assert.deepEqual(table.range("b", "m", 9), [["b", "3"]]);
 });
 
 test("a write that is cut off changes nothing in a logged table", async () => {
