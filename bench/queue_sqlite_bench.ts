@@ -3,7 +3,7 @@
  *
  * Both write records of 200 bytes to four buckets, with one file each. They use the same
  * transactions and wait for the disk equally often. The rows of `queue.put` also encode the
- * records.
+ * records. `single_operations/run.ts` measures single records.
  *
  * @module
  */
@@ -20,6 +20,7 @@ import { compare, type Comparison, expectCount, report, type Row } from "./harne
 const BUCKETS = 4;
 const RECORD_BYTES = 200;
 const BATCH = 100;
+const ROUNDS = 25;
 const READ_RECORDS = 100_000;
 const PRAGMAS = { flush: "NORMAL", always: "FULL" } as const;
 
@@ -34,42 +35,31 @@ const record = new Uint8Array(RECORD_BYTES).fill(7);
 
 const comparisons: Comparison[] = [];
 for (const durability of ["flush", "always"] as const) {
-  for (const [batch, rounds] of [[BATCH, 25], [1, 100]] as const) {
-    comparisons.push({
-      control: bareLoop(durability, batch, rounds),
-      measured: await storages(durability, batch, rounds),
-      target: 0.6,
-    });
+  for (const measured of [await storages(durability), await puts(durability)]) {
+    comparisons.push({ control: bareLoop(durability), measured, target: 0.6 });
   }
-}
-for (const durability of ["flush", "always"] as const) {
-  comparisons.push({
-    control: bareLoop(durability, BATCH, 25),
-    measured: await puts(durability),
-    target: 0.6,
-  });
 }
 comparisons.push({ control: bareReads(), measured: await reads() });
 report("queue_sqlite", await compare(comparisons));
 
-function bareLoop(durability: Durability, batch: number, rounds: number): Row {
+function bareLoop(durability: Durability): Row {
   const files = Array.from({ length: BUCKETS }, (_, bucket) => {
-    const file = bareFile(`${durability}_${batch}_${bucket}`, durability);
+    const file = bareFile(`${durability}_${bucket}`, durability);
     return { file, insert: file.prepare(INSERT) };
   });
   return {
-    name: `bare loop, ${batch} a transaction, durable at ${durability}`,
+    name: `bare loop, ${BATCH} a transaction, durable at ${durability}`,
     run() {
       let changes = 0;
-      for (let round = 0; round < rounds; round++) {
+      for (let round = 0; round < ROUNDS; round++) {
         for (const { file, insert } of files) {
-          if (batch > 1) file.exec("BEGIN");
-          for (let n = 0; n < batch; n++) changes += Number(insert.run(record).changes);
-          if (batch > 1) file.exec("COMMIT");
+          file.exec("BEGIN");
+          for (let n = 0; n < BATCH; n++) changes += Number(insert.run(record).changes);
+          file.exec("COMMIT");
         }
       }
       if (durability === "flush") { for (const { file } of files) syncLog(file); }
-      expectCount(changes, rounds * batch * BUCKETS);
+      expectCount(changes, ROUNDS * BATCH * BUCKETS);
       return changes;
     },
   };
@@ -81,19 +71,19 @@ function syncLog(file: DatabaseSync): void {
     PRAGMA synchronous = NORMAL`);
 }
 
-async function storages(durability: Durability, batch: number, rounds: number): Promise<Row> {
-  const buckets = await openBuckets(`${durability}_${batch}`, durability);
-  const bytes = new Uint8Array(RECORD_BYTES * batch).fill(7);
+async function storages(durability: Durability): Promise<Row> {
+  const buckets = await openBuckets(durability, durability);
+  const bytes = new Uint8Array(RECORD_BYTES * BATCH).fill(7);
   return {
-    name: `append, ${batch} a batch, durable at ${durability}`,
+    name: `append, ${BATCH} a batch, durable at ${durability}`,
     async run() {
       const before = totalOf(buckets);
-      for (let round = 0; round < rounds; round++) {
-        for (const bucket of buckets) await bucket.append({ count: batch, bytes });
+      for (let round = 0; round < ROUNDS; round++) {
+        for (const bucket of buckets) await bucket.append({ count: BATCH, bytes });
       }
       for (const bucket of buckets) await bucket.flush();
-      expectCount(totalOf(buckets) - before, rounds * batch * BUCKETS);
-      return rounds * batch * BUCKETS;
+      expectCount(totalOf(buckets) - before, ROUNDS * BATCH * BUCKETS);
+      return ROUNDS * BATCH * BUCKETS;
     },
   };
 }
@@ -109,9 +99,9 @@ async function puts(durability: Durability): Promise<Row> {
     name: `queue.put, lists of ${list.length}, durable at ${durability}`,
     async run() {
       let stored = 0;
-      for (let round = 0; round < 25; round++) stored += (await writer.put(list)).length;
+      for (let round = 0; round < ROUNDS; round++) stored += (await writer.put(list)).length;
       await writer.flush();
-      expectCount(stored, 25 * list.length);
+      expectCount(stored, ROUNDS * list.length);
       return stored;
     },
   };

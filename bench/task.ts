@@ -27,6 +27,7 @@ const BENCHES: NamedCommands = {
     about: "jobs a second, and memory at a backlog of a million",
     steps: [["run", "-A", "--v8-flags=--expose-gc", "bench/jobs.ts"]],
   },
+  single: script("bench/single_operations/run.ts", "one put, job, call or step, beside bare SQL"),
   drain: script("bench/drain/run.ts", "putting and draining jobs, beside graphile-worker"),
   links: script("bench/links/run.ts", 'calls, chats and jobs of nodes with addr: "storage"'),
   pools: script("bench/pools/run.ts", "items a second in a pool, beside piscina, tinypool and Ray"),

@@ -16,9 +16,8 @@ export const TOPICS: Readonly<Record<string, string>> = {
   tls: "TLS between nodes",
   worker: "actors in worker threads",
   queue: "a queue in memory",
-  queue_sqlite: "a queue in SQLite files",
+  queue_sqlite: "batches of a queue in SQLite files",
   topic: "a topic and its readers",
   gateway: "the gateway and its client",
   entity: "calls to an entity in another process",
-  entity_postgres: "entities on PostgreSQL, beside an UPDATE for each call",
 };
