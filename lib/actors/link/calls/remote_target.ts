@@ -163,10 +163,19 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
       (value) => message.succeed(value),
       (error) => {
         const refusal = Refusal.errorOf(error);
-        if (refusal === undefined) message.fail(error);
+        if (refusal === undefined) this.#failRelayed(message, error);
         else message.refuse(refusal);
       },
     ).then(() => message.done());
+  }
+
+  /** The sender of a tell hears nothing, for example if the next node is too old for its value. */
+  #failRelayed(message: Envelope, error: unknown): void {
+    if (!message.wantsReply) {
+      const actor = this.path ?? this.actorId;
+      this.#node.local.logger.error("a tell failed", { actor, method: message.method, error });
+    }
+    message.fail(error);
   }
 
   async #relay(message: Envelope): Promise<unknown> {
