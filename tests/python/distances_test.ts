@@ -6,7 +6,7 @@ import * as pul from "../../mod.ts";
 import { behave, CASES } from "../compatibility/distances/behaviour.ts";
 import { differenceOf } from "../compatibility/distances/differences.ts";
 import { LINKS, nodeOptions } from "../compatibility/distances/node_options.ts";
-import { shown } from "../compatibility/distances/outcome.ts";
+import { shown, withoutClasses } from "../compatibility/distances/outcome.ts";
 import type { Distance, Place } from "../compatibility/distances/scene.ts";
 import { FAILURES } from "../compatibility/distances/strange.ts";
 import { sourceTest } from "../harness.ts";
@@ -25,6 +25,7 @@ const NOT_IN_PYTHON: Readonly<Record<string, readonly RegExp[]>> = {
   "values change as the table in the manual says; values_test.ts checks that": [
     /^values: (?:big integers|dates|maps and sets|typed arrays|buffers of no bytes|a cycle)/,
     /^values: (?:any number of arguments|what the caller changes)/,
+    /^instances: one that occurs twice/,
     /^large: (?:a buffer of 16 MiB|thousands of records in a map)/,
     /^streams: several in one answer/,
   ],
@@ -108,7 +109,7 @@ for (const [at, distance] of DISTANCES.entries()) {
     const mistakes = cases.flatMap(({ name, expected }) => {
       // As for a worker, a message waits in the mailbox of the node before it is encoded.
       const difference = at === 0 ? differenceOf(name, "worker") : undefined;
-      const wanted = asInPython(shown(difference?.outcome() ?? expected));
+      const wanted = asInPython(withoutClasses(shown(difference?.outcome() ?? expected)));
       const outcome = asInPython(outcomes.get(name) ?? "it was not run");
       return outcome === wanted ? [] : [`${name}\n  expected ${wanted}\n  but it is ${outcome}`];
     });

@@ -14,6 +14,7 @@ import { CLASS_CASES } from "./class_cases.ts";
 import { differenceOf } from "./differences.ts";
 import { ERROR_CASES } from "./error_cases.ts";
 import { FORM_CASES } from "./form_cases.ts";
+import { INSTANCE_CASES } from "./instance_cases.ts";
 import { Keeper } from "./keeper.ts";
 import { LARGE_CASES } from "./large_cases.ts";
 import { LIFE_CASES } from "./life_cases.ts";
@@ -28,6 +29,7 @@ import { VALUE_CASES } from "./value_cases.ts";
 /** All cases, in the order in which they run. */
 export const CASES: readonly Case[] = [
   ...VALUE_CASES,
+  ...INSTANCE_CASES,
   ...FORM_CASES,
   ...CALL_CASES,
   ...ANSWER_CASES,

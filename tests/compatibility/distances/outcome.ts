@@ -12,6 +12,7 @@
 
 import { refOfProxy } from "../../../lib/actors/actor/classes/proxy.ts";
 import * as pul from "../../../mod.ts";
+import { Amount } from "./amount.ts";
 
 /** What can be read of an error of the family; what is not set is not shown. */
 const FAMILY_FIELDS = [
@@ -64,6 +65,8 @@ function showObject(value: object, seen: Seen): string {
   if (value instanceof pul.ReplyStream) return "stream";
   if (value instanceof ReadableStream) return "web stream";
   if (value instanceof Date) return `Date ${value.getTime()}`;
+  if (value instanceof Amount) return `Amount<${show(value.value, seen)}>`;
+  if (isShownAsText(value)) return `${value.constructor.name}<${showText(`${value}`)}>`;
   if (value instanceof RegExp) return `${value} at ${value.lastIndex}`;
   if (value instanceof ArrayBuffer) return `ArrayBuffer ${showBytes(new Uint8Array(value))}`;
   if (ArrayBuffer.isView(value)) {
@@ -74,6 +77,17 @@ function showObject(value: object, seen: Seen): string {
   if (value instanceof Set) return `Set ${showList([...value], seen)}`;
   if (Array.isArray(value)) return showList(value, seen);
   return showRecord(value, seen);
+}
+
+/** Whether it is a `URL` or a value of `Temporal`, which have no fields. */
+function isShownAsText(value: object): boolean {
+  return /^\[object (?:URL\]|Temporal\.)/.test(Object.prototype.toString.call(value));
+}
+
+/** The text of a value after each instance in it has become its data, as it does for Python. */
+export function withoutClasses(text: string): string {
+  const inner = text.replaceAll(/\b[A-Z]\w+<([^<>]*)>/g, "$1");
+  return inner === text ? text : withoutClasses(inner);
 }
 
 function showProxy(proxy: object): string {

@@ -5,6 +5,7 @@
  */
 
 import * as pul from "../../../mod.ts";
+import { Amount } from "./amount.ts";
 
 /** An error of a user's own class. */
 class OutOfStock extends RangeError {
@@ -21,6 +22,8 @@ export const FAILURES: Readonly<Record<string, () => unknown>> = {
   "a refusal with a word and no details": () => new pul.PulsingBusinessError("sold-out", "none"),
   "a refusal whose details cannot leave": () =>
     new pul.PulsingBusinessError(409, "busy", { retry: () => 1 }),
+  "a refusal with instances in its details": () =>
+    new pul.PulsingBusinessError(402, "pay", [new Amount(3), new URL("https://example.org/pay")]),
   "a fault": () => new pul.PulsingSystemError("disk full", false),
   "a fault that may pass": () => new pul.PulsingSystemError("disk busy"),
   "a timeout of its own": () => new pul.PulsingTimeoutError("fetch", 250),
@@ -48,7 +51,7 @@ export const STRANGE: Readonly<Record<string, () => unknown>> = {
   function: () => () => 1,
   symbol: () => Symbol("x"),
   promise: () => Promise.resolve(1),
-  url: () => new URL("https://example.org/"),
+  blob: () => new Blob(["a"]),
   "headers of a request": () => new Headers({ accept: "*/*" }),
   "a list with a named property": () => Object.assign([1, 2], { total: 7 }),
   "a function in a list in a record": () => ({ list: [1, { deep: () => 1 }] }),

@@ -345,9 +345,9 @@ export class Streams {
     }
     return sum;
   }
-  async first(numbers: AsyncIterable<number>, count: number): Promise<number[]> {
-    const taken: number[] = [];
-    for await (const n of numbers) if (taken.push(n) === count) break;
+  async first(items: AsyncIterable<unknown>, count: number): Promise<unknown[]> {
+    const taken: unknown[] = [];
+    for await (const item of items) if (taken.push(item) === count) break;
     return taken;
   }
   /** Reads to the end, whatever that is. */
