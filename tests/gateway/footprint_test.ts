@@ -25,7 +25,7 @@ mixedTest("the client has no dependencies, and at most 24 kB minified and gzippe
     [],
   );
   const code = await bundle("tests/e2e/browser/without_chat.ts");
-  assert.doesNotMatch(code, /reset-step|keep-running/);
+  assert.doesNotMatch(code, /reset-step|keep-running|fromData/);
   const { length } = gzipSync(code);
   assert.ok(length > 5_000 && length <= 24_000, `${length} bytes`);
 });

@@ -137,6 +137,8 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/services/workflow/workflow_types.ts",
   ],
   "lib/ai": [
+    "lib/actors/wire/class_rules.ts",
+    "lib/gateway/plain/json.ts",
     "lib/services/workflow/workflow_types.ts",
     "lib/services/workflow/run_control.ts",
     "lib/services/workflow/step_options.ts",
@@ -164,8 +166,10 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/system",
     "lib/http",
     "lib/client",
+    "lib/actors/wire/class_rules.ts",
     "lib/actors/wire/codec_hooks.ts",
     "lib/actors/wire/decoder.ts",
+    "lib/actors/wire/full_errors.ts",
     "lib/services/entity/entity.ts",
     "lib/services/entity/errors.ts",
     "lib/services/entity/key.ts",
@@ -211,6 +215,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
 
     "lib/actors/cluster/membership/member.ts",
     "lib/actors/link/handshake/labels.ts",
+    "lib/actors/wire/class_rules.ts",
     "lib/services/entity",
     "lib/services/workflow",
     "lib/gateway/plain/json.ts",

@@ -10,17 +10,9 @@ import type { Logger } from "../../base/platform/logger.ts";
 import { needsRelease } from "../../base/releases.ts";
 import type { NodeId } from "../../base/address.ts";
 import type { ClassForm, ClassRules } from "./codec_hooks.ts";
+import { onceForLossyClass } from "./lossy_classes.ts";
 import { malformed } from "./malformed.ts";
 import { CLASSES } from "./value_classes.ts";
-
-/** Where the search for members that are not sent ends, since the codec knows these classes. */
-const KNOWN_PROTOTYPES: readonly unknown[] = [
-  null,
-  ...[Object, Date, Map, Set, RegExp].map(({ prototype }) => prototype),
-];
-
-/** A use of a private field in the source of a class. A call of a private method does not match. */
-const PRIVATE_FIELD = /\bthis\.(#[\w$]+)(?![\w$(])/;
 
 /** Names that the language looks for on any value. */
 const PROBED_NAMES: readonly string[] = ["then", "toJSON"];
@@ -70,8 +62,9 @@ export function classRulesOf(logger: Logger): ClassRules {
   return rules;
 }
 
-/** The form of an instance of a declared class; `undefined` for any other object. */
-export function classFormOf(value: object): ClassForm | undefined {
+/** The form of an instance of a declared class; `undefined` for any other value. */
+export function classFormOf(value: unknown): ClassForm | undefined {
+  if (typeof value !== "object" || value === null) return undefined;
   return CLASSES.byPrototype.get(Object.getPrototypeOf(value));
 }
 
@@ -104,35 +97,14 @@ function warnOfUse({ $class: name }: UndeclaredValue, member: string): void {
 }
 
 function warningRules(logger: Logger): ClassRules {
-  const checked = new WeakSet<object>();
   return {
     ...DECLARED_CLASSES,
-    onUndeclared(prototype) {
-      if (checked.has(prototype)) return;
-      checked.add(prototype);
-      const lost = lostMemberOf(prototype);
-      if (lost === undefined) return;
+    onUndeclared: onceForLossyClass((name, lost) => {
       logger.warn(
         "an instance is sent without its class, and loses what is not in its public fields: " +
           "declare the class with valueClass(), or send plain data",
-        { class: prototype.constructor?.name, lost },
+        { class: name, lost },
       );
-    },
+    }),
   };
-}
-
-/** A getter, a `toJSON` or a private field of a class: a sign that it has more than its fields. */
-function lostMemberOf(prototype: object): string | undefined {
-  for (let level = prototype; !KNOWN_PROTOTYPES.includes(level);) {
-    const members = Object.entries(Object.getOwnPropertyDescriptors(level));
-    const [hidden] = members.find(([name, { get }]) => get || name === "toJSON") ?? [];
-    const lost = hidden ?? PRIVATE_FIELD.exec(sourceOf(level.constructor))?.[1];
-    if (lost !== undefined) return lost;
-    level = Object.getPrototypeOf(level);
-  }
-  return undefined;
-}
-
-function sourceOf(cls: unknown): string {
-  return typeof cls === "function" ? Function.prototype.toString.call(cls) : "";
 }

@@ -1,8 +1,9 @@
 /**
  * Encodes the values between a client and a gateway.
  *
- * They are the values of messages between nodes, with two exceptions. References to actors never
- * cross, and a stream can be inside of a value only in the arguments of a call.
+ * They are the values of messages between nodes, with three exceptions. References to actors never
+ * cross, nor do the classes of instances. A stream can be inside of a value only in the arguments
+ * of a call.
  *
  * @module
  */
@@ -10,24 +11,35 @@
 import { isStream, isWebStream } from "../../actors/actor/reply_stream.ts";
 import { CODEC_LIMITS } from "../../base/codec_limits.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
-import { addFields, withoutOrigin } from "../../base/own_fields.ts";
+import { addFields } from "../../base/own_fields.ts";
+import { warnOnConsole } from "../../base/platform/console_warning.ts";
 import { ByteWriter } from "../../actors/wire/byte_writer.ts";
-import type { CodecHooks, ErrorRules } from "../../actors/wire/codec_hooks.ts";
+import type { ClassRules, CodecHooks } from "../../actors/wire/codec_hooks.ts";
 import { Decoder } from "../../actors/wire/decoder.ts";
 import { Encoder } from "../../actors/wire/encoder.ts";
-import { FULL_ERRORS } from "../../actors/wire/full_errors.ts";
+import { onceForLossyClass } from "../../actors/wire/lossy_classes.ts";
 import { malformed } from "../../actors/wire/malformed.ts";
 
 /** Gives a stream in the arguments its id. */
 export type DetachUpload = (stream: object) => number;
 
+type ValueRules = Pick<CodecHooks, "classes" | "errors">;
+
+/** A client has no declared classes. */
+const NO_CLASSES: ClassRules = {
+  byPrototype: { get: () => undefined },
+  onUndeclared: /* @__PURE__ */ onceForLossyClass((name, lost) => {
+    warnOnConsole(`an instance of ${name} is sent without its "${lost}": send plain data`);
+  }),
+  revive: refuseAttachment,
+};
+
 const sharedWriter = /* @__PURE__ */ new ByteWriter();
-const sharedEncoder = /* @__PURE__ */ new Encoder(CODEC_LIMITS, /* @__PURE__ */ hooksOf());
+const sharedEncoder = /* @__PURE__ */ new Encoder(CODEC_LIMITS, /* @__PURE__ */ hooksOf({}));
 const sharedDecoder = /* @__PURE__ */ new Decoder(
   CODEC_LIMITS,
-  /* @__PURE__ */ hooksOf(undefined, { read: addFields }),
+  /* @__PURE__ */ hooksOf({ errors: { read: addFields } }),
 );
-let answerEncoder: Encoder | undefined;
 let depth = 0;
 
 /**
@@ -37,20 +49,14 @@ let depth = 0;
  */
 export function encode(value: unknown, detach?: DetachUpload): Uint8Array {
   const isShared = !detach && depth === 0;
-  return write(value, isShared ? sharedEncoder : new Encoder(CODEC_LIMITS, hooksOf(detach)));
+  return write(value, isShared ? sharedEncoder : new Encoder(CODEC_LIMITS, hooksOf({}, detach)));
 }
 
-/** Like {@link encode}, for what an actor has returned. Its errors name no methods and no node. */
-export function encodeAnswer(value: unknown): Uint8Array {
-  if (answerEncoder === undefined || answerEncoder.isBusy) {
-    answerEncoder = new Encoder(CODEC_LIMITS, hooksOf(undefined, { write: withoutOrigin }));
-  }
-  return write(value, answerEncoder);
-}
-
-/** Like {@link encodeAnswer}, for `exposeErrors`: errors keep all that another node would get. */
-export function encodeExposedAnswer(value: unknown): Uint8Array {
-  return write(value, new Encoder(CODEC_LIMITS, hooksOf(undefined, FULL_ERRORS)));
+/** Returns a function like {@link encode}, with other rules for classes and errors. */
+export function encodingWith(rules: ValueRules): (value: unknown) => Uint8Array {
+  const hooks = hooksOf(rules);
+  const shared = new Encoder(CODEC_LIMITS, hooks);
+  return (value) => write(value, shared.isBusy ? new Encoder(CODEC_LIMITS, hooks) : shared);
 }
 
 function write(value: unknown, encoder: Encoder): Uint8Array {
@@ -85,9 +91,13 @@ export function checkPlain(value: object): void {
   });
 }
 
-function hooksOf(detach?: DetachUpload, errors?: ErrorRules): CodecHooks {
+function hooksOf(
+  { classes = NO_CLASSES, errors }: ValueRules,
+  detach?: DetachUpload,
+): CodecHooks {
   return {
     hasValueForms: true,
+    classes,
     errors,
     detach(value) {
       const form = isWebStream(value) ? "web" : undefined;
@@ -101,5 +111,5 @@ function hooksOf(detach?: DetachUpload, errors?: ErrorRules): CodecHooks {
 }
 
 function refuseAttachment(): never {
-  throw malformed("it has a reference or a stream");
+  throw malformed("it has a reference, a stream or an instance");
 }

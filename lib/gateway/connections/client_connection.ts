@@ -27,7 +27,7 @@ import { propertiesOf } from "../../base/properties.ts";
 import type { Timer } from "../../base/platform/clock.ts";
 import type { Caller, GatewayState, Work } from "../calls/gateway_state.ts";
 import { decode } from "./restricted_decoder.ts";
-import { ConnectionCalls, encodeFailure } from "./connection_calls.ts";
+import { ConnectionCalls } from "./connection_calls.ts";
 import { type AsyncValues, runWithValues } from "../../base/platform/async_scope.ts";
 
 /** The longest frame before the user is known. */
@@ -130,7 +130,8 @@ export class ClientConnection implements SocketEvents, Work {
   /** Tells the client why, and closes the connection. */
   abort(reason: unknown): void {
     if (this.#isClosed) return;
-    this.#outbox.add(Frame.failure, 0, encodeFailure(this.#gatewayState.report(reason)));
+    const error = this.#gatewayState.report(reason);
+    this.#outbox.add(Frame.failure, 0, this.#gatewayState.answers.encodeFailure(error));
     this.#flush();
     this.onClose();
   }

@@ -17,8 +17,9 @@ import {
   LATEST_WINDOW_BYTES,
   WINDOW_BYTES,
 } from "../../client/protocol/item_flow.ts";
-import { encode, encodeAnswer, encodeExposedAnswer } from "../../client/protocol/values.ts";
+import { encode } from "../../client/protocol/values.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
+import type { AnswerEncoder } from "../calls/answer_encoder.ts";
 import { Operation } from "../calls/operation.ts";
 import { type Rechecks, spreadMs } from "../calls/rechecks.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
@@ -50,6 +51,7 @@ interface RunningCall {
  */
 export class ConnectionCalls {
   readonly #gatewayState: GatewayState;
+  readonly #answers: AnswerEncoder;
   readonly #host: CallsHost;
   readonly #calls = new Map<number, RunningCall>();
   readonly #uploads = new Map<
@@ -63,6 +65,7 @@ export class ConnectionCalls {
 
   constructor(gatewayState: GatewayState, host: CallsHost) {
     this.#gatewayState = gatewayState;
+    this.#answers = gatewayState.answers;
     this.#host = host;
   }
 
@@ -130,13 +133,13 @@ export class ConnectionCalls {
     const target = targetOf(exposure, body);
     if (target === undefined) {
       const missing = notFound(hasMethods(kind) ? `${name}/${method}` : name);
-      return this.#host.send(Frame.failure, id, encodeFailure(missing));
+      return this.#host.send(Frame.failure, id, this.#answers.encodeFailure(missing));
     }
     // A stream that has ended or was taken over holds no quota, but stays here until it gets credit.
     // `maxCalls` counts twice, since the first calls of a method open streams above `maxStreams`.
     if (this.#calls.size >= 2 * maxCalls + maxStreams) {
       const full = overLimit(429, "maxStreams", maxStreams);
-      return this.#host.send(Frame.failure, id, encodeFailure(full));
+      return this.#host.send(Frame.failure, id, this.#answers.encodeFailure(full));
     }
     const { ready, leave: onSent } = this.#order.join();
     const attach: AttachUpload = (uploadId, form) => this.#attach(call, uploadId, form);
@@ -147,7 +150,7 @@ export class ConnectionCalls {
       timeoutMs,
       traceparent: tracestate ? joinTraceContext(traceparent, tracestate) : traceparent,
       lastItemId,
-      encode: exposeErrors ? encodeExposedAnswer : encodeAnswer,
+      encode: exposeErrors ? this.#answers.encodeExposed : this.#answers.encode,
       readArgs,
       ready: this.#pause?.promise.then(() => ready) ?? ready,
       onSent,
@@ -165,7 +168,7 @@ export class ConnectionCalls {
 
   #rechecksOf(id: number, call: RunningCall, first: Caller): Rechecks {
     call.rechecks ??= call.operation.rechecks(() => this.#caller ?? first, (error) => {
-      this.#host.send(Frame.failure, id, encodeFailure(error));
+      this.#host.send(Frame.failure, id, this.#answers.encodeFailure(error));
       this.#end(id, call);
     });
     return call.rechecks;
@@ -186,7 +189,7 @@ export class ConnectionCalls {
       );
       send(Frame.end);
     } catch (error) {
-      send(Frame.failure, encodeFailure(toHttpError(error)));
+      send(Frame.failure, this.#answers.encodeFailure(toHttpError(error)));
     } finally {
       this.#end(id, call);
     }
@@ -236,18 +239,6 @@ export class ConnectionCalls {
       this.#uploads.delete(uploadId);
     }
     if (this.#calls.size === 0) this.#host.onIdle();
-  }
-}
-
-/** Encodes the body of a `failure`. Details that cannot be encoded are left out. */
-export function encodeFailure(error: HttpError): Uint8Array {
-  const { status, body, retryable, isUndecided, isExposed } = error;
-  const write = isExposed ? encodeExposedAnswer : encodeAnswer;
-  const failure = { status, ...body, retryable, ...(isUndecided && { isUndecided }) };
-  try {
-    return write(failure);
-  } catch {
-    return write({ ...failure, details: undefined });
   }
 }
 

@@ -5,17 +5,23 @@
  * @module
  */
 
+import { classFormOf } from "../../actors/wire/class_rules.ts";
 import { checkPlain } from "../../client/protocol/values.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
+import { propertiesOf } from "../../base/properties.ts";
 import type { HttpError } from "../../http/http_error.ts";
 import { clientJsonOf } from "../../base/own_fields.ts";
+
+/** Returns what is written for a value. `json` is the result of its `toJSON`, or else the value. */
+type Replace = (value: unknown, json: unknown) => unknown;
 
 /**
  * Writes a value as one line of JSON.
  *
  * Where JSON has no form, `undefined` is `null`, a bigint a string, bytes are base64, a map is a
- * list of pairs, and sets and other typed arrays are lists. An error has only its known fields.
+ * list of pairs, and sets and other typed arrays are lists. An error has only its known fields. An
+ * instance of a declared class is written as its plain form, even if it has a `toJSON`.
  *
  * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
  */
@@ -28,7 +34,10 @@ export function toExposedJson(value: unknown): string {
   return stringify(value, replace);
 }
 
-function stringify(value: unknown, replacer: typeof replace): string {
+function stringify(value: unknown, replace: Replace): string {
+  function replacer(this: Record<string, unknown>, key: string, json: unknown): unknown {
+    return replaceInstance(this[key], json, replace);
+  }
   try {
     // A replacer makes `JSON.stringify` several times slower (`bench/gateway_bench.ts`).
     return (isSimple(value, 4) ? JSON.stringify(value) : JSON.stringify(value, replacer)) ?? "null";
@@ -57,13 +66,20 @@ function isSimple(value: unknown, levels: number): boolean {
   return isPlain && levels > 0 && Object.values(value).every((part) => isSimple(part, levels - 1));
 }
 
-function replaceHidingFields(this: Record<string, unknown>, key: string, json: unknown): unknown {
-  const value = this[key]; // before its `toJSON`
-  return value instanceof Error ? clientJsonOf(value) : replace.call(this, key, json);
+/** `JSON.stringify` treats only the parts of a replacement as usual, so this treats its top. */
+function replaceInstance(value: unknown, json: unknown, replace: Replace): unknown {
+  const form = classFormOf(value);
+  if (form === undefined) return replace(value, json);
+  const plain = form.toPlain(propertiesOf(value));
+  const { toJSON } = propertiesOf(plain);
+  return replaceInstance(plain, typeof toJSON === "function" ? toJSON.call(plain) : plain, replace);
 }
 
-function replace(this: Record<string, unknown>, key: string, json: unknown): unknown {
-  const value = this[key]; // before its `toJSON`
+function replaceHidingFields(value: unknown, json: unknown): unknown {
+  return value instanceof Error ? clientJsonOf(value) : replace(value, json);
+}
+
+function replace(value: unknown, json: unknown): unknown {
   if (typeof json === "bigint") return `${json}`;
   if (typeof value !== "object" || value === null) return json;
   if (Object.getPrototypeOf(value) === Object.prototype) return json;

@@ -1,0 +1,229 @@
+/** Clients get the plain form of an instance, and cannot make one. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { DECLARED_CLASSES } from "../../lib/actors/wire/class_rules.ts";
+import { encodeValue, Message } from "../../lib/actors/wire/codec.ts";
+import { connect } from "../../lib/client/mod.ts";
+import {
+  CONNECTION_HEADER,
+  Frame,
+  FrameBatch,
+  FrameReader,
+  VERSION,
+} from "../../lib/client/protocol/frames.ts";
+import { decode, encode } from "../../lib/client/protocol/values.ts";
+import { toJson } from "../../lib/gateway/plain/json.ts";
+import { test } from "../harness.ts";
+import { consoleWarnings } from "../wire/console_warnings.ts";
+import { declareBox } from "../wire/declared_classes.ts";
+import { RawConnection } from "./raw_connection.ts";
+import { brief, startSite } from "./site.ts";
+
+/** A gateway whose actor, entity and workflow all answer with one value. */
+async function serving(value: unknown, { exposeErrors = false, warn = (_: string) => {} } = {}) {
+  class Source {
+    result() {
+      return value;
+    }
+    *items() {
+      yield value;
+    }
+    refuse() {
+      throw new pul.PulsingBusinessError("no", "Refused", value);
+    }
+    take() {}
+  }
+  class Shelf {
+    state = { value };
+    put(value: unknown) {
+      this.state.value = value;
+    }
+    get() {
+      return this.state.value;
+    }
+  }
+  const exposed = {
+    actors: { source: ["result", "items", "refuse", "take"] },
+    entities: { Shelf: ["put", "get", "$changes"] },
+    workflows: { order: ["result", "output"] },
+    topics: { news: ["read"] },
+  } as const;
+  const logger = { ...pul.silentLogger, warn };
+  const site = await startSite({ ...exposed, exposeErrors }, "node port", { logger });
+  const options = { backend: "memory", system: site.system } as const;
+  site.system.mount(new Source(), { name: "source" });
+  const orders = pul.workflow("order", async (run) => {
+    await run.step("say", ({ emit }) => emit(value));
+    return value;
+  }, options);
+  return { ...site, orders, shelves: pul.entity(Shelf, options) };
+}
+
+async function firstOf<T>(items: AsyncIterable<T>): Promise<T | undefined> {
+  for await (const item of items) return item;
+  return undefined;
+}
+
+for (const isDeclared of [true, false]) {
+  for (const exposeErrors of [false, true]) {
+    const mode = `declared: ${isDeclared}, exposeErrors: ${exposeErrors}`;
+
+    /** One instance in another, of a class with a `toJSON`, and what clients must get. */
+    const start = async () => {
+      const { Box, undeclare } = declareBox();
+      Object.assign(Box.prototype, { toJSON: () => "not the data" });
+      if (!isDeclared) undeclare();
+      const value = Message.pack("copy", new Box({ prices: [new Box(250)] })).unpack();
+      const site = await serving(value, { exposeErrors });
+      await site.orders.at("1").start();
+      await site.shelves.at("a").put(value);
+      return { ...site, value, plain: { prices: [250] } };
+    };
+
+    test(`client: each kind of answer has the plain form of an instance (${mode})`, async () => {
+      using warnings = consoleWarnings();
+      await using site = await start();
+      const { plain } = site;
+      await using cluster = await connect(site.url);
+      const source = await cluster.resolve("source");
+      assert.deepEqual(await source["result"]!(), plain);
+      assert.deepEqual(await Array.fromAsync(source["items"]!()), [plain]);
+      await assert.rejects(source["refuse"]!(), { code: "no", details: plain });
+      assert.deepEqual(await firstOf(cluster.entity("Shelf").at("a").$changes()), { value: plain });
+      const run = cluster.workflow("order").at("1");
+      assert.deepEqual(await run.result(), plain);
+      assert.partialDeepStrictEqual(await Array.fromAsync(run.output()), [{ value: plain }]);
+      const news = await cluster.read("news");
+      await (await site.system.topic.write("news")).publish(site.value);
+      assert.deepEqual(await firstOf(news), plain);
+      assert.deepEqual(warnings.texts, []);
+    });
+
+    test(`gateway: each kind of JSON has the plain form of an instance (${mode})`, async () => {
+      using warnings = consoleWarnings();
+      await using site = await start();
+      const json = JSON.stringify(site.plain);
+      const text = async (path: string, accept = "*/*") =>
+        await (await site.post(path, [], { headers: { accept } })).text();
+      assert.equal(await text("/actors/source/result"), json);
+      assert.equal(await text("/entities/Shelf/a/get"), json);
+      assert.equal(await text("/workflows/order/1/result"), json);
+      assert.deepEqual(JSON.parse(await text("/actors/source/refuse")).error.details, site.plain);
+      for (const path of ["/actors/source/items", "/workflows/order/1/output"]) {
+        for (const accept of ["text/event-stream", "application/x-ndjson"]) {
+          assert.ok((await text(path, accept)).includes(json), `${path} as ${accept}`);
+        }
+      }
+      assert.deepEqual(warnings.texts, []);
+    });
+  }
+}
+
+test("gateway: the data of an instance is written as JSON like any other value", () => {
+  const { Box } = declareBox();
+  const failure = Object.assign(new Error("no"), { account: "hidden" });
+  const all = [1n, new Date(0), Uint8Array.of(1), new Map([[1, 2]]), failure, null, undefined];
+  for (const data of all) {
+    assert.equal(toJson(new Box(new Box(data))), toJson(data));
+    assert.equal(toJson([new Box({ data })]), toJson([{ data }]));
+  }
+  const cycle = new Box(undefined);
+  cycle.write({ cycle });
+  assert.throws(() => toJson(cycle), { kind: "not-encodable" });
+});
+
+test("gateway: a URL and the values of Temporal are their text for every client", async () => {
+  const times = typeof Temporal === "undefined"
+    ? []
+    : [Temporal.Instant.from("2020-01-01T00:00Z"), Temporal.Duration.from({ milliseconds: 1_500 })];
+  const values = [new URL("https://a.invalid/b"), ...times];
+  await using site = await serving(values);
+  assert.equal(await brief(site.post("/actors/source/result")), `200 ${JSON.stringify(values)}`);
+  await using cluster = await connect(site.url);
+  assert.deepEqual(await (await cluster.resolve("source"))["result"]!(), values.map(String));
+});
+
+class Lossy {
+  currency = "EUR";
+  get cents() {
+    return 250;
+  }
+}
+
+test("gateway: the node warns once of an undeclared class that loses data in an answer", async () => {
+  const warnings: string[] = [];
+  await using site = await serving(new Lossy(), { warn: (text) => warnings.push(text) });
+  await using cluster = await connect(site.url);
+  const source = await cluster.resolve("source");
+  for (const _ of [1, 2]) assert.deepEqual(await source["result"]!(), { currency: "EUR" });
+  assert.equal(warnings.filter((text) => text.includes("valueClass")).length, 1);
+});
+
+test("client: the console warns once of an argument that loses data", async () => {
+  class Whole {
+    cents = 250;
+  }
+  await using site = await serving(undefined);
+  await using cluster = await connect(site.url);
+  const source = await cluster.resolve("source");
+  using warnings = consoleWarnings();
+  for (const _ of [1, 2]) await source["take"]!({ price: new Lossy() }, new Whole());
+  assert.equal(warnings.texts.length, 1);
+  assert.match(warnings.texts[0]!, /Lossy.*cents.*plain data/);
+});
+
+/** A declared class that counts the calls of its `fromData`. */
+function declareCounted(name: string) {
+  class Counted {}
+  const counts = { fromData: 0 };
+  const fromData = () => {
+    counts.fromData++;
+    return new Counted();
+  };
+  pul.valueClass(Counted, { name, toData: () => 1, fromData });
+  return { Counted, counts };
+}
+
+test("gateway: an encoded instance from a client is refused before fromData", async () => {
+  const { Counted, counts } = declareCounted("SentByClient");
+  await using site = await serving(undefined);
+  const args = encodeValue([new Counted()], undefined, { classes: DECLARED_CLASSES });
+  using socket = await RawConnection.open(site.app);
+  assert.deepEqual(await socket.statuses([["source", "take", args]]), [400]);
+
+  const response = await fetch(`${site.url}/connect`, { method: "POST" });
+  const headers = { [CONNECTION_HEADER]: response.headers.get(CONNECTION_HEADER)! };
+  const answers = new Map<number, unknown>();
+  const frames = new FrameReader((_kind, id, body) => answers.set(id, decode(body)));
+  const reader = response.body!.getReader();
+  async function exchange(kind: number, id: number, value: unknown): Promise<unknown> {
+    const batch = new FrameBatch();
+    batch.add(kind, id, encode(value));
+    const body = new Uint8Array(batch.take());
+    await (await fetch(`${site.url}/connect`, { method: "POST", headers, body })).text();
+    while (!answers.has(id)) frames.read((await reader.read()).value!);
+    return answers.get(id);
+  }
+  await exchange(Frame.hello, 0, { version: VERSION });
+  const failure = await exchange(Frame.call, 1, ["actor", "source", "take", args]);
+  assert.partialDeepStrictEqual(failure, { status: 400 });
+  await reader.cancel();
+  assert.equal(counts.fromData, 0);
+});
+
+test("gateway: { $class, $data } from a client is stored and read as plain data", async () => {
+  const { counts } = declareCounted("NamedByClient");
+  await using site = await serving(undefined);
+  await using cluster = await connect(site.url);
+  const forged = { $class: "NamedByClient", $data: 1 };
+  await cluster.entity("Shelf").at("library")["put"]!(forged);
+  await brief(site.post("/entities/Shelf/http/put", [forged]));
+  await using other = await serving(undefined);
+  await other.shelves.import(site.shelves.export());
+  for (const key of ["library", "http"]) {
+    assert.deepEqual(await other.shelves.at(key).get(), forged);
+    assert.deepEqual(await (await other.post(`/entities/Shelf/${key}/get`)).json(), forged);
+  }
+  assert.equal(counts.fromData, 0);
+});
