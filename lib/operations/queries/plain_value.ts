@@ -7,6 +7,7 @@
 
 import { ActorRef } from "../../actors/actor/actor_ref.ts";
 import { refOfProxy } from "../../actors/actor/classes/proxy.ts";
+import { classFormOf } from "../../actors/wire/class_rules.ts";
 import {
   asError,
   isPulsingError,
@@ -39,7 +40,8 @@ export interface PlainError {
 /**
  * Converts a value to JSON data. As in the HTTP gateway (`gateway/plain/json.ts`), bytes become
  * base64, big integers strings, and maps and sets lists. What the gateway refuses is described: a
- * reference by its address, a cycle or an inner stream by a word.
+ * reference by its address, a cycle or an inner stream by a word. An instance of a declared class
+ * becomes `{ $class, $data }`, as it is in a process without the declaration.
  *
  * @param describeBytes Replaces the base64.
  */
@@ -54,7 +56,7 @@ export function plainValue(
     if (typeof value === "bigint") return String(value);
     if (typeof value !== "object" || value === null) return value ?? null;
     const isBytes = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
-    if (isBytes) return describeBytes?.(value) ?? JSON.parse(toJson(value));
+    if (isBytes && !classFormOf(value)) return describeBytes?.(value) ?? JSON.parse(toJson(value));
     if (ancestors.has(value)) return "[cycle]";
     if (ancestors.size > MAX_DEPTH) return "[too deep]";
     objects++;
@@ -100,6 +102,8 @@ function plainObject(value: object, convert: (part: unknown) => unknown): unknow
   if (ref !== undefined || value instanceof RegExp || value instanceof URL) {
     return String(ref ?? value);
   }
+  const form = classFormOf(value);
+  if (form !== undefined) return { $class: form.nameOf(value), $data: convert(form.toData(value)) };
   if (isStream(value)) return "[stream]";
   if (value instanceof Error) return { name: value.name, message: value.message };
   if (value instanceof Date) return value.toJSON();
