@@ -76,8 +76,8 @@ export interface DurableOptions<Tools extends ToolSet> {
    * it only after the decision.
    *
    * The tool runs with the approved input. If a default, a transform or a repair gives another
-   * input in a replay, only the model and `readAnswer` see that one. If the two inputs differ in a
-   * class instance, which is not stored, the run pauses.
+   * input in a replay, only the model and `readAnswer` see that one. If the two inputs differ in an
+   * instance of a class that `valueClass` has not declared, the run pauses.
    */
   readonly toolApproval?: ToolApproval<NoInfer<Tools>>;
   /**

@@ -10,24 +10,40 @@
  * @module
  */
 
+import { classFormOf } from "../actors/wire/class_rules.ts";
 import { propertiesOf } from "../base/properties.ts";
+
+/**
+ * Whether a value is an instance of a class that the app has declared with `valueClass`.
+ *
+ * A `URL` or a value of `Temporal` does not count. Releases before 0.7.0 store it as text, and
+ * their nodes could not read it as an instance.
+ */
+export function isDeclared(value: unknown): boolean {
+  const form = classFormOf(value);
+  return form !== undefined && !form.isBuiltIn;
+}
 
 /**
  * Makes a value storable. Tools return rows of ORMs and other instances, which the SDK sends as
  * JSON, so these become what JSON would show. Dates and bytes stay as they are.
+ *
+ * @param isKept Chooses the instances that stay as they are too.
  */
-export function plainData(value: unknown): unknown {
-  return plainLevel(value, plainData);
+export function plainData(value: unknown, isKept: typeof isDeclared = isDeclared): unknown {
+  return isKept(value) ? value : plainLevel(value, (inner) => plainData(inner, isKept));
 }
 
 /**
  * Like {@link plainData}, but keeps the items of a `Set` or a `Map`, where JSON would show `{}`. A
  * user approves a call by its stored input, so inputs with different items must not look the same.
  */
-export function plainInput(value: unknown): unknown {
-  if (value instanceof Set) return new Set([...value].map(plainInput));
-  if (!(value instanceof Map)) return plainLevel(value, plainInput);
-  return new Map([...value].map(([key, one]) => [plainInput(key), plainInput(one)]));
+export function plainInput(value: unknown, isKept: typeof isDeclared = isDeclared): unknown {
+  if (isKept(value)) return value;
+  const convert = (inner: unknown) => plainInput(inner, isKept);
+  if (value instanceof Set) return new Set([...value].map(convert));
+  if (!(value instanceof Map)) return plainLevel(value, convert);
+  return new Map([...value].map(([key, one]) => [convert(key), convert(one)]));
 }
 
 function plainLevel(value: unknown, convert: (inner: unknown) => unknown): unknown {
@@ -42,11 +58,15 @@ function plainLevel(value: unknown, convert: (inner: unknown) => unknown): unkno
 
 /**
  * Whether a value equals a result of {@link plainData}. An instance never equals its plain form.
+ * Instances of declared classes are compared by their data.
  */
 export function isSameData(plain: unknown, value: unknown): boolean {
   if (Object(plain) !== plain || Object(value) !== value) return Object.is(plain, value);
   const areBytes = plain instanceof Uint8Array && value instanceof Uint8Array; // also a `Buffer`
   if (!areBytes && Object.getPrototypeOf(plain) !== Object.getPrototypeOf(value)) return false;
+  const form = classFormOf(plain);
+  const dataOf = (instance: unknown) => form?.toData(propertiesOf(instance));
+  if (form !== undefined) return isSameData(dataOf(plain), dataOf(value));
   if (plain instanceof Date) return Object.is(Number(plain), Number(value));
   if (isCollection(plain) && isCollection(value)) return isSameData([...plain], [...value]);
   const fields = Object.entries(propertiesOf(plain));
@@ -62,20 +82,25 @@ export function isSameData(plain: unknown, value: unknown): boolean {
  * An approved call has to run with the input that the user has seen, which is stored as plain data.
  * But a replay parses the input again, and its schema may give other values or class instances. For
  * example, if it gives a new random `id` and the same `URL`, the result has the stored `id` and the
- * replay's `URL` object.
+ * replay's `URL` object. An instance of a declared class is stored as itself, and is used as it is.
  *
- * @param toPlain The function that has made `stored`.
+ * @param toPlain The function that has made `stored`, but keeping no instances: a deploy may have
+ * declared a class since then.
  * @returns `undefined` if an instance differs, since it cannot be made from its stored form.
  */
 export function restoreInput(
   { stored, input }: { readonly stored: unknown; readonly input: unknown },
   toPlain: (value: unknown) => unknown,
 ): { readonly value: unknown } | undefined {
+  if (isDeclared(stored)) return { value: stored };
   const plain = toPlain(input);
   if (isSameData(plain, stored)) return { value: input };
   if (isSameData(plain, input)) return { value: stored };
   const areLists = Array.isArray(stored) && Array.isArray(input) && stored.length === input.length;
-  if (!areLists && !(isRecord(stored) && isRecord(input))) return undefined;
+  if (!areLists && !(isRecord(stored) && isRecord(input))) {
+    // A collection, or an instance of another class, may have declared instances in it.
+    return isSameData(plainInput(input), stored) ? { value: input } : undefined;
+  }
   const fields = new Map<string, unknown>();
   for (const [name, one] of Object.entries(propertiesOf(stored))) {
     const field = restoreInput({ stored: one, input: propertiesOf(input)[name] }, toPlain);

@@ -3,12 +3,13 @@
 import assert from "node:assert/strict";
 import * as ai from "ai";
 import { z } from "zod";
-import type * as pul from "../../mod.ts";
+import * as pul from "../../mod.ts";
 import { durable, type DurableOptions, readAnswer } from "../../lib/ai/mod.ts";
 import { joinParts, type ModelPart } from "../../lib/ai/model_parts.ts";
 import { isSameData } from "../../lib/ai/plain_data.ts";
 import { test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
+import { declareBox, declareSecret, opened } from "../wire/declared_classes.ts";
 import { type Body, never, Rig } from "../workflow/rig.ts";
 import { type Line, messageOf, outline, pageOf, scripted, toolResults } from "./script.ts";
 
@@ -692,6 +693,55 @@ test(
     await shop.deploy(agentWithSet(shop, 0));
     await shop.finish();
     assert.deepEqual(shop.paid, [new Set([1])]);
+  }),
+);
+
+/** An agent whose schema converts the order, and whose tool needs an approval. */
+function converting(shop: Shop, convert: (order: number) => unknown): Body {
+  const inputSchema = ORDER.transform(({ order }) => ({ order: convert(order) }));
+  return shop.agent({ tools: shop.tools({ inputSchema, ...ASKING }) });
+}
+
+test(
+  "durable: a tool runs with the declared instance that was approved",
+  inShops(async (shop) => {
+    const { Box } = declareBox();
+    const Secret = declareSecret();
+    const agentFor = (price: number) => converting(shop, () => [new Box(price), new Secret("s")]);
+    await shop.start(agentFor(5));
+    await shop.deploy(agentFor(500));
+    await shop.finish();
+    const [[price, secret]] = shop.paid as [[unknown, { text: string }]];
+    assert.deepEqual([opened(price), secret.text], [5, "s"]);
+  }),
+);
+
+test(
+  "durable: a run pauses if a declared instance in an approved Set differs",
+  inShops(async (shop) => {
+    const { Box } = declareBox();
+    const agentFor = (price: number) => converting(shop, () => new Set([new Box(price)]));
+    await shop.start(agentFor(5));
+    await shop.assertPauses(agentFor(500), /another input of the tool "pay"/);
+    await shop.deploy(agentFor(5));
+    await shop.finish();
+    assert.deepEqual([...shop.paid[0] as Set<unknown>].map(opened), [5]);
+  }),
+);
+
+test(
+  "durable: an approval holds when a deploy declares the class of its input",
+  inShops(async (shop) => {
+    class Price {
+      cents = 0;
+    }
+    const agent = converting(shop, (cents) => Object.assign(new Price(), { cents }));
+    await shop.start(agent);
+    const fromData = (cents: number) => Object.assign(new Price(), { cents });
+    pul.valueClass(Price, { name: "ApprovedPrice", toData: ({ cents }) => cents, fromData });
+    await shop.deploy(agent);
+    await shop.finish();
+    assert.deepEqual(shop.paid, [fromData(1)]);
   }),
 );
 

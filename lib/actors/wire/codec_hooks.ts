@@ -53,6 +53,8 @@ export interface ErrorRules {
 
 /** How the instances of a class that `valueClass` has declared are encoded. */
 export interface ClassForm {
+  /** Whether the class needs no declaration: `URL`, and those of `Temporal`. */
+  readonly isBuiltIn?: boolean;
   /** The name under which the class was declared. */
   nameOf(value: object): string;
   toData(value: object): unknown;

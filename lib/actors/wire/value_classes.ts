@@ -115,7 +115,7 @@ export function valueClass<T extends object, D>(
   });
   const fault = faultOf(cls);
   if (fault !== undefined) throw new TypeError(`Cannot declare "${options.name}": ${fault}`);
-  declare(CLASSES, cls, options);
+  declare(CLASSES, cls, options, "program");
 }
 
 /** Why a class cannot be declared. */
@@ -134,26 +134,29 @@ function declare<T extends object, D>(
   { byPrototype, byName }: ClassTable,
   { prototype }: { readonly prototype: T },
   options: ValueClassOptions<T, D>,
-  toPlain?: (value: object) => unknown,
+  origin: "program" | "runtime",
 ): void {
   // The table passes `toData` only instances of this class, and `fromData` only their data.
   const rule = options as ValueClassOptions<object, unknown>;
   const { name } = rule;
   const toData = (value: object) => rule.toData(value);
-  byPrototype.set(prototype, { nameOf: () => name, toData, toPlain: toPlain ?? toData });
+  const isBuiltIn = origin === "runtime";
+  const toPlain = isBuiltIn ? String : toData;
+  byPrototype.set(prototype, { isBuiltIn, nameOf: () => name, toData, toPlain });
   byName.set(name, rule);
 }
 
 function builtInClasses(): ClassTable {
   const table: ClassTable = { byPrototype: new WeakMap(), byName: new Map() };
-  declare(table, URL, { name: "URL", toData: String, fromData: (href) => new URL(href) });
+  const url = { name: "URL", toData: String, fromData: (href: string) => new URL(href) };
+  declare(table, URL, url, "runtime");
   const temporal = propertiesOf(propertiesOf(globalThis)["Temporal"]);
   for (const name of TEMPORAL_CLASSES) {
     const cls = temporal[name] as TemporalClass | undefined; // as the standard has them
     if (cls === undefined) continue;
     const toData = name === "Duration" ? durationData : String;
     const fromData = (data: unknown) => cls.from(data);
-    declare(table, cls, { name: `Temporal.${name}`, toData, fromData }, String);
+    declare(table, cls, { name: `Temporal.${name}`, toData, fromData }, "runtime");
   }
   return table;
 }

@@ -1,12 +1,15 @@
 /**
  * Writes the messages and other values of a chat as JSON, and measures them for the chat's size
- * limits. Unlike `JSON.stringify`, it copes with the bigints and errors in the outputs of tools.
+ * limits. Unlike `JSON.stringify`, it copes with the bigints, errors and instances of declared
+ * classes in the outputs of tools.
  *
  * @module
  */
 
 import { type Check, check } from "../../base/options.ts";
 import { clientJsonOf } from "../../base/own_fields.ts";
+import { isDeclared } from "../plain_data.ts";
+import { jsonDataOf, toPlainForm } from "../plain_forms.ts";
 
 /** Refuses cycles. Storage accepts them, but the chat could then be neither read nor answered. */
 export const JSON_DATA: Check = check("data that JSON can hold, without a cycle", (value) => {
@@ -19,18 +22,17 @@ export const JSON_DATA: Check = check("data that JSON can hold, without a cycle"
 });
 
 /**
- * Like `JSON.stringify`, but writes a `bigint` as text, and only the known fields of an error. A
- * tool's stored output may have both.
+ * Like `JSON.stringify`, but writes a `bigint` as text, an instance of a declared class as its
+ * plain form, and only the known fields of an error. A tool's stored output may have all three.
  */
 export function toJson(value: unknown): string {
   return JSON.stringify(value, replace);
 }
 
 function replace(this: Record<string, unknown>, key: string, json: unknown): unknown {
-  if (typeof json === "bigint") return `${json}`;
-  if (typeof json !== "object") return json;
   const value = this[key]; // before its `toJSON`
-  return value instanceof Error ? clientJsonOf(value) : json;
+  const isError = typeof json === "object" && value instanceof Error;
+  return isError ? clientJsonOf(value) : toPlainForm.call(this, key, json);
 }
 
 /** The length of a value as JSON. */
@@ -48,7 +50,8 @@ export function countValues(value: unknown, limit: number = Infinity): number {
   const pending = [value];
   let count = 1;
   while (pending.length > 0) {
-    const next = pending.pop();
+    const part = pending.pop();
+    const next = isDeclared(part) ? jsonDataOf(part) : part;
     if (typeof next !== "object" || next === null || ArrayBuffer.isView(next)) continue;
     const inner: unknown[] = Array.isArray(next) ? next : Object.values(next);
     count += inner.length;

@@ -14,6 +14,7 @@
 import * as ai from "ai";
 import { deniedError } from "../decision.ts";
 import { fromStored, toStored } from "../model_parts.ts";
+import { modelOutputOf } from "../plain_forms.ts";
 import { toJson } from "./json.ts";
 
 type ModelOutput = ai.ToolResultPart["output"];
@@ -38,7 +39,7 @@ export async function withModelOutputs(
     if (tool?.toModelOutput === undefined) return part;
     const { toolCallId, input, output } = part;
     try {
-      const modelOutput = await tool.toModelOutput({ toolCallId, input, output });
+      const modelOutput = await modelOutputOf(tool, { toolCallId, input, output });
       return { ...part, modelOutput: withFileUrls(modelOutput, toStored) };
     } catch {
       // `toModelOutput` has thrown in the SDK too and failed the answer, whose text must still be

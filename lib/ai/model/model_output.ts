@@ -86,7 +86,7 @@ export async function emitParts(
   const options = { sendStart: false, sendFinish: false, sendSources: true };
   for await (const chunk of toUIMessageStream({ stream, ...options })) {
     if (chunk.type === "error") throw errors[0] ?? new Error(chunk.errorText);
-    // A schema may turn the input of a call into instances, which cannot be stored.
+    // A schema may turn the input of a call into instances of classes that cannot be stored.
     await emitChunk("input" in chunk ? { ...chunk, input: plainInput(chunk.input) } : chunk);
   }
 }

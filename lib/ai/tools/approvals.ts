@@ -211,7 +211,8 @@ export class Approvals {
    */
   async #inputFor({ name, input, stored }: ToolCall, subject: Subject): Promise<unknown> {
     const control = controlOf(this.#steps.run);
-    const toPlain = subject.toolCallId === undefined ? plainData : plainInput; // as it was stored
+    const convert = subject.toolCallId === undefined ? plainData : plainInput; // as it was stored
+    const toPlain = (value: unknown) => convert(value, () => false);
     if (isSameData(toPlain(input), subject.input)) return input;
     const restored = restoreInput({ stored: subject.input, input }, toPlain);
     if ((subject.toolCallId ?? stored.id) !== stored.id) {

@@ -28,6 +28,7 @@ import { AsyncScope } from "../../base/platform/async_scope.ts";
 import type { Approvals, Decided } from "./approvals.ts";
 import { reportTool, reportToolAtOnce } from "../telemetry/operation.ts";
 import { plainData, plainInput } from "../plain_data.ts";
+import { modelOutputOf } from "../plain_forms.ts";
 import { type EmitChunk, type Steps, withSignal } from "../steps.ts";
 import {
   errorTextForClient,
@@ -116,6 +117,7 @@ export function durableTool(tool: Tool, plan: ToolPlan): Tool {
   return {
     ...tool,
     inputSchema,
+    toModelOutput: (result) => modelOutputOf(tool, result),
     async execute(given: unknown, options: DurableToolOptions) {
       const { input, view } = await admit(given, options, plan);
       return await call((own) => execute.call(tool, input, own), options, { ...plan, view, input })
