@@ -7,12 +7,14 @@
 
 import { ActorRef } from "../actors/actor/actor_ref.ts";
 import { refOfProxy } from "../actors/actor/classes/proxy.ts";
+import { classFormOf } from "../actors/wire/class_rules.ts";
 
 /**
  * Whether two messages are equal.
  *
  * Numbers are compared with `Object.is`, references and proxies by their actor, instances of
- * classes by their class and their own properties, and everything else by its contents.
+ * declared classes by their class and their data, other instances by their class and their own
+ * properties, and everything else by its contents.
  */
 export function isSameValue(one: unknown, other: unknown): boolean {
   if (Object.is(one, other)) return true;
@@ -20,13 +22,18 @@ export function isSameValue(one: unknown, other: unknown): boolean {
   if (Object.getPrototypeOf(one) !== Object.getPrototypeOf(other)) return false;
   const ref = refOf(one);
   if (ref !== undefined) return ref.actorId === refOf(other)?.actorId;
+  const form = classFormOf(one);
+  if (form !== undefined) {
+    return form.nameOf(one) === form.nameOf(other) &&
+      isSameValue(form.toData(one), form.toData(other));
+  }
   if (one instanceof Date) return Object.is(one.getTime(), Number(other));
   if (one instanceof Map || one instanceof Set) return isSameList([...one], listOf(other));
   if (ArrayBuffer.isView(one)) return isSameList(bytesOf(one), bytesOf(other as ArrayBufferView));
   if (one instanceof ArrayBuffer) {
     return isSameValue(new Uint8Array(one), new Uint8Array(other as ArrayBuffer)); // the same class
   }
-  if (one instanceof RegExp || one instanceof URL) return `${one}` === `${other}`;
+  if (one instanceof RegExp) return `${one}` === `${other}`;
   if (one instanceof Error && one.message !== Reflect.get(other, "message")) return false;
   if (Array.isArray(one)) return isSameList(one, listOf(other));
   const names = Object.keys(one);

@@ -8,6 +8,9 @@
  * @module
  */
 
+import { classFormOf, DECLARED_CLASSES } from "../../actors/wire/class_rules.ts";
+import { decodeValue, encodeValue } from "../../actors/wire/codec.ts";
+import { propertiesOf } from "../../base/properties.ts";
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 import type { MemberStatus } from "../../actors/cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
@@ -187,7 +190,7 @@ export class History {
   /**
    * Performs an operation on a register or a map, and records it for {@link linearizable}.
    *
-   * @param operation What `perform` does. Its values and the answer are kept as structured clones.
+   * @param operation What `perform` does. Its values and the answer are kept as copies.
    * @param perform Calls the code under test.
    * @returns The result of `perform`.
    * @throws The error of `perform`.
@@ -199,10 +202,10 @@ export class History {
     }
     this.#operations++;
     const call = `${kind}-${this.#operations}`;
-    this.add({ kind: "sent", call, from: "test", to, operation: structuredClone(operation) });
+    this.add({ kind: "sent", call, from: "test", to, operation: copyOf(operation) });
     try {
       const answer = await perform();
-      const result = kind === "write" ? {} : { result: structuredClone(answer) };
+      const result = kind === "write" ? {} : { result: copyOf(answer) };
       this.add({ kind: "answered", call, ...result });
       return answer;
     } catch (error) {
@@ -313,5 +316,27 @@ function nameOf(error: unknown): string {
 }
 
 function textOf(item: unknown): string {
-  return typeof item === "object" ? JSON.stringify(item) : String(item);
+  return typeof item === "object" ? JSON.stringify(item, withData) : String(item);
+}
+
+function withData(this: Record<string, unknown>, key: string, json: unknown): unknown {
+  const value = this[key]; // before its `toJSON`
+  const form = classFormOf(value);
+  return form === undefined ? json : { $data: form.toData(propertiesOf(value)) };
+}
+
+/** A structured clone, unless that would lose the class of a declared instance. */
+function copyOf<T>(value: T): T {
+  let hasInstances = false;
+  const admit = () => {
+    hasInstances = true;
+  };
+  const hooks = { classes: { ...DECLARED_CLASSES, admit } };
+  try {
+    const bytes = encodeValue(value, undefined, hooks);
+    if (hasInstances) return decodeValue(bytes, undefined, hooks) as T; // a copy of the value
+  } catch (error) {
+    if (hasInstances) throw error;
+  }
+  return structuredClone(value);
 }
