@@ -5,8 +5,18 @@ import { CLASSES } from "../../lib/actors/wire/value_classes.ts";
 
 let declared = 0;
 
-/** A class whose whole value is private. `control` makes its conversions fail or vary. */
-export function declareBox() {
+export interface DeclaredBox {
+  readonly Box: new (value: unknown) => { read(): unknown; write(value: unknown): void };
+  readonly name: string;
+  /** Makes the conversions fail. */
+  readonly control: { toDataThrows: boolean; fromDataThrows: boolean };
+  declare(): void;
+  /** Decodes from now on as a thread would that has not declared the class. */
+  undeclare(): void;
+}
+
+/** A class whose whole value is private. */
+export function declareBox(): DeclaredBox {
   class Box {
     #value: unknown;
     constructor(value: unknown) {
@@ -35,7 +45,6 @@ export function declareBox() {
       },
     });
   declare();
-  /** Decodes from now on as a thread would that has not declared the class. */
   const undeclare = () => CLASSES.byName.delete(name);
   return { Box, name, control, declare, undeclare };
 }
@@ -46,7 +55,7 @@ export function opened(box: unknown): unknown {
 }
 
 /** A class whose `toData` gives other bytes each time, as encryption does. */
-export function declareSecret() {
+export function declareSecret(): new (text: string) => { label: string; text: string } {
   class Secret {
     label = "";
     #text: string;
