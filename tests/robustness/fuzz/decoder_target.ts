@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { resolveLimits } from "../../../lib/base/limits.ts";
 import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
+import { DECLARED_CLASSES } from "../../../lib/actors/wire/class_rules.ts";
 import {
   type CodecHooks,
   Decoder,
@@ -36,6 +37,7 @@ class Flow {
 }
 
 const HOOKS: CodecHooks = {
+  classes: DECLARED_CLASSES,
   hasValueForms: true,
   detach: (value) => {
     if (value instanceof Reference) return { kind: "ref", record: value.record };
@@ -97,8 +99,8 @@ function encoded(value: unknown): Uint8Array | string {
     return writer.take();
   } catch (error) {
     assert.ok(isPulsingError(error, "not-encodable"), String(error));
-    assert.match(error.message, /more than \d+ (?:levels|objects)/);
-    return "too deep or too large to encode";
+    assert.match(error.message, /more than \d+ (?:levels|objects)|a cycle through/);
+    return "too deep or too large to encode, or a cycle through an instance";
   }
 }
 

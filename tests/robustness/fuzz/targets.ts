@@ -8,6 +8,7 @@ import { clusterTarget } from "./cluster_target.ts";
 import { decoderTarget } from "./decoder_target.ts";
 import { openingTarget, recordTarget } from "./handshake_target.ts";
 import { headTarget } from "./head_target.ts";
+import { instancesTarget } from "./instances_target.ts";
 import { linkTarget } from "./link_target.ts";
 import type { Target } from "./target.ts";
 
@@ -16,6 +17,7 @@ export const TARGETS: readonly Target[] = [
   openingTarget,
   recordTarget,
   decoderTarget,
+  instancesTarget,
   headTarget,
   linkTarget,
   clusterTarget,

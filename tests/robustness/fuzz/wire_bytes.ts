@@ -54,6 +54,21 @@ const TEXTS: readonly string[] = [
 ];
 const DEEPEST = 6;
 
+/** The class that `instances_target.ts` declares. */
+export const DECLARED_NAME = "FuzzedBox";
+
+/** Names of classes, each with a text that is its data. No thread declares the last two. */
+const INSTANCES: readonly (readonly [name: string, data: string])[] = [
+  [DECLARED_NAME, "a"],
+  ["URL", "https://example.org/a?b#c"],
+  ["Temporal.Duration", "P1DT1.5S"],
+  ["Temporal.Instant", "2026-03-01T12:30:45.123456789Z"],
+  ["Temporal.PlainDate", "2026-03-01[u-ca=hebrew]"],
+  ["Temporal.ZonedDateTime", "2026-10-25T02:30:00+01:00[Europe/Oslo]"],
+  ["Undeclared", "a"],
+  ["__proto__", "a"],
+];
+
 /** A text as it stands on the wire. */
 export function utf8(text: string): number[] {
   return [...new TextEncoder().encode(text)];
@@ -86,7 +101,11 @@ function length(dice: Dice, real: number): number {
 }
 
 function text(dice: Dice): number[] {
-  const bytes = utf8(dice.of(TEXTS));
+  return textOf(dice, dice.of(TEXTS));
+}
+
+function textOf(dice: Dice, content: string): number[] {
+  const bytes = utf8(content);
   const count = length(dice, bytes.length);
   if (count < 32) return [0xa0 | count, ...bytes];
   return count < 256 ? [0xd9, count, ...bytes] : [0xda, ...big(count, 2), ...bytes];
@@ -112,6 +131,13 @@ const record: Maker = (dice, depth) => {
   const count = dice.below(6);
   const fields = Array.from({ length: count }, () => [...text(dice), ...value(dice, depth + 1)]);
   return [0x80 | length(dice, count) & 0x0f, ...fields.flat()];
+};
+
+/** An instance of a class, with data that fits it or with any value. */
+const instance: Maker = (dice, depth) => {
+  const [name, fitting] = dice.of(INSTANCES);
+  const data = dice.onceIn(2) ? textOf(dice, fitting) : value(dice, depth + 1);
+  return extension(dice, 18, list(dice, [textOf(dice, name), data]));
 };
 
 const SIMPLE: readonly Maker[] = [
@@ -143,12 +169,13 @@ const NESTED: readonly Maker[] = [
   (dice, depth) => list(dice, items(dice, depth)),
   record,
   record,
+  instance,
   (dice) => extension(dice, 5, list(dice, [text(dice), text(dice)].slice(dice.below(2)))),
   (dice, depth) => extension(dice, 6, list(dice, items(dice, depth, 7))),
   (dice, depth) => extension(dice, 7, list(dice, items(dice, depth))),
   (dice, depth) => extension(dice, 9, list(dice, [record(dice, depth + 1)])),
   (dice, depth) =>
-    extension(dice, dice.of([10, 13, 14, 15, 16, 17]), list(dice, items(dice, depth, 9))),
+    extension(dice, dice.of([10, 13, 14, 15, 16, 17, 18]), list(dice, items(dice, depth, 9))),
   (dice) =>
     extension(
       dice,
