@@ -57,7 +57,7 @@ const STRANGE = {
   function: () => () => 1,
   symbol: () => Symbol("x"),
   nested: () => ({ list: [1, { deep: () => 1 }] }),
-  url: () => new URL("https://example.org/"),
+  blob: () => new Blob(),
 } as const;
 
 for (const distance of ["local", "remote"] as const) {

@@ -130,7 +130,7 @@ test("isolate clone: what cannot be copied rejects, results and items are copied
   assert.deepEqual(items, [1]);
 });
 
-for (const value of [new URL("http://x"), new Number(5), new WeakRef({}), new Headers()]) {
+for (const value of [new Blob(), new Number(5), new WeakRef({}), new Headers()]) {
   test(`a ${value.constructor.name} is refused, it would arrive as an empty object`, async () => {
     await using system = await pul.actorSystem({ isolate: "clone" });
     const ref = await system.spawn({ receive: (message) => message });

@@ -263,7 +263,7 @@ test("the mistakes of a workflow end it with an error that says what to do", asy
     [/result of step "a#1": .*function/, (run) => run.step("a", () => ({ close() {} }))],
     [/keep the data elsewhere/, (run) => run.step("a", () => new Uint8Array(2e7))],
     [/what step "a#1" emits/, (run) => run.step("a", ({ emit }) => void emit(Symbol()))],
-    [/result of run "4"/, () => new URL("http://a")],
+    [/result of run "4"/, () => new Blob()],
     [
       /step "b" inside step "a#1".*move it out/,
       (run) => run.step("a", () => run.step("b", () => 1)),
@@ -286,7 +286,7 @@ test("the mistakes of a workflow end it with an error that says what to do", asy
     await assert.rejects(rig.at(`${index}`).result(), { message });
     assert.ok((await rig.at(`${index}`).status()).steps.every(({ attempts }) => attempts === 1));
   }
-  await assert.rejects(rig.at().start(new URL("http://a")), { kind: "not-encodable" });
+  await assert.rejects(rig.at().start(new Blob()), { kind: "not-encodable" });
   const nowhere = pul.workflow("nowhere").at("r", { system: rig.cluster.at(0).system });
   await assert.rejects(nowhere.start(), /no node has declared it with workflow/);
   await assert.rejects(nowhere.result(), /no node has declared it with workflow/);

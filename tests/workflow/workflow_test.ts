@@ -113,7 +113,7 @@ test("a run in memory that never waits still lets timers and calls through", asy
 
 test("an error whose details cannot be stored keeps its class and code", async () => {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
-  const refuse = () => Promise.reject(new pul.PulsingBusinessError(402, "no", new URL("http://a")));
+  const refuse = () => Promise.reject(new pul.PulsingBusinessError(402, "no", new Blob()));
   const Pay = pul.workflow("pay", (run) => run.step("pay", refuse), { backend: "memory", system });
   await Pay.at("r").start();
   await assert.rejects(Pay.at("r").result(), { kind: "business", code: 402, details: undefined });
