@@ -52,7 +52,7 @@ export interface RemoteActor {
  */
 export type CallingNode = Pick<
   CellNode,
-  "clock" | "random" | "withTimeout" | "interceptors" | "observer" | "terminate"
+  "clock" | "random" | "logger" | "withTimeout" | "interceptors" | "observer" | "terminate"
 >;
 
 /** How references reach the actors of other nodes or threads. */
