@@ -15,7 +15,16 @@ export interface OutdatedTests {
   readonly tests: readonly string[];
 }
 
+const URL_IS_A_VALUE: OutdatedTests = {
+  reason: "a URL is sent and stored as itself, also in the details of an error",
+  tests: [
+    "a URL is refused, it would arrive as an empty object",
+    "an error whose details cannot be stored keeps its class and code",
+  ],
+};
+
 const FIRST: readonly OutdatedTests[] = [
+  URL_IS_A_VALUE,
   {
     reason: "the death of a member is logged as a warning",
     tests: ["a member that dies and comes back is one line each on every other node"],
@@ -119,6 +128,7 @@ const ANY_BUCKET: OutdatedTests = {
 
 const V0_2_0: readonly OutdatedTests[] = [
   ANY_BUCKET,
+  URL_IS_A_VALUE,
   STORAGE_PATH,
   {
     reason: "a node that joins no longer aborts steps, so their readers get no retry event",
@@ -156,6 +166,7 @@ const FORCE_KEEPS_STEPS: OutdatedTests = {
 
 const V0_3_0: readonly OutdatedTests[] = [
   ANY_BUCKET,
+  URL_IS_A_VALUE,
   FORCE_KEEPS_STEPS,
   STORAGE_PATH,
   {
@@ -178,6 +189,7 @@ const V0_3_0: readonly OutdatedTests[] = [
 
 const V0_4_0: readonly OutdatedTests[] = [
   ANY_BUCKET,
+  URL_IS_A_VALUE,
   FORCE_KEEPS_STEPS,
   {
     reason: 'a "telemetry" that is given both to durable and to the SDK no longer warns',
@@ -195,6 +207,7 @@ const V0_4_0: readonly OutdatedTests[] = [
 
 const V0_5_0: readonly OutdatedTests[] = [
   ANY_BUCKET,
+  URL_IS_A_VALUE,
   {
     reason: "a backup reads the smallest file first, which is not always that of a queue",
     tests: ["both commands show their progress"],
@@ -221,5 +234,5 @@ export const OUTDATED: Readonly<
   "0.3.0": V0_3_0,
   "0.4.0": V0_4_0,
   "0.5.0": V0_5_0,
-  "0.6.0": [],
+  "0.6.0": [URL_IS_A_VALUE],
 };

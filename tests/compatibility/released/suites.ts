@@ -57,6 +57,25 @@ function distancePatches(folder: string): Suite["patches"] {
   ];
 }
 
+/**
+ * A `URL` can be sent and stored now. These tests have it as one of many refused values, so listing
+ * them as outdated would hide the others. A `Blob` takes its place.
+ */
+function blobIn(...files: string[]): Suite["patches"] {
+  return files.map((file) => [file, 'new URL("https://example.org/")', "new Blob()"]);
+}
+const CALLS_TEST = "tests/actor/local_and_remote_calls_test.ts";
+const BLOB_IN_WORKFLOWS: Suite["patches"] = [
+  ["tests/workflow/steps_test.ts", '() => new URL("http://a")', "() => new Blob()"],
+  ["tests/workflow/steps_test.ts", 'start(new URL("http://a"))', "start(new Blob())"],
+  ["tests/workflow/mistakes_test.ts", 'new URL("http://example.invalid/")', "new Blob()"],
+  ["tests/workflow/mistakes_test.ts", "an instance of URL", "an instance of Blob"],
+];
+const BLOBS_SINCE_0_4_0: Suite["patches"] = [
+  ...blobIn("tests/compatibility/distances/strange.ts", CALLS_TEST),
+  ...BLOB_IN_WORKFLOWS,
+];
+
 /** The test looks for a run's id among the metrics, and the digits of a duration can match it. */
 const WHOLE_ID = ["doesNotMatch(text, /4711/)", "doesNotMatch(text, /order-4711/)"] as const;
 
@@ -92,6 +111,7 @@ const FIRST: Suite = {
   patches: [
     NAME_IN_USE,
     ...distancePatches("distances"),
+    ...blobIn("tests/distances/strange.ts", "tests/integration/call_cases_test.ts"),
     ["tests/integration/head_mode_test.ts", ...NOW_A_VISITOR],
     // Such names throw only when they are called. The case is a part of the test of every distance,
     // so listing those tests as outdated would hide all other cases.
@@ -164,6 +184,7 @@ const V0_2_0: Suite = {
     ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
     NAME_IN_USE,
     ...distancePatches("distances"),
+    ...blobIn("tests/distances/strange.ts", CALLS_TEST),
     ["tests/telemetry/metrics_test.ts", ...WHOLE_ID],
   ],
   outdated: OUTDATED["0.2.0"],
@@ -191,6 +212,8 @@ const V0_3_0: Suite = {
     ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
     NAME_IN_USE,
     ...distancePatches("distances"),
+    ...blobIn("tests/distances/strange.ts", CALLS_TEST),
+    ...BLOB_IN_WORKFLOWS,
     ["tests/telemetry/metrics_test.ts", ...WHOLE_ID],
     MORE_BUCKETS,
   ],
@@ -226,6 +249,7 @@ const V0_4_0: Suite = {
   patches: [
     ["tests/cluster/head_mode_test.ts", ...NOW_A_VISITOR],
     ...distancePatches("compatibility/distances"),
+    ...BLOBS_SINCE_0_4_0,
     ["tests/system/telemetry/metrics_test.ts", ...WHOLE_ID],
     MORE_BUCKETS,
   ],
@@ -263,6 +287,7 @@ const V0_5_0: Suite = {
   ],
   patches: [
     ["tests/system/pool/guide_test.ts", "${ROOT}deno.json", "${ROOT}../deno.json"],
+    ...BLOBS_SINCE_0_4_0,
     ["tests/system/telemetry/metrics_test.ts", ...WHOLE_ID],
     MORE_BUCKETS,
   ],
@@ -356,6 +381,7 @@ const V0_6_0: Suite = {
   ],
   patches: [
     ["tests/pool/guide_test.ts", "${ROOT}deno.json", "${ROOT}../deno.json"],
+    ...BLOBS_SINCE_0_4_0,
     // The command runs only as the main module, and not behind the file that stands in for it.
     ["tests/cli/running_command.ts", '"../../lib/cli/mod.ts"', '"../../../lib/cli/mod.ts"'],
   ],
