@@ -36,6 +36,8 @@ const UNDECLARED_FORM: ClassForm = {
 };
 CLASSES.byPrototype.set(UndeclaredValue.prototype, UNDECLARED_FORM);
 
+/** The most classes whose missing declaration is reported. Their names come from other nodes. */
+const MAX_USED_NAMES = 64;
 const usedNames = new Set<string>();
 
 // Code that takes such a value for an instance would read `undefined` without a word.
@@ -88,7 +90,7 @@ function revive(name: string, data: unknown): object {
 }
 
 function warnOfUse({ $class: name }: UndeclaredValue, member: string): void {
-  if (typeof name !== "string" || usedNames.has(name)) return;
+  if (typeof name !== "string" || usedNames.has(name) || usedNames.size >= MAX_USED_NAMES) return;
   usedNames.add(name);
   warnOnConsole(
     `"${member}" of a "${name}" is undefined, because this thread has not declared the class: ` +
