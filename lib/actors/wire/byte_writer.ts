@@ -9,6 +9,9 @@ const FIRST_SLAB_BYTES = 16_384;
 /** A longer slab is replaced by a short one after use. */
 const MAX_KEPT_BYTES = 1_048_576;
 
+/** A longer slab is not used again after it was replaced. */
+const MAX_SPARE_BYTES = 16_777_216;
+
 /** Up to this length, a new slab is as long as the full one: the next values will fill it too. */
 const MAX_REPEATED_BYTES = 131_072;
 
@@ -16,7 +19,8 @@ const MAX_REPEATED_BYTES = 131_072;
  * Appends bytes, and gives away what was written without a copy.
  *
  * All bytes go into one long array, the slab. {@link ByteWriter.take} returns a part of it, which
- * is never written to again. When the slab is full, a new one takes its place.
+ * is not written to again unless it is given back. When the slab is full, a new one takes its
+ * place.
  */
 export class ByteWriter {
   /** The slab; any method call may replace it. */
@@ -26,6 +30,11 @@ export class ByteWriter {
   /** The index of the next byte in the slab. */
   position = 0;
   #taken = 0;
+  /**
+   * The slab that was trimmed last, until the next garbage collection. New memory for a text of
+   * 1 MB costs more than encoding it. The slab holds old bytes, so no other writer gets it.
+   */
+  #spare: WeakRef<Uint8Array> | undefined = undefined;
 
   /**
    * How many bytes were written and not taken. Until the next take, that number is also a _mark_ of
@@ -75,7 +84,11 @@ export class ByteWriter {
 
   /** Replaces a slab that grew for a huge value; bytes that were not taken are kept. */
   trim(): void {
-    if (this.bytes.length > MAX_KEPT_BYTES) this.#renew(FIRST_SLAB_BYTES, 0);
+    const { bytes } = this;
+    if (bytes.length <= MAX_KEPT_BYTES) return;
+    const isSpare = this.#taken === 0 && bytes.length <= MAX_SPARE_BYTES;
+    this.#renew(FIRST_SLAB_BYTES, 0);
+    if (isSpare) this.#spare = new WeakRef(bytes);
   }
 
   /**
@@ -90,6 +103,16 @@ export class ByteWriter {
     return result;
   }
 
+  /**
+   * Uses the memory of bytes that were taken again, if nothing was written after them. Nobody may
+   * read them any more.
+   */
+  giveBack({ buffer, byteOffset, length }: Uint8Array): void {
+    if (buffer !== this.bytes.buffer || this.position !== byteOffset + length) return;
+    this.position = byteOffset;
+    this.#taken = byteOffset;
+  }
+
   #grow(count: number): void {
     this.#renew(Math.min(this.bytes.length, MAX_REPEATED_BYTES), count);
   }
@@ -99,10 +122,17 @@ export class ByteWriter {
     // Double the pending bytes, but not the size of one large value, which could exceed the maximum
     // array length.
     const length = Math.max(least, 2 * kept.length + count + Math.min(count, MAX_KEPT_BYTES));
-    this.bytes = new Uint8Array(length);
+    const spare = length > MAX_KEPT_BYTES ? this.#takeSpare(kept.length + count) : undefined;
+    this.bytes = spare ?? new Uint8Array(length);
     this.view = new DataView(this.bytes.buffer);
     this.bytes.set(kept);
     this.position = kept.length;
     this.#taken = 0;
+  }
+
+  #takeSpare(least: number): Uint8Array | undefined {
+    const spare = this.#spare?.deref();
+    this.#spare = undefined;
+    return spare !== undefined && spare.length >= least ? spare : undefined;
   }
 }

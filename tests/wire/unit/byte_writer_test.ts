@@ -11,3 +11,41 @@ test("ByteWriter does not double the room for one large value", () => {
   assert.ok(writer.bytes.length > 30_000_000 && writer.bytes.length < 32_000_000);
   assert.deepEqual([...writer.take()], [7]);
 });
+
+/** Lets a writer grow for a value of 3 MB that is then removed, and returns that slab. */
+function grow(writer: ByteWriter): Uint8Array {
+  const mark = writer.pending;
+  writer.append(new Uint8Array(3_000_000).fill(9));
+  writer.rewind(mark);
+  return writer.bytes;
+}
+
+test("ByteWriter uses a trimmed slab again, and no other writer does", () => {
+  const writer = new ByteWriter();
+  const slab = grow(writer);
+  writer.trim();
+  assert.ok(grow(new ByteWriter()) !== slab);
+  writer.byte(7);
+  assert.ok(grow(writer) === slab);
+  assert.deepEqual([...writer.take()], [7]);
+});
+
+test("ByteWriter does not use a slab again of which bytes were taken", () => {
+  const writer = new ByteWriter();
+  writer.byte(7);
+  grow(writer);
+  const taken = writer.take();
+  writer.trim();
+  grow(writer);
+  assert.deepEqual([...taken], [7]);
+});
+
+test("ByteWriter keeps what was written after bytes that are given back", () => {
+  const writer = new ByteWriter();
+  writer.byte(1);
+  const taken = writer.take();
+  writer.byte(2);
+  writer.giveBack(taken);
+  writer.byte(3);
+  assert.deepEqual([...writer.take()], [2, 3]);
+});
