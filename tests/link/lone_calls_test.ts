@@ -84,6 +84,18 @@ test("a lone call whose signal aborts in the same turn does not run", async () =
   assert.deepEqual((await pair.recorder.add(2)).filter(Boolean), [2]);
 });
 
+test("a call of 40 KB whose signal aborts in the same turn does not run", async () => {
+  await using pair = await openPair();
+  const controller = new AbortController();
+  let writes = 0;
+  pair.hooks.onWrite = (write) => (writes++, write());
+  const call = pair.recorder.$with({ signal: controller.signal }).add("x".repeat(40_000) as never);
+  controller.abort(new Error("not wanted"));
+  assert.equal(writes, 0);
+  await assert.rejects(call, /not wanted/);
+  assert.deepEqual((await pair.recorder.add(2)).filter(Boolean), [2]);
+});
+
 test("a lone call whose handler's caller gives up in the same turn does not run", async () => {
   await using pair = await openPair();
   const controller = new AbortController();

@@ -135,6 +135,11 @@ export class FrameWriter {
     this.#outbox.flush();
   }
 
+  /** Lets the frames of this turn wait for its end; see {@link Outbox.hold}. */
+  hold(): void {
+    this.#outbox.hold();
+  }
+
   /** Keeps the next write from waiting for more items of a stream. */
   hurry(): void {
     this.#outbox.hurry();

@@ -273,6 +273,7 @@ export class CallSender {
   #send(callId: number, call: OutboundCall, mayHurry: boolean, pending: PendingCall): void {
     // The link's only open ask is called lone. `../frames/outbox.ts` may write it at once.
     const isLone = mayHurry && this.#pending.size === 0;
+    if (!mayHurry) this.#parts.writer.hold();
     this.#pending.add(callId, pending);
     try {
       pending.sent = this.#parts.writer.ask(callId, call, isLone);

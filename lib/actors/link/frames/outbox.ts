@@ -13,7 +13,13 @@ import { inMicrotask, splitWorkCount } from "../../../base/platform/microtask.ts
 import { afterMicrotasks } from "../../../base/platform/after_microtasks.ts";
 import { HEAD_ROOM } from "./slab_pool.ts";
 
-/** Bytes that are written without waiting for the end of the turn. */
+/**
+ * Bytes that are written without waiting for the end of the turn, so that the peer decodes them
+ * while this side encodes the next (`bench payloads chat`).
+ */
+const EARLY_BYTES = 16_384;
+
+/** Bytes that are written before the end of the turn even after {@link Outbox.hold}. */
 const FULL_BYTES = 262_144;
 
 /**
@@ -48,7 +54,8 @@ const BATCH_BYTES = 8_192;
  * One write costs as much as encoding some twenty frames. So the outbox waits as long as each round
  * of the microtask queue adds frames, for up to eight rounds: an answer resolves a promise, whose
  * owner sends the next call. An async generator needs several rounds for each item, so streams can
- * ask for more with {@link Outbox.expectItem}. The first calls of a large burst do not wait.
+ * ask for more with {@link Outbox.expectItem}. The first calls of a large burst do not wait, nor do
+ * frames that add up to many bytes.
  *
  * A _lone_ frame is the ask or the answer of the link's only open call. If the last write was one
  * such frame and nothing else, calls come one at a time, and the next one is written at once.
@@ -74,6 +81,7 @@ export class Outbox {
    */
   #handedBytes = 0;
   #isScheduled = false;
+  #isHeld = false;
   #isOpen = true;
   readonly #onRoom: () => void;
   #rounds = 0;
@@ -137,6 +145,11 @@ export class Outbox {
     return this.#isInBurst;
   }
 
+  /** Whether {@link Outbox.hold} was called in this turn. */
+  get isHeld(): boolean {
+    return this.#isHeld;
+  }
+
   /** Whether the current frame is nested in another one. */
   get isNested(): boolean {
     return this.#depth > 1;
@@ -180,7 +193,7 @@ export class Outbox {
     }
     this.#leaveFrame();
     const { pending } = this.writer;
-    if (pending >= FULL_BYTES) this.flush();
+    if (pending >= (this.#isHeld ? FULL_BYTES : EARLY_BYTES)) this.flush();
     if (this.#isScheduled) return;
     this.#loneBytes = this.#isLone ? pending : undefined;
     this.#isScheduled = true;
@@ -188,6 +201,11 @@ export class Outbox {
     this.#pendingBefore = 0;
     this.#splitsBefore = splitWorkCount();
     inMicrotask(this.#onRound);
+  }
+
+  /** Lets the frames of this turn wait for its end, since one may be cancelled until then. */
+  hold(): void {
+    this.#isHeld = true;
   }
 
   /** Counts a call whose frame has ended, and writes the first calls of a large burst early. */
@@ -251,7 +269,9 @@ export class Outbox {
   /** Sends all frames now, unless one has begun and not ended. */
   flush(): void {
     if (this.#depth > 0 || this.writer.pending === 0) return;
-    this.#write(this.writer.take());
+    const bytes = this.writer.take();
+    if (bytes.length < EARLY_BYTES) this.#write(bytes);
+    else this.#writeAndReuse(bytes);
   }
 
   /** Called when the connection has drained. */
@@ -270,6 +290,12 @@ export class Outbox {
     if (!this.#isOpen) return;
     this.#sentBytes += bytes.length;
     this.#isBlocked = !this.#connection.write(bytes, onTaken);
+  }
+
+  /** Memory that is used again saves a twentieth of the CPU time of a chat history. */
+  #writeAndReuse(bytes: Uint8Array): void {
+    const { writer } = this;
+    this.#write(bytes, () => writer.giveBack(bytes));
   }
 
   /** Returns to the frame around the current one, or appends the nested ones to the outermost. */
@@ -304,6 +330,7 @@ export class Outbox {
     }
     this.#wasLone = pending === this.#loneBytes;
     this.#isScheduled = false;
+    this.#isHeld = false;
     this.#isHurried = false;
     this.#itemRounds = 0;
     this.#calls = 0;
