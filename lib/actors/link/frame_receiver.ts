@@ -11,6 +11,7 @@
 
 import { TERMINATION_REASONS } from "../actor/termination_notice.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
+import { freeBytes } from "../../base/platform/byte_allocation.ts";
 import { FrameKind } from "../wire/frame.ts";
 import type { Body, BodyReader } from "./body_reader.ts";
 import { type BulkArrival, BulkReceiver } from "./bulk/receiver.ts";
@@ -225,6 +226,7 @@ export class FrameReceiver {
 
   #handleBulk({ id, kind, head, body, buffers }: BulkArrival): void {
     this.#handle(kind, readerOf(head), { bytes: body, buffers }, id);
+    freeBytes(body); // it was decoded at once, and the value has copies of its parts
   }
 
   #headOf(bytes: Uint8Array, start: number, end: number): HeadReader {

@@ -14,7 +14,8 @@
  * The messages come from `../body_writer.ts`. Each consists of its encoded value (the body) and the
  * large buffers that are sent beside it (out of band). Chunks are sent only while few enough bytes
  * are unacknowledged (`window.ts`), so that a small call does not wait behind megabytes in the
- * socket.
+ * socket. A _short body_, a message without buffers that has at most `chunkBytes`, is sent whole
+ * if the path is fast enough.
  *
  * @module
  */
@@ -50,7 +51,7 @@ export interface BulkMessage {
   readonly content: BulkContent;
   /** Whether the user gave buffers away with `transfer()`, so that it cannot be sent again. */
   readonly hasTransferredBuffers: boolean;
-  /** Whether its first bytes are sent as soon as it is passed to {@link BulkSender.send}. */
+  /** Whether {@link BulkSender.send} sends at once what there is room for. */
   isImmediate: boolean;
 }
 
@@ -66,6 +67,7 @@ export interface BulkTransfer {
 
 interface Sending extends BulkTransfer {
   readonly id: number;
+  readonly isShortBody: boolean;
   /**
    * The unsent bytes, as pieces or as whole buffers (`content.ts`). The content is released as it
    * is sent, since the owner may keep the transfer for a long time.
@@ -142,11 +144,11 @@ export class BulkSender {
    * @param segments The body, then its out-of-band buffers.
    */
   take(kind: FrameKind, head: Uint8Array, segments: readonly Uint8Array[]): BulkMessage {
-    const isImmediate = this.#isImmediate;
+    const isImmediate = !this.#outbox.isNested && this.#active.length === 0;
     // Buffers that are handed over at once need not be detached from their owner first. Each move
     // creates a new buffer, and a few of 64 MiB in one turn make V8 collect garbage for tens of
     // milliseconds.
-    const parts = isImmediate && this.#outbox.canHand
+    const parts = isImmediate && this.#outbox.canHand && this.#hasRoom
       ? claimTransferred(segments)
       : detachTransferred(segments);
     const message = this.#messageOf(kind, head, parts);
@@ -170,12 +172,14 @@ export class BulkSender {
   send(message: BulkMessage): BulkTransfer {
     const onSettled: Sending["onSettled"] = [];
     this.#lastId++;
+    const bytes = message.lengths.reduce((sum, length) => sum + length, 0);
     const sending: Sending = {
       id: this.#lastId,
+      isShortBody: message.lengths.length === 1 && bytes <= this.#limits.chunkBytes,
       content: message.content,
       sentPieces: 0,
       sentOfNext: 0,
-      bytesLeft: message.lengths.reduce((sum, length) => sum + length, 0),
+      bytesLeft: bytes,
       onSettled,
       isSent: undefined,
       whenSettled: (callback) => {
@@ -202,9 +206,10 @@ export class BulkSender {
 
   /** Sends chunks while the window is open and the connection has room. */
   pump(): void {
-    while (this.#active.length > 0 && this.#hasRoom) {
+    while (this.#active.length > 0) {
       this.#nextIndex %= this.#active.length;
       const sending = this.#active[this.#nextIndex] as Sending; // it is below the length
+      if (!this.#hasRoomFor(sending)) return;
       this.#sendNext(sending);
       if (sending.bytesLeft === 0) this.#remove(sending, true);
       else this.#nextIndex++;
@@ -243,13 +248,18 @@ export class BulkSender {
     for (const sending of all) settle(sending, false);
   }
 
-  /** Whether the next message is sent, at least its first bytes, before any other code runs. */
-  get #isImmediate(): boolean {
-    return !this.#outbox.isNested && this.#active.length === 0 && this.#hasRoom;
-  }
-
   get #hasRoom(): boolean {
     return this.window.isOpen && this.#outbox.bufferedBytes < this.#limits.chunkBytes;
+  }
+
+  #hasRoomFor(sending: Sending): boolean {
+    if (this.#outbox.bufferedBytes >= this.#limits.chunkBytes) return false;
+    return this.window.isOpen || this.#goesWhole(sending);
+  }
+
+  /** While a call may be cancelled in this turn, all keep to the window, so it can be dropped. */
+  #goesWhole({ isShortBody, bytesLeft }: Sending): boolean {
+    return isShortBody && !this.#outbox.isHeld && this.window.admitsBody(bytesLeft);
   }
 
   #messageOf(kind: FrameKind, head: Uint8Array, parts: readonly OutgoingBytes[]): BulkMessage {
@@ -277,7 +287,7 @@ export class BulkSender {
   }
 
   #sendNow(sending: Sending): void {
-    while (sending.bytesLeft > 0 && this.#hasRoom) this.#sendNext(sending);
+    while (sending.bytesLeft > 0 && this.#hasRoomFor(sending)) this.#sendNext(sending);
   }
 
   #sendNext(sending: Sending): void {
@@ -299,7 +309,8 @@ export class BulkSender {
 
   #sendChunk(sending: Sending, pieces: Piece[]): void {
     const piece = pieces[sending.sentPieces] as Piece; // the caller has checked that one is left
-    const bytes = this.#slabs.chunkOf(piece, sending.sentOfNext, this.window.isShared);
+    const isShared = this.window.isShared && !this.#goesWhole(sending);
+    const bytes = this.#slabs.chunkOf(piece, sending.sentOfNext, isShared);
     const { length } = bytes;
     this.#counters.bytesChunked += length;
     this.window.sent(length, this.#clock.now());

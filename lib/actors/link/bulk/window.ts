@@ -11,6 +11,10 @@
  * While no small messages share the path, more is in flight, so that a sender that is held up for a
  * moment loses no throughput.
  *
+ * More is also in flight for short bodies (see `sender.ts`), such as a list of rows. A peer reports
+ * nothing while it decodes one, so with a window that only fills the path both ends would take
+ * turns.
+ *
  * `sender.ts` asks it before each chunk. Pure: the time comes in as an argument.
  *
  * @module
@@ -28,6 +32,11 @@ const SAME_MACHINE_GAIN = 1.1;
 const SAME_MACHINE_MS = 0.3;
 /** Bytes after the last small message until the path counts as not shared. */
 const UNSHARED_BYTES = 4_194_304;
+/**
+ * Milliseconds for which the short bodies in flight may keep the path and the peer busy. That is
+ * the time to decode a few of them (`bench payloads rows`).
+ */
+const BODIES_MS = 10;
 /** The part of the highest rate that is left after each report that shows a lower one. */
 const RATE_DECAY = 0.9;
 /** Milliseconds after which the shortest round trip is measured again, with few bytes in flight. */
@@ -54,6 +63,14 @@ export class BulkWindow {
   #sharedFor = 0;
   /** Bytes per millisecond. */
   #rate = 0;
+  /** About the bytes that were taken in the {@link BODIES_MS} before `#takenAt`. */
+  #recentBytes = 0;
+  #takenAt = -Infinity;
+  /**
+   * The highest `#recentBytes`, which decays as the rate does. That rate would promise too much,
+   * since a line with a rate limit lets a single chunk pass at full speed.
+   */
+  #peakBytes = 0;
   /** The shortest round trip; 0 before it is measured. */
   #roundTripMs = 0;
   #measuredAt = 0;
@@ -89,6 +106,12 @@ export class BulkWindow {
     return this.#inFlightBytes < this.size;
   }
 
+  /** Whether a short body of so many bytes may be sent whole, even if the window is not open. */
+  admitsBody(bytes: number): boolean {
+    const most = Math.min(this.#unsharedBytes, this.#peakBytes);
+    return !this.#isMeasuring && this.#inFlightBytes + bytes <= most;
+  }
+
   /** Adds a chunk that was sent. */
   sent(bytes: number, now: number): void {
     this.#inFlightBytes += bytes;
@@ -110,6 +133,7 @@ export class BulkWindow {
     this.#inFlightBytes -= bytes;
     this.#sharedFor -= bytes;
     this.#takenBytes += bytes;
+    this.#countRecent(bytes, now);
     this.#partBytes += bytes;
     let last: SentChunk | undefined;
     for (let first = this.#inFlight[0]; first !== undefined; first = this.#inFlight[0]) {
@@ -118,6 +142,14 @@ export class BulkWindow {
       last = this.#inFlight.shift();
     }
     if (last !== undefined) this.#measure(last, now);
+  }
+
+  #countRecent(bytes: number, now: number): void {
+    const earlier = this.#recentBytes * Math.exp((this.#takenAt - now) / BODIES_MS);
+    // Without the bytes of this report: on a slow path, a long chunk has taken much more time.
+    this.#peakBytes = Math.max(this.#peakBytes * RATE_DECAY, earlier);
+    this.#recentBytes = earlier + bytes;
+    this.#takenAt = now;
   }
 
   #measure({ at, takenBefore }: SentChunk, now: number): void {
