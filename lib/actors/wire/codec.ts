@@ -20,21 +20,37 @@
  * Connections between nodes and threads use it, and so do clients and the services that store
  * values.
  *
+ * The decoder here adds `shapes.ts` and `fast_reader.ts`. They change no result, and save time on
+ * the large values that agents send. The client for browsers must stay small, so it imports
+ * `decoder.ts` directly.
+ *
  * @module
  */
 
+import type { CodecLimits } from "../../base/codec_limits.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../base/limits.ts";
 import { ByteWriter } from "./byte_writer.ts";
-import { DECLARED_CLASSES } from "./class_rules.ts";
+import { DECLARED_CLASSES, withoutClasses } from "./class_rules.ts";
 import type { CodecHooks } from "./codec_hooks.ts";
-import { Decoder } from "./decoder.ts";
+import { Decoder as PortableDecoder } from "./decoder.ts";
 import { Encoder } from "./encoder.ts";
+import { FastReader } from "./fast_reader.ts";
+import { ShapeCache } from "./shapes.ts";
 import { setMessageCodec } from "./typed_message.ts";
 
-export { Decoder } from "./decoder.ts";
 export { Encoder } from "./encoder.ts";
 export { Message, type MessageContent, type MessageStream } from "./typed_message.ts";
 export type { CodecHooks, Detached, RefRecord } from "./codec_hooks.ts";
+
+/** One for the thread, since each link has a decoder of its own, and some live for one value. */
+const SHAPES = new ShapeCache();
+
+/** The decoder of `decoder.ts`, with the parts that the client for browsers leaves out. */
+export class Decoder extends PortableDecoder {
+  constructor(limits: CodecLimits, hooks?: CodecHooks) {
+    super(limits, hooks, SHAPES, new FastReader());
+  }
+}
 
 /**
  * Encodes a value without references, proxies and streams; its buffers are part of the result.
@@ -64,7 +80,10 @@ export function decodeValue(
   return new Decoder(limits, hooks).decode(bytes, 0, bytes.length);
 }
 
+/** The bytes of a `Message` may go to any program, and come from any. */
+const MESSAGE_HOOKS: CodecHooks = { classes: withoutClasses(DECLARED_CLASSES) };
+
 setMessageCodec({
-  encode: (value) => encodeValue(value, DEFAULT_LIMITS, { classes: DECLARED_CLASSES }),
-  decode: (bytes) => decodeValue(bytes, DEFAULT_LIMITS, { classes: DECLARED_CLASSES }),
+  encode: (value) => encodeValue(value, DEFAULT_LIMITS, MESSAGE_HOOKS),
+  decode: (bytes) => decodeValue(bytes, DEFAULT_LIMITS, MESSAGE_HOOKS),
 });

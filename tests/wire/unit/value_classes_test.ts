@@ -3,7 +3,9 @@
 // deno-lint-ignore-file no-console -- a test reads a warning from it
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { inspect } from "node:util";
+import { runInNewContext } from "node:vm";
 import { classRulesOf, DECLARED_CLASSES } from "../../../lib/actors/wire/class_rules.ts";
 import { decodeValue, encodeValue, Message } from "../../../lib/actors/wire/codec.ts";
 import type { ClassRules } from "../../../lib/actors/wire/codec_hooks.ts";
@@ -40,7 +42,7 @@ test("an instance of a declared class arrives as itself, with any data, in any c
 
 test("one instance that occurs twice arrives as one, and so do the objects around it", () => {
   const { Box } = declareBox();
-  for (const objectsBefore of [0, 29, 30, 31, 32, 100]) {
+  for (const objectsBefore of [0, 12, 13, 14, 15, 16, 100]) {
     const before = Array.from({ length: objectsBefore }, () => ({}));
     const inner = new Box({ own: [] });
     const shared = { a: 1 };
@@ -139,6 +141,8 @@ test("a thread without the declaration passes a value on intact, and warns once 
     assert.ok(inspect(passed).includes(name));
     assert.deepEqual(said, []);
     assert.deepEqual([passed[0]!.cents, passed[0]!.cents, said.length], [undefined, undefined, 1]);
+    assert.throws(() => Object.assign(passed[0]!, { cents: 1 }), TypeError);
+    assert.throws(() => `${passed[0]}`, TypeError);
   } finally {
     console.warn = warn;
   }
@@ -192,12 +196,17 @@ test("valueClass refuses wrong options, and classes that have a form of their ow
   assert.throws(() => declare(class {}, undefined), TypeError);
 });
 
-test("a URL arrives as one, also through the bytes of a Message", () => {
+test("a URL arrives as one", () => {
   const url = new URL("https://u:p@a.b:8/c d?e=ü#f");
-  const { payload } = Message.pack("Link", url);
-  for (const arrived of [copy(url), Message.single("Link", payload).unpack()]) {
-    assert.ok(arrived instanceof URL && arrived.href === url.href);
-  }
+  assert.ok(copy(url) instanceof URL && copy(url).href === url.href);
+});
+
+test("the bytes of a Message have the data of an instance, and never reach fromData", () => {
+  const { Box } = declareBox();
+  assert.equal(Message.single("Box", Message.pack("Box", new Box(1)).payload).unpack(), 1);
+  assert.throws(() => Message.single("Box", encode(new Box(1))).unpack(), {
+    kind: "not-decodable",
+  });
 });
 
 if (!("Temporal" in globalThis)) skip("the values of Temporal arrive as themselves", "no Temporal");
@@ -220,9 +229,17 @@ else {
     assert.deepEqual([copy(duration).seconds, copy(duration).milliseconds], [0, 1_500]);
     assert.equal(copy(duration, { ...DECLARED_CLASSES, sendsPlain: true }), "PT1.5S");
   });
+
+  test("a ZonedDateTime keeps its instant, also if its time zone has got other rules", () => {
+    const stored = encode(Temporal.ZonedDateTime.from("2023-07-01T12:00[America/Mexico_City]"));
+    stored[Buffer.from(stored).indexOf("-06:00") + 2] = "5".charCodeAt(0); // as before 2022
+    assert.equal(`${decode<Temporal.ZonedDateTime>(stored).toInstant()}`, "2023-07-01T17:00:00Z");
+    const oddOffset = Temporal.ZonedDateTime.from("1970-01-01T00:00[Africa/Monrovia]");
+    assert.ok(copy(oddOffset).equals(oddOffset));
+  });
 }
 
-test("an undeclared class that may lose data gets one warning, and no other class does", () => {
+test("an undeclared class that may lose data gets one warning, and no other class does", async () => {
   const warned: unknown[] = [];
   const warn = (_: string, fields?: pul.LogFields) => warned.push(`${fields?.class}`);
   const classes = classRulesOf({ ...pul.silentLogger, warn });
@@ -261,5 +278,7 @@ test("an undeclared class that may lose data gets one warning, and no other clas
     encode([new Class(), { plain: 1 }], classes);
   }
   encode(new (declareBox().Box)(1), classes);
+  encode(runInNewContext("({ ofAnotherRealm: 1 })"), classes);
+  await undefined;
   assert.deepEqual(warned, lossy.map(({ name }) => name));
 });

@@ -1,0 +1,71 @@
+/** The cache of shapes is used, and stays small whatever keys it meets. */
+
+import assert from "node:assert/strict";
+import { CODEC_LIMITS } from "../../../lib/base/codec_limits.ts";
+import { isPulsingError } from "../../../lib/base/errors.ts";
+import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { Decoder } from "../../../lib/actors/wire/decoder.ts";
+import { ShapeCache } from "../../../lib/actors/wire/shapes.ts";
+import { test } from "../../harness.ts";
+
+const ROWS = Array.from({ length: 300 }, (_, id) => ({ id, status: "paid", created_at: null }));
+
+function knows(shapes: ShapeCache, keys: readonly string[]): boolean {
+  let shape = shapes.rootFor(keys.length);
+  for (const key of keys) shape = shape?.branchOf(key);
+  return shape !== undefined;
+}
+
+test("a decoder learns a shape that repeats", () => {
+  const shapes = new ShapeCache();
+  const bytes = encodeValue(ROWS);
+  assert.deepEqual(
+    new Decoder(CODEC_LIMITS, undefined, shapes).decode(bytes, 0, bytes.length),
+    ROWS,
+  );
+  assert.ok(knows(shapes, ["id", "status", "created_at"]));
+});
+
+test("a shape keeps only its eight newest branches", () => {
+  const shapes = new ShapeCache();
+  const all = Array.from({ length: 100 }, (_, index) => ["type", `key${index}`]);
+  for (const keys of all) shapes.learn(keys);
+  assert.deepEqual(all.filter((keys) => knows(shapes, keys)), all.slice(-8));
+});
+
+test("the cache holds about a thousand keys at most, and goes on learning", () => {
+  const shapes = new ShapeCache();
+  const all = Array.from({ length: 4_096 }, (_, index) => [...index.toString(8).padStart(4, "0")]);
+  for (const keys of all) {
+    shapes.learn(keys);
+    assert.ok(knows(shapes, keys));
+  }
+  assert.ok(all.filter((keys) => knows(shapes, keys)).length <= 1_024);
+});
+
+test("long keys and objects with many keys are not kept", () => {
+  const shapes = new ShapeCache();
+  for (const keys of [["k".repeat(32)], Array.from({ length: 65 }, (_, index) => `k${index}`)]) {
+    shapes.learn(keys);
+    assert.ok(!knows(shapes, keys));
+  }
+});
+
+test("a key is not taken for one whose character codes are its bytes", () => {
+  const shapes = new ShapeCache();
+  shapes.learn(["Ã©"]);
+  const value = { é: "some more bytes" };
+  const bytes = Uint8Array.of(0x81, 0xa2, 0xc3, 0xa9, ...encodeValue(value.é));
+  const decoder = new Decoder(CODEC_LIMITS, undefined, shapes);
+  assert.deepEqual(decoder.decode(bytes, 0, bytes.length), value);
+});
+
+test('a key "__proto__" is refused, also after the cache was given it', () => {
+  const shapes = new ShapeCache();
+  shapes.learn(["__proto__"]);
+  const bytes = Uint8Array.of(0x81, ...encodeValue("__proto__"), ...encodeValue({ admin: true }));
+  assert.throws(
+    () => new Decoder(CODEC_LIMITS, undefined, shapes).decode(bytes, 0, bytes.length),
+    (error) => isPulsingError(error, "not-decodable"),
+  );
+});
