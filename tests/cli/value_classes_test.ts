@@ -7,7 +7,6 @@ import { TestCluster } from "../../lib/testing/mod.ts";
 import { viewerOf } from "../dashboard/viewer.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
-import { consoleWarnings } from "../wire/console_warnings.ts";
 import { declareBox } from "../wire/declared_classes.ts";
 import { inThisProcess } from "./running_command.ts";
 
@@ -62,7 +61,6 @@ const VIEWS = [
 
 for (const isDeclared of [true, false]) {
   test(`commands show the name and the data of an instance (declared: ${isDeclared})`, async () => {
-    using warnings = consoleWarnings();
     await using folder = await temporaryFolder();
     const storage = `sqlite:${folder.path}`;
     const options = { storage, addr: "127.0.0.1:0", logger: pul.silentLogger };
@@ -85,11 +83,9 @@ for (const isDeclared of [true, false]) {
       countIn(await inThisProcess()(`call till read --seed ${system.addr}`).text(), name),
       1,
     );
-    assert.deepEqual(warnings.texts, []);
   });
 
   test(`the page shows the name and the data of an instance (declared: ${isDeclared})`, async () => {
-    using warnings = consoleWarnings();
     await using cluster = await TestCluster.start(1, { logger: pul.silentLogger });
     const { Box, name, undeclare } = declareBox();
     await cluster.run(store(cluster.at(0).system, new Box(250)));
@@ -99,7 +95,6 @@ for (const isDeclared of [true, false]) {
       const text = await viewerOf(cluster).text(query);
       assert.equal(countIn(text, name), count, text);
     }
-    assert.deepEqual(warnings.texts, []);
   });
 }
 

@@ -109,6 +109,7 @@ test("entity: a toData that encrypts makes no reading call a write, and hides no
   const changes: ((items: Items) => unknown)[] = [
     ([secret]) => secret.text = "by a setter",
     ([secret]) => secret.label = "a public field",
+    ([secret]) => secret.label = new Error("an object in it"),
     ([, box]) => (box.read() as Items)[0].text = "within another class",
     ([, box]) => (box.read() as unknown[]).push("beside it"),
   ];
@@ -122,10 +123,86 @@ test("entity: a toData that encrypts makes no reading call a write, and hides no
     await rig.run(rig.at("a").run(code(({ state }) => change(state.items as Items))));
     assert.equal(rig.writes, writes + 1);
   }
+  assert.equal(rig.warnings.length, 1); // it asks for compareBy
+});
+
+test("entity: with compareBy, any change in an encrypted instance is stored, without a warning", async () => {
+  const Secret = declareSecret({ hasCompareBy: true });
+  await using rig = await Rig.start(1, IDLE);
+  await rig.run(rig.at("a").add(new Secret("a")));
+  await rig.run(rig.at("a").items());
+  assert.equal(rig.writes, 1);
+  const rotate = code(({ state }) => (state.items[0] as InstanceType<typeof Secret>).rotate());
+  await rig.run(rig.at("a").run(rotate));
+  assert.deepEqual([rig.writes, rig.warnings], [2, []]);
+});
+
+test("entity: a part of the data that differs each time hides no change in the other parts", async () => {
+  class Cart {
+    #items: number[];
+    constructor(items: number[]) {
+      this.#items = items;
+    }
+    add() {
+      return this.#items.push(1);
+    }
+    copy() {
+      return [...this.#items];
+    }
+  }
+  let now = 0;
+  pul.valueClass(Cart, {
+    name: "Cart",
+    toData: (cart) => ({ items: cart.copy(), savedAt: Math.floor(now++ / 3) }),
+    fromData: ({ items }) => new Cart(items),
+  });
+  await using rig = await Rig.start(1, IDLE);
+  await rig.run(rig.at("a").add(new Cart([])));
+  const add = code(({ state }) => (state.items[0] as Cart).add());
+  for (let count = 1; count <= 20; count++) {
+    if (count % 5 === 0) await rig.cluster.advance(10_000);
+    assert.equal(await rig.run(rig.at("a").run(add)), count);
+  }
+});
+
+test("entity: a call reads an instance as often if many others share it as if one does", async () => {
+  const { Box } = declareBox();
+  let reads = 0;
+  class Catalog {}
+  pul.valueClass(Catalog, {
+    name: "Catalog",
+    toData: () => [reads++ * 0],
+    fromData: () => new Catalog(),
+  });
+  await using rig = await Rig.start(1);
+  const readsOfCall = async (length: number) => {
+    const catalog = new Catalog();
+    await rig.run(rig.at(`${length}`).add(Array.from({ length }, () => new Box(catalog))));
+    reads = 0;
+    await rig.run(rig.at(`${length}`).run(code(() => 0)));
+    return reads;
+  };
+  assert.ok(await readsOfCall(500) <= await readsOfCall(1));
+});
+
+test("entity: what a read-only call changes in an instance reaches no other reader", async () => {
+  await using rig = await Rig.start(0);
+  await rig.cluster.add();
+  class Links {
+    state = { url: new URL("http://a.b/") };
+    signed(token: string) {
+      this.state.url.searchParams.append("token", token);
+      return this.state.url.search;
+    }
+  }
+  const links = rig.declare(Links, { readOnly: ["signed"] }).at("a");
+  for (const token of ["a", "b"]) {
+    assert.equal(await rig.run(links.signed(token)), `?token=${token}`);
+  }
 });
 
 test("entity: an encrypted initial state is not taken for one that differs at each wake", async () => {
-  const Secret = declareSecret();
+  const Secret = declareSecret({ hasCompareBy: true });
   await using rig = await Rig.start(0);
   await rig.cluster.add();
   const vaults = rig.declare(

@@ -3,14 +3,12 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { Message } from "../../lib/actors/wire/codec.ts";
-import { consoleWarnings } from "../wire/console_warnings.ts";
 import { declareBox } from "../wire/declared_classes.ts";
 import { actorClass, plainPythonTest } from "./interpreter.ts";
 
 plainPythonTest(
   "python: arguments, answers and items have the plain form of an instance",
   async () => {
-    using warnings = consoleWarnings();
     await using system = await pul.actorSystem({ logger: pul.silentLogger });
     const values = await actorClass("Values").spawn({ system });
     const worker = await actorClass("Worker").spawn({ system });
@@ -34,7 +32,6 @@ plainPythonTest(
       assert.deepEqual(await worker.call!(name, "get"), plain);
       assert.deepEqual(await worker.read!(name, 2), [plain, plain]);
     }
-    assert.deepEqual(warnings.texts, []);
   },
 );
 

@@ -62,6 +62,74 @@ test("a fromData that throws fails one call or stream as not-decodable, and the 
   assert.equal(opened(await echo.echo(new Box(2))), 2);
 });
 
+test("a tell that cannot be encoded or decoded is logged", async () => {
+  const { Box, control } = declareBox();
+  await using scene = await start();
+  await scene.echo.echo(1);
+  for (const fault of ["fromDataThrows", "toDataThrows"] as const) {
+    scene.said.length = 0;
+    control[fault] = true;
+    void pul.tell(scene.echo).echo(new Box(1));
+    await scene.cluster.advance(100);
+    assert.equal(scene.said.length, 1);
+  }
+});
+
+test("a value whose class is not declared here can be a whole message, item, job, event or state", async () => {
+  const { Box, declare, undeclare } = declareBox();
+  await using scene = await start();
+  const { cluster, system, echo, said } = scene;
+  undeclare();
+  const value = await echo.echo(new Box(1)) as object;
+  said.length = 0;
+  const arrived: unknown[] = [];
+  const keep = (one: unknown) => void arrived.push(one);
+  const other = cluster.at(1).system;
+  const ref = await other.spawn({ receive: (message: unknown) => (keep(message), message) }, {
+    name: "raw",
+  });
+  await ref.tell(value);
+  keep(await (await system.resolve("raw", { timeoutMs: 10_000 })).ask(value));
+  keep((await Array.fromAsync(echo.items(made.push(value) - 1)))[0]);
+  keep(await echo.fail(made.length - 1).catch((error) => error.details));
+  const reader = await other.topic.read("t");
+  reader.onMessage(keep);
+  await reader.start();
+  await (await system.topic.write("t")).publish(value);
+  await using _worker = await other.queue.work("q", keep);
+  await (await system.queue.write<object>("q")).put(value);
+  const holders = pul.entity(
+    class {
+      state: unknown = 0;
+      swap(state: unknown) {
+        this.state = state;
+        return this.state;
+      }
+    },
+    { name: "Holder", backend: "memory", system },
+  );
+  keep(await holders.at("a").swap(value));
+  const runs = pul.workflow("w", async (run, given: unknown) => {
+    keep(await run.step("a", ({ emit }) => (emit(given), given)));
+    return await run.waitFor("go");
+  }, { backend: "memory", system });
+  await runs.at("r").start(value);
+  await runs.at("r").send("go", value);
+  keep(await runs.at("r").result());
+  await cluster.advance(5_000);
+  declare();
+  assert.deepEqual((await echo.echo(arrived) as unknown[]).map(opened), Array(10).fill(1));
+  assert.deepEqual(said.filter((line) => !line.includes("memory")), []);
+});
+
+test("a value whose class is not declared here cannot choose the bucket of a record", async () => {
+  const { Box, undeclare } = declareBox();
+  await using scene = await start();
+  const writer = await scene.system.queue.write("q", { bucketColumn: "user" });
+  undeclare();
+  await assert.rejects(writer.put({ user: await scene.echo.echo(new Box(1)) }), TypeError);
+});
+
 test("a job and a record keep their classes, and one that cannot be decoded stays for a retry", async () => {
   const { Box, control } = declareBox();
   await using scene = await start();
@@ -119,15 +187,16 @@ test("a node warns once of a class that loses data, in a call, a put, a publish 
     (value: unknown) => topic.publish(value),
     (value: unknown) => entity.at("a").take(value),
   ];
-  for (const first of ways) {
+  for (const [index, first] of ways.entries()) {
     class Money {
       currency = "EUR";
       toJSON() {}
     }
+    Object.defineProperty(Money, "name", { value: `Money${index}` });
     said.length = 0;
     await first(new Money());
-    assert.deepEqual(said, ["Money"]);
+    assert.deepEqual(said, [Money.name]);
     for (const send of ways) await send(new Money());
-    assert.deepEqual(said, ["Money"]);
+    assert.deepEqual(said, [Money.name]);
   }
 });

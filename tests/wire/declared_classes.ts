@@ -55,9 +55,12 @@ export function opened(box: unknown): unknown {
 }
 
 /** A class whose `toData` gives other bytes each time, as encryption does. */
-export function declareSecret(): new (text: string) => { label: string; text: string } {
+export function declareSecret(
+  options: { hasCompareBy?: boolean } = {},
+): new (text: string) => { label: unknown; text: string; rotate(): void; version(): number } {
   class Secret {
-    label = "";
+    label: unknown = "";
+    #version = 0;
     #text: string;
     constructor(text: string) {
       this.#text = text;
@@ -68,13 +71,23 @@ export function declareSecret(): new (text: string) => { label: string; text: st
     set text(text) {
       this.#text = text;
     }
+    rotate() {
+      this.#version++;
+    }
+    version() {
+      return this.#version;
+    }
   }
   declared++;
   let nonce = 0;
   pul.valueClass(Secret, {
     name: `Secret${declared}`,
-    toData: ({ label, text }) => ({ nonce: Uint32Array.of(nonce++), label, text }),
-    fromData: ({ label, text }) => Object.assign(new Secret(text), { label }),
+    toData: ({ label, text }) => ({ cipher: JSON.stringify([nonce++, label, text]) }),
+    fromData({ cipher }) {
+      const [, label, text] = JSON.parse(cipher);
+      return Object.assign(new Secret(text), { label });
+    },
+    ...options.hasCompareBy && { compareBy: (secret: Secret) => [secret.text, secret.version()] },
   });
   return Secret;
 }

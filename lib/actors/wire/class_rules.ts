@@ -5,7 +5,7 @@
  * @module
  */
 
-import { warnOnConsole } from "../../base/platform/console_warning.ts";
+import { asError } from "../../base/errors.ts";
 import type { Logger } from "../../base/platform/logger.ts";
 import { needsRelease } from "../../base/releases.ts";
 import type { NodeId } from "../../base/address.ts";
@@ -14,8 +14,12 @@ import { onceForLossyClass } from "./lossy_classes.ts";
 import { malformed } from "./malformed.ts";
 import { CLASSES } from "./value_classes.ts";
 
-/** Names that the language looks for on any value. */
-const PROBED_NAMES: readonly string[] = ["then", "toJSON"];
+/** Names that the language, or an actor with its message, looks for on any value. */
+const PROBED_NAMES: readonly string[] = ["then", "toJSON", "__call__"];
+
+const LOSES_DATA =
+  "an instance is sent without its class, and loses what is not in its public fields: " +
+  "declare the class with valueClass(), also if it extends a declared one, or send plain data";
 
 /** An instance of a class that this thread has not declared. It is encoded again as it came. */
 class UndeclaredValue {
@@ -26,6 +30,16 @@ class UndeclaredValue {
     this.$class = name;
     this.$data = data;
   }
+
+  /** `[object Object]` would serve as a key or choose a bucket, the same one for all values. */
+  [Symbol.toPrimitive](): never {
+    throw notDeclared("convert", this);
+  }
+
+  /** Without this, `console.log` would look for properties such as `href`. */
+  [Symbol.for("nodejs.util.inspect.custom")](): object {
+    return { ...this };
+  }
 }
 
 const UNDECLARED_FORM: ClassForm = {
@@ -33,21 +47,24 @@ const UNDECLARED_FORM: ClassForm = {
   nameOf: (value) => (value as UndeclaredValue).$class,
   toData: (value) => (value as UndeclaredValue).$data,
   toPlain: (value) => (value as UndeclaredValue).$data,
+  compareBy: (value) => (value as UndeclaredValue).$data,
 };
 CLASSES.byPrototype.set(UndeclaredValue.prototype, UNDECLARED_FORM);
 
-/** The most classes whose missing declaration is reported. Their names come from other nodes. */
-const MAX_USED_NAMES = 64;
-const usedNames = new Set<string>();
-
-// Code that takes such a value for an instance would read `undefined` without a word.
+// Code that takes such a value for an instance would read `undefined`, or lose what it writes.
 Object.setPrototypeOf(
   UndeclaredValue.prototype,
-  new Proxy({}, {
+  new Proxy({ $class: "", $data: undefined }, {
     get(target, member, value: UndeclaredValue) {
       const isMissing = typeof member === "string" && !(member in target);
-      if (isMissing && !PROBED_NAMES.includes(member)) warnOfUse(value, member);
+      if (isMissing && !PROBED_NAMES.includes(member)) {
+        throw notDeclared(`read "${member}" of`, value);
+      }
       return Reflect.get(target, member, value);
+    },
+    set(target, member, item, value: UndeclaredValue) {
+      if (Object.hasOwn(target, member)) return Reflect.set(target, member, item, value);
+      throw notDeclared(`set "${String(member)}" of`, value);
     },
   }),
 );
@@ -62,6 +79,14 @@ export function classRulesOf(logger: Logger): ClassRules {
   const rules = rulesByLogger.get(logger) ?? warningRules(logger);
   rulesByLogger.set(logger, rules);
   return rules;
+}
+
+/** The rules toward a side that has no classes: it gets plain data, and may send no instance. */
+export function withoutClasses(rules: ClassRules): ClassRules {
+  const revive = () => {
+    throw malformed("an instance cannot be made here");
+  };
+  return { ...rules, sendsPlain: true, revive };
 }
 
 /** The form of an instance of a declared class; `undefined` for any other value. */
@@ -83,18 +108,16 @@ function revive(name: string, data: unknown): object {
   try {
     value = rule.fromData(data);
   } catch (cause) {
-    throw malformed(`fromData of "${name}" has thrown, see the cause`, cause);
+    throw malformed(`fromData of "${name}" has thrown "${asError(cause).message}"`, cause);
   }
   if (typeof value === "object" && value !== null && !(value instanceof Promise)) return value;
   throw malformed(`fromData of "${name}" must be synchronous, and return an instance`);
 }
 
-function warnOfUse({ $class: name }: UndeclaredValue, member: string): void {
-  if (typeof name !== "string" || usedNames.has(name) || usedNames.size >= MAX_USED_NAMES) return;
-  usedNames.add(name);
-  warnOnConsole(
-    `"${member}" of a "${name}" is undefined, because this thread has not declared the class: ` +
-      "import the module that calls valueClass() for it",
+function notDeclared(action: string, { $class: name }: UndeclaredValue): TypeError {
+  return new TypeError(
+    `Cannot ${action} a "${name}": this thread has not declared a class with that name, import ` +
+      "the module that calls valueClass() for it",
   );
 }
 
@@ -102,11 +125,8 @@ function warningRules(logger: Logger): ClassRules {
   return {
     ...DECLARED_CLASSES,
     onUndeclared: onceForLossyClass((name, lost) => {
-      logger.warn(
-        "an instance is sent without its class, and loses what is not in its public fields: " +
-          "declare the class with valueClass(), or send plain data",
-        { class: name, lost },
-      );
-    }),
+      // Later, since the logger may itself use the queue or topic that is encoding now.
+      queueMicrotask(() => logger.warn(LOSES_DATA, { class: name, lost }));
+    }, (base) => CLASSES.byPrototype.has(base)),
   };
 }

@@ -58,6 +58,8 @@ export interface ClassForm {
   /** The name under which the class was declared. */
   nameOf(value: object): string;
   toData(value: object): unknown;
+  /** What an entity compares to notice a change. */
+  readonly compareBy: (value: object) => unknown;
   /** What a receiver gets that has no classes. Only for `Temporal` does it differ from the data. */
   toPlain(value: object): unknown;
 }

@@ -32,6 +32,14 @@ export interface ValueClassOptions<T, D> {
    * versions of `toData` that is still stored.
    */
   fromData(data: D): T;
+  /**
+   * Returns what an entity compares after each call, to notice a change in an instance. It is never
+   * sent or stored. Set it if `toData` gives another result each time, as when it encrypts, or if
+   * it is slow. For a class whose instances never change, `() => 0` will do.
+   *
+   * @default toData
+   */
+  compareBy?(value: T): unknown;
 }
 
 /** The classes of a thread. */
@@ -112,8 +120,12 @@ export function valueClass<T extends object, D>(
     name: required(nonEmptyText),
     toData: required(callback),
     fromData: required(callback),
+    compareBy: callback,
   });
-  const fault = faultOf(cls);
+  const isAsync = [options.toData, options.fromData].some(({ constructor }) =>
+    constructor.name === "AsyncFunction"
+  );
+  const fault = isAsync ? "toData and fromData must be synchronous" : faultOf(cls);
   if (fault !== undefined) throw new TypeError(`Cannot declare "${options.name}": ${fault}`);
   declare(CLASSES, cls, options, "program");
 }
@@ -142,7 +154,8 @@ function declare<T extends object, D>(
   const toData = (value: object) => rule.toData(value);
   const isBuiltIn = origin === "runtime";
   const toPlain = isBuiltIn ? String : toData;
-  byPrototype.set(prototype, { isBuiltIn, nameOf: () => name, toData, toPlain });
+  const compareBy = rule.compareBy?.bind(rule) ?? toData;
+  byPrototype.set(prototype, { isBuiltIn, nameOf: () => name, toData, toPlain, compareBy });
   byName.set(name, rule);
 }
 
@@ -155,8 +168,9 @@ function builtInClasses(): ClassTable {
     const cls = temporal[name] as TemporalClass | undefined; // as the standard has them
     if (cls === undefined) continue;
     const toData = name === "Duration" ? durationData : String;
-    const fromData = (data: unknown) => cls.from(data);
-    declare(table, cls, { name: `Temporal.${name}`, toData, fromData }, "runtime");
+    const fromData = (data: unknown) => temporalFrom(cls, data);
+    const unchanging = { name: `Temporal.${name}`, toData, fromData, compareBy: () => 0 };
+    declare(table, cls, unchanging, "runtime");
   }
   return table;
 }
@@ -164,7 +178,19 @@ function builtInClasses(): ClassTable {
 /** A class of `Temporal`. The types of older runtimes lack them. */
 interface TemporalClass {
   readonly prototype: object;
-  from(data: unknown): object;
+  from(data: unknown, options?: { readonly offset: "use" }): object;
+}
+
+/**
+ * Makes a value of `Temporal`. A `ZonedDateTime` keeps its instant if the rules of its time zone have
+ * changed since it was stored. That is only the second try, because the text rounds the offset.
+ */
+function temporalFrom(cls: TemporalClass, data: unknown): object {
+  try {
+    return cls.from(data);
+  } catch {
+    return cls.from(data, { offset: "use" });
+  }
 }
 
 /**

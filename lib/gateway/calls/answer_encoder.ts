@@ -5,7 +5,7 @@
  * @module
  */
 
-import { classRulesOf } from "../../actors/wire/class_rules.ts";
+import { classRulesOf, withoutClasses } from "../../actors/wire/class_rules.ts";
 import { FULL_ERRORS } from "../../actors/wire/full_errors.ts";
 import { withoutOrigin } from "../../base/own_fields.ts";
 import type { Logger } from "../../base/platform/logger.ts";
@@ -21,7 +21,7 @@ export class AnswerEncoder {
 
   /** @param logger That of the node, which warns once for each class that loses data. */
   constructor(logger: Logger) {
-    const classes = { ...classRulesOf(logger), sendsPlain: true };
+    const classes = withoutClasses(classRulesOf(logger));
     this.encode = encodingWith({ classes, errors: { write: withoutOrigin } });
     this.encodeExposed = encodingWith({ classes, errors: FULL_ERRORS });
   }

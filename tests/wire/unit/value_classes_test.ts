@@ -1,7 +1,5 @@
 /** Instances of classes in the codec: `valueClass`, `URL`, `Temporal`, and the warning for others. */
 
-// deno-lint-ignore-file no-console -- a test reads a warning from it
-
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { inspect } from "node:util";
@@ -123,29 +121,21 @@ test("a conversion that throws or is asynchronous fails with its kind, and the c
   }
 });
 
-test("a thread without the declaration passes a value on intact, and warns once of its use", () => {
+test("a thread without the declaration passes a value on intact, and cannot use it", () => {
   const { Box, name, declare, undeclare } = declareBox();
   const box = new Box({ url: new URL("http://a.b/") });
   const bytes = encode([box, box]);
   undeclare();
-  const said: unknown[] = [];
-  const { warn } = console;
-  console.warn = (text) => said.push(text);
-  try {
-    const passed = decode<{ cents?: number }[]>(bytes);
-    assert.deepEqual(encode(passed), bytes);
-    assert.deepEqual(JSON.parse(JSON.stringify(passed[0])), {
-      $class: name,
-      $data: { url: "http://a.b/" },
-    });
-    assert.ok(inspect(passed).includes(name));
-    assert.deepEqual(said, []);
-    assert.deepEqual([passed[0]!.cents, passed[0]!.cents, said.length], [undefined, undefined, 1]);
-    assert.throws(() => Object.assign(passed[0]!, { cents: 1 }), TypeError);
-    assert.throws(() => `${passed[0]}`, TypeError);
-  } finally {
-    console.warn = warn;
-  }
+  const passed = decode<{ cents?: number }[]>(bytes);
+  assert.deepEqual(encode(passed), bytes);
+  assert.deepEqual(JSON.parse(JSON.stringify(passed[0])), {
+    $class: name,
+    $data: { url: "http://a.b/" },
+  });
+  assert.ok(inspect(passed).includes(name));
+  assert.throws(() => passed[0]!.cents, TypeError);
+  assert.throws(() => Object.assign(passed[0]!, { cents: 1 }), TypeError);
+  assert.throws(() => `${passed[0]}`, TypeError);
   declare();
   assert.ok(decode<unknown[]>(bytes)[0] instanceof Box);
 });
@@ -189,7 +179,9 @@ test("valueClass refuses wrong options, and classes that have a form of their ow
   for (const cls of [...classes, {}, undefined, () => {}]) {
     assert.throws(() => declare(cls, options), TypeError);
   }
-  const wrong = [{ name: "" }, { name: undefined }, { toData: undefined }, { fromData: 1 }];
+  const wrong = [{ name: "" }, { name: undefined }, { toData: undefined }, { fromData: 1 }, {
+    toData: async () => await 1,
+  }];
   for (const change of wrong) {
     assert.throws(() => declare(class {}, { ...options, ...change }), TypeError);
   }
@@ -273,7 +265,10 @@ test("an undeclared class that may lose data gets one warning, and no other clas
     }
   }
   class Tags extends Set {}
-  const lossy = [WithGetter, WithJson, WithPrivate, Inheriting, ZonedDate];
+  class Declared extends Row {}
+  pul.valueClass(Declared, { name: "Declared", toData: () => 1, fromData: () => new Declared() });
+  class OfDeclared extends Declared {}
+  const lossy = [OfDeclared, WithGetter, WithJson, WithPrivate, Inheriting, ZonedDate];
   for (const Class of [Row, Tags, Date, Map, ...lossy, ...lossy]) {
     encode([new Class(), { plain: 1 }], classes);
   }

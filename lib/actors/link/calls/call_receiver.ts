@@ -31,6 +31,8 @@ import { readCaller } from "./caller_address.ts";
 import { InboundCall, type ReplyLink } from "./inbound_call.ts";
 import { tooManyCalls } from "./pending_calls.ts";
 
+const UNDECODABLE_TELL = "a tell cannot be decoded, and is lost";
+
 /** The id of a tell, which gets no answer. */
 const NO_CALL = 0;
 
@@ -155,8 +157,8 @@ export class CallReceiver implements ReplyLink {
       if (payload === undefined && method !== undefined) payload = []; // a call without arguments
       if (method !== undefined && !Array.isArray(payload)) throw noArguments(method);
     } catch (error) {
-      if (callId === NO_CALL) this.#logUndelivered(target, error);
-      else this.fail(callId, error);
+      if (callId !== NO_CALL) this.fail(callId, error);
+      else host.warnings.warn("undecodable-tell", UNDECODABLE_TELL, { target, method, error });
       return order.skip(bulkId);
     }
     const call = new InboundCall(this, callId, callHead, payload, bodies.streams);

@@ -23,7 +23,7 @@ import { type OnRefused, Refusal, refused } from "../../actor/calls/refusal.ts";
 import { failedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
-import type { PulsingRuntimeError } from "../../../base/errors.ts";
+import { isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
 import { FrameKind } from "../../wire/frame.ts";
 import type { Body, BodyReader } from "../body_reader.ts";
 import type { Sent } from "../body_writer.ts";
@@ -119,6 +119,13 @@ export class CallSender {
       const origin = { from: currentEnvelope(), options, remainingMs: 0 };
       transfer = writer.tell(outboundTell(message, origin, host.random)).transfer;
     } catch (error) {
+      // Few senders await a tell, and this one would fail each time.
+      if (isPulsingError(error) && !error.retryable) {
+        host.warnings.warn("unsent-tell", "a tell cannot be sent", {
+          method: message.method,
+          error,
+        });
+      }
       return failedTell(error);
     }
     if (transfer !== undefined) return tellPromise(this.#whenSent(transfer));

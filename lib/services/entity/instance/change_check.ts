@@ -15,14 +15,14 @@ import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
 import { classFormOf } from "../../../actors/wire/class_rules.ts";
 import { bytesOf } from "../../../actors/wire/zero_copy.ts";
-import { instanceCheckOf } from "./instance_check.ts";
+import { InstanceChecks } from "./instance_check.ts";
 
 type Fields = Record<string, unknown>;
 
 /** A value of at most this size is compared faster than the clock is read. */
 const SMALL_SIZE = 16;
-/** The size that an instance of a declared class counts for, since its check calls `toData`. */
-const INSTANCE_SIZE = 32;
+/** The size that each part of a declared instance counts for, since `toData` makes it anew. */
+const INSTANCE_PART_SIZE = 8;
 /**
  * The pause between optional comparisons, for each value in the state. A value takes about 10 ns.
  */
@@ -37,6 +37,7 @@ export class Snapshot {
   readonly #lists: unknown[] = [];
   /** For each other object: whether it is as it was. */
   readonly #others: (() => boolean)[] = [];
+  #instances: InstanceChecks | undefined = undefined;
   #size = 0;
   #subclass: string | undefined = undefined;
   #nextAt = -Infinity;
@@ -48,9 +49,9 @@ export class Snapshot {
       if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
       if (Array.isArray(value)) this.#addList(value, found);
       else if (isPlain(value)) this.#addObject(value, found);
-      else if (classFormOf(value) !== undefined) this.#addInstance(value);
       else this.#addOther(value, found);
     }
+    this.#size += (this.#instances?.size ?? 0) * INSTANCE_PART_SIZE;
   }
 
   /** About how many values a comparison looks at. */
@@ -61,6 +62,11 @@ export class Snapshot {
   /** The name of a subclass of `Array`, `Map` or `Set` in it, which is stored as its base class. */
   get subclass(): string | undefined {
     return this.#subclass;
+  }
+
+  /** The name of a declared class in it in which a change may go unnoticed. */
+  get unsteadyClass(): string | undefined {
+    return this.#instances?.unsteadyClass;
   }
 
   /** False if anything differs, or was replaced by an equal copy. */
@@ -116,16 +122,17 @@ export class Snapshot {
   }
 
   #addOther(value: object, found: Set<object>): void {
+    const form = classFormOf(value);
+    if (form !== undefined) {
+      this.#instances ??= new InstanceChecks(found);
+      this.#others.push(this.#instances.checkOf(value, form));
+      return;
+    }
     const contents = contentsOf(value);
     for (const item of contents) if (isObject(item)) found.add(item);
     this.#others.push(checkOf(value, contents));
     this.#subclass ??= subclassOf(value);
     this.#size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
-  }
-
-  #addInstance(instance: object): void {
-    this.#others.push(instanceCheckOf(instance));
-    this.#size += INSTANCE_SIZE;
   }
 
   #objectsMatch(): boolean {

@@ -2,9 +2,13 @@
  * Finds out whether an instance of a class that `valueClass` has declared has changed, for
  * `change_check.ts`.
  *
- * Only `toData` can see private fields, so its results are compared, by their contents. But a
- * `toData` that encrypts gives another result each time, which would make each call a write. For
- * such a class, the public fields and the getters are compared instead.
+ * Only the class can see its private fields, so the results of its `compareBy` or `toData` are
+ * compared. That function is called twice at first, which sorts the parts of its result:
+ *
+ * - An object that is the same both times belongs to the state, and the snapshot watches it.
+ * - An object that is made for each call is compared by its contents.
+ * - A part that differs, as encrypted bytes do, is left out, or each call would be a write. The
+ *   public fields and the getters of the instance are then compared too.
  *
  * @module
  */
@@ -15,47 +19,103 @@ import type { ClassForm } from "../../../actors/wire/codec_hooks.ts";
 import { bytesOf } from "../../../actors/wire/zero_copy.ts";
 import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 
-/** All that a value contains, as one list of primitives, bytes and prototypes. */
-type Contents = unknown[];
+/** Tells whether a part of an instance's data is as it was. */
+type Check = (now: unknown) => boolean;
 
-/** Returns what stands for an instance within a value. */
-type ReadInstance = (instance: object, form: ClassForm) => unknown;
+/** The check of a part that differs each time. */
+const ANYTHING: Check = () => true;
 
-/** In {@link Contents}, it comes before the number of an object that has occurred already. */
-const REPEATED = Symbol("repeated");
+/** Makes the checks for the instances of one state. */
+export class InstanceChecks {
+  /** About how many values the checks look at. */
+  size = 0;
+  /** The name of a class whose data cannot be compared in full, since it differs each time. */
+  unsteadyClass: string | undefined = undefined;
+  readonly #held: Set<object>;
+  /** How many parts have differed between the two calls so far. */
+  #differences = 0;
 
-/** The classes whose `toData` has given two different results for one instance. */
-const unsteadyForms = new WeakSet<ClassForm>();
+  /** @param held Gets the objects that the instances hold, which the caller must watch. */
+  constructor(held: Set<object>) {
+    this.#held = held;
+  }
 
-/**
- * Returns a function that tells whether an instance is as it is now. If `toData` throws, the
- * instance counts as changed, so that the encoder reports the error.
- */
-export function instanceCheckOf(instance: object): () => boolean {
-  const before = contentsOrNone(instance, readAndCompare);
-  return () => {
-    const now = contentsOrNone(instance, read);
-    return before !== undefined && now !== undefined && isSameContents(before, now);
-  };
+  /**
+   * Returns a function that tells whether an instance is as it is now. If the class's function
+   * throws, the instance counts as changed, so that the encoder reports the error.
+   */
+  checkOf(instance: object, form: ClassForm): () => boolean {
+    try {
+      const before = this.#differences;
+      const data = this.#check(form.compareBy(instance), form.compareBy(instance));
+      if (this.#differences === before) return () => passes(data, form.compareBy, instance);
+      this.unsteadyClass ??= form.nameOf(instance);
+      const visible = this.#check(publicPartsOf(instance), publicPartsOf(instance));
+      return () =>
+        passes(visible, publicPartsOf, instance) &&
+        (data === ANYTHING || passes(data, form.compareBy, instance));
+    } catch {
+      return () => false;
+    }
+  }
+
+  /** Makes the check of a part from two readings of it. */
+  #check(one: unknown, other: unknown): Check {
+    this.size++;
+    if (Object.is(one, other)) {
+      if (isObject(one)) this.#held.add(one);
+      return (now) => Object.is(now, one);
+    }
+    const check = isObject(one) && isLike(other, one) ? this.#contentsCheck(one, other) : undefined;
+    if (check === undefined) this.#differences++;
+    return check ?? ANYTHING;
+  }
+
+  /** `undefined` if the two objects have different bytes, or not equally many parts. */
+  #contentsCheck(one: object, other: object): Check | undefined {
+    if (isBytes(one) && isBytes(other)) {
+      const bytes = bytesOf(one).slice();
+      if (!isSameBytes(bytes, bytesOf(other))) return undefined;
+      return (now) => isBytes(now) && isSameBytes(bytesOf(now), bytes);
+    }
+    const parts = partsOf(one);
+    const again = partsOf(other);
+    if (parts.length !== again.length) return undefined;
+    const checks = parts.map((part, at) => this.#check(part, again[at]));
+    const prototype: unknown = Object.getPrototypeOf(one);
+    return (now) => {
+      if (!isObject(now) || Object.getPrototypeOf(now) !== prototype) return false;
+      const parts = partsOf(now);
+      return parts.length === checks.length && checks.every((check, at) => check(parts[at]));
+    };
+  }
 }
 
-function read(instance: object, form: ClassForm): unknown {
-  return unsteadyForms.has(form) ? publicPartsOf(instance) : form.toData(instance);
+function passes(check: Check, read: (instance: object) => unknown, instance: object): boolean {
+  try {
+    return check(read(instance));
+  } catch {
+    return false;
+  }
 }
 
-/** Like {@link read}, and first finds out whether `toData` gives the same result twice. */
-function readAndCompare(instance: object, form: ClassForm): unknown {
-  if (unsteadyForms.has(form)) return publicPartsOf(instance);
-  const data = form.toData(instance);
-  const withoutInner = (data: unknown) => contentsOf(data, () => undefined);
-  if (isSameContents(withoutInner(data), withoutInner(form.toData(instance)))) return data;
-  unsteadyForms.add(form);
-  return publicPartsOf(instance);
+/** The direct parts of an object. */
+function partsOf(value: object): readonly unknown[] {
+  const form = classFormOf(value);
+  if (form !== undefined) return [form.compareBy(value)];
+  if (Array.isArray(value)) return Array.from(value);
+  if (value instanceof Set) return [...value];
+  if (value instanceof Map) return [...value.keys(), ...value.values()];
+  if (value instanceof Date) return [value.getTime()];
+  if (value instanceof RegExp) return [String(value)];
+  if (value instanceof Error) return [value.message, value.cause];
+  const fields = refRecordOf(value) ?? value;
+  return [...Object.keys(fields), ...Object.values(fields)];
 }
 
-/** The values of an instance's own fields, and of the getters of its classes. */
+/** The own fields of an instance, and the values of the getters of its classes. */
 function publicPartsOf(instance: object): unknown[] {
-  const parts: unknown[] = Object.entries(instance);
+  const parts: unknown[] = [...Object.keys(instance), ...Object.values(instance)];
   let level = Object.getPrototypeOf(instance);
   for (; level !== null && level !== Object.prototype; level = Object.getPrototypeOf(level)) {
     for (const { get } of Object.values(Object.getOwnPropertyDescriptors(level))) {
@@ -69,58 +129,15 @@ function publicPartsOf(instance: object): unknown[] {
   return parts;
 }
 
-function contentsOrNone(instance: object, readInstance: ReadInstance): Contents | undefined {
-  try {
-    return contentsOf(instance, readInstance);
-  } catch {
-    return undefined;
-  }
+function isLike(value: unknown, model: object): value is object {
+  return isObject(value) && Object.getPrototypeOf(value) === Object.getPrototypeOf(model);
 }
 
-/** Lists a value by its contents, since `toData` makes new objects each time. */
-function contentsOf(root: unknown, readInstance: ReadInstance): Contents {
-  const contents: Contents = [];
-  const numbers = new Map<object, number>();
-  const add = (value: unknown): void => {
-    if (typeof value !== "object" || value === null) {
-      contents.push(typeof value === "function" ? Function : value);
-      return;
-    }
-    const number = numbers.get(value);
-    if (number !== undefined) {
-      contents.push(REPEATED, number);
-      return;
-    }
-    numbers.set(value, numbers.size);
-    const form = classFormOf(value);
-    if (form === undefined && (ArrayBuffer.isView(value) || value instanceof ArrayBuffer)) {
-      contents.push(value.constructor, bytesOf(value).slice());
-      return;
-    }
-    const parts = form === undefined ? partsOf(value) : [readInstance(value, form)];
-    contents.push(Object.getPrototypeOf(value), parts.length);
-    parts.forEach(add);
-  };
-  add(root);
-  return contents;
+function isBytes(value: unknown): value is ArrayBuffer | ArrayBufferView {
+  const isBuffer = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
+  return isBuffer && classFormOf(value) === undefined;
 }
 
-/** The direct parts of an object. One that cannot be stored has none. */
-function partsOf(value: object): readonly unknown[] {
-  if (Array.isArray(value) || value instanceof Set) return [...value];
-  if (value instanceof Map) return [...value].flat();
-  if (value instanceof Date) return [value.getTime()];
-  if (value instanceof Error) return [value.message, value.cause];
-  if (value instanceof RegExp) return [String(value)];
-  const prototype: unknown = Object.getPrototypeOf(value);
-  const isPlain = prototype === Object.prototype || prototype === null;
-  return isPlain ? Object.entries(value).flat() : [refRecordOf(value)];
-}
-
-function isSameContents(one: Contents, other: Contents): boolean {
-  return one.length === other.length && one.every((item, at) => {
-    const same = other[at];
-    const areBytes = item instanceof Uint8Array && same instanceof Uint8Array;
-    return Object.is(item, same) || (areBytes && isSameBytes(item, same));
-  });
+function isObject(value: unknown): value is object {
+  return typeof value === "object" && value !== null;
 }

@@ -34,8 +34,16 @@ export interface StateStore {
   /** Throws while the class has a host that could not read a record with this feature. */
   admit(feature: string): void;
   onStored(content: RecordContent, revision: number, changes: ChangeSet | undefined): void;
+  /** Called with the name of a declared class whose changes may go unnoticed. */
+  onUnsteady(name: string): void;
   /** Begins to delete the record, and to end the instance. */
   delete(): void;
+}
+
+/** A frozen copy of the state, and the stored bytes that it was decoded from. */
+interface FrozenView {
+  readonly bytes: Uint8Array;
+  readonly value: unknown;
 }
 
 /**
@@ -65,8 +73,8 @@ export class WorkingState {
   #snapshot: Snapshot;
   /** The latest content that is known to be in the storage. */
   #stored: RecordContent;
-  /** The frozen copy that all readers share, and the stored bytes that it was decoded from. */
-  #view: { readonly bytes: Uint8Array; readonly value: unknown } | undefined = undefined;
+  /** The frozen copies, by their reader. The one that all readers share has `this` as its key. */
+  #views: WeakMap<object, FrozenView> | undefined = undefined;
   #readers: WeakSet<object> | undefined = undefined;
   /** The object whose field has the working state: the instance, until that gets an accessor. */
   #holder: { state?: unknown };
@@ -88,7 +96,7 @@ export class WorkingState {
     this.#committed = this.#stored;
     this.timers = this.#stored.timers;
     this.collections = this.#stored.collections;
-    this.#snapshot = new Snapshot(this.value);
+    this.#snapshot = this.#takeSnapshot();
   }
 
   get value(): unknown {
@@ -110,7 +118,7 @@ export class WorkingState {
 
   /** Whether a stream or a read-only call has read the state. */
   get hasFrozenView(): boolean {
-    return this.#view !== undefined;
+    return this.#views !== undefined;
   }
 
   /** Whether the state or a collection differs from that of the last commit. */
@@ -131,7 +139,7 @@ export class WorkingState {
   finish(): boolean {
     if (!this.isDeleting) return this.commit();
     this.#store.delete();
-    this.#snapshot = new Snapshot(this.value); // so that its changes are not reported as lost
+    this.#snapshot = this.#takeSnapshot(); // so that its changes are not reported as lost
     return true;
   }
 
@@ -172,7 +180,7 @@ export class WorkingState {
     }
     this.changes = undefined;
     this.addsInstances = false;
-    if (!isSame) this.#snapshot = new Snapshot(value);
+    if (!isSame) this.#snapshot = this.#takeSnapshot();
     this.#committed = content;
     return isChanged;
   }
@@ -186,7 +194,7 @@ export class WorkingState {
     this.isDeleting = false;
     if (this.#snapshot.surelyMatches(this.value)) return;
     this.value = this.#store.codec.decode(this.#committed.state);
-    this.#snapshot = new Snapshot(this.value);
+    this.#snapshot = this.#takeSnapshot();
   }
 
   /**
@@ -227,10 +235,21 @@ export class WorkingState {
 
   #frozenView(): unknown {
     const bytes = this.#stored.state;
-    if (this.#view?.bytes !== bytes) {
-      this.#view = { bytes, value: deepFreeze(this.#store.codec.decode(bytes)) };
-    }
-    return this.#view.value;
+    // An instance cannot be frozen, so other readers would see what one has changed in it.
+    const reader = holdsInstances(bytes) ? currentEnvelope() ?? this : this;
+    this.#views ??= new WeakMap();
+    const known = this.#views.get(reader);
+    if (known?.bytes === bytes) return known.value;
+    const value = deepFreeze(this.#store.codec.decode(bytes));
+    this.#views.set(reader, { bytes, value });
+    return value;
+  }
+
+  #takeSnapshot(): Snapshot {
+    const snapshot = new Snapshot(this.value);
+    const { unsteadyClass } = snapshot;
+    if (unsteadyClass !== undefined) this.#store.onUnsteady(unsteadyClass);
+    return snapshot;
   }
 
   /** Replaces the field `state` with an accessor that gives readers the frozen copy. */

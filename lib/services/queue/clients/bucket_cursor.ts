@@ -229,7 +229,8 @@ export class BucketCursor {
     const { queue, bucketId } = this.#client.name;
     return new PulsingRuntimeError(
       `Cannot decode record ${offset} of bucket ${bucketId} of queue "${queue}": ` +
-        `it is damaged or has unknown types, skip it with setOffset(${offset + 1}, ${bucketId})`,
+        "it is damaged, has unknown types or a fromData has thrown, see the cause and mend that, " +
+        `or skip it with setOffset(${offset + 1}, ${bucketId})`,
       { kind: "not-decodable", cause },
     );
   }
