@@ -55,7 +55,7 @@ test("the encoder gives the bytes and errors of 0.6.0, and reads a value in the 
         const maker = new ValueMaker(seed);
         const value = maker.value();
         const outcome = outcomeOf(() => encoder.encode(value, writer));
-        return [outcome, writer.take().toHex(), maker.reads];
+        return [outcome, writer.take(), maker.reads];
       });
     }),
     RUNS,
