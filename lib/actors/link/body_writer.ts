@@ -124,16 +124,16 @@ export class BodyWriter {
     if (call !== undefined && this.#backlog.holdsSmall(call.target)) {
       return { bytes, transfer: this.#holdSmall(kind, mark, bytes, call) };
     }
-    this.#endSmall(mark, bytes);
+    this.#endSmall(kind, mark, bytes);
     if (call !== undefined) this.#outbox.countCall();
     if (bytes >= SENT_SHORT.length) return { bytes, transfer: undefined };
     return SENT_SHORT[bytes] as Sent; // the index is below the length
   }
 
-  #endSmall(mark: number, bodyBytes: number): void {
+  #endSmall(kind: FrameKind, mark: number, bodyBytes: number): void {
     this.#outbox.end(mark);
     this.#counters.bytesInline += bodyBytes;
-    this.#bulk.window.smallSent();
+    this.#bulk.window.smallSent(kind === FrameKind.control ? "gossip" : "program");
   }
 
   /** Moves the frame of a call from the outbox to the backlog. */
@@ -146,7 +146,7 @@ export class BodyWriter {
     const send = (): undefined => {
       const mark = outbox.begin(kind);
       outbox.writer.append(frame);
-      this.#endSmall(mark, bodyBytes);
+      this.#endSmall(kind, mark, bodyBytes);
     };
     return this.#backlog.add({ target, bytes: frame.length, isLarge: false, send });
   }

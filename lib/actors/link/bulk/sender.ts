@@ -15,7 +15,7 @@
  * large buffers that are sent beside it (out of band). Chunks are sent only while few enough bytes
  * are unacknowledged (`window.ts`), so that a small call does not wait behind megabytes in the
  * socket. A _short body_, a message without buffers that has at most `chunkBytes`, is sent whole
- * if the path is fast enough.
+ * if the path is fast enough, and no small messages of the program share it.
  *
  * @module
  */
@@ -254,12 +254,13 @@ export class BulkSender {
 
   #hasRoomFor(sending: Sending): boolean {
     if (this.#outbox.bufferedBytes >= this.#limits.chunkBytes) return false;
+    // A call that may be cancelled in this turn must not be complete before the turn ends.
+    if (sending.isShortBody && this.#outbox.isHeld && !this.#outbox.canHand) return false;
     return this.window.isOpen || this.#goesWhole(sending);
   }
 
-  /** While a call may be cancelled in this turn, all keep to the window, so it can be dropped. */
   #goesWhole({ isShortBody, bytesLeft }: Sending): boolean {
-    return isShortBody && !this.#outbox.isHeld && this.window.admitsBody(bytesLeft);
+    return isShortBody && this.window.admitsBody(bytesLeft, this.#clock.now());
   }
 
   #messageOf(kind: FrameKind, head: Uint8Array, parts: readonly OutgoingBytes[]): BulkMessage {

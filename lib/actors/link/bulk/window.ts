@@ -13,7 +13,8 @@
  *
  * More is also in flight for short bodies (see `sender.ts`), such as a list of rows. A peer reports
  * nothing while it decodes one, so with a window that only fills the path both ends would take
- * turns.
+ * turns. That does not apply while a program's small messages share the path, since they would wait
+ * for those bodies. Gossip can wait that long.
  *
  * `sender.ts` asks it before each chunk. Pure: the time comes in as an argument.
  *
@@ -37,6 +38,8 @@ const UNSHARED_BYTES = 4_194_304;
  * the time to decode a few of them (`bench payloads rows`).
  */
 const BODIES_MS = 10;
+/** Milliseconds in which an idle path loses two thirds of what it admits of short bodies. */
+const PEAK_DECAY_MS = 1_000;
 /** The part of the highest rate that is left after each report that shows a lower one. */
 const RATE_DECAY = 0.9;
 /** Milliseconds after which the shortest round trip is measured again, with few bytes in flight. */
@@ -61,14 +64,16 @@ export class BulkWindow {
   #partBytes = 0;
   /** Bytes until the path counts as not shared. */
   #sharedFor = 0;
+  /** Like `#sharedFor`, without gossip. */
+  #sharedWithProgramFor = 0;
   /** Bytes per millisecond. */
   #rate = 0;
   /** About the bytes that were taken in the {@link BODIES_MS} before `#takenAt`. */
   #recentBytes = 0;
   #takenAt = -Infinity;
   /**
-   * The highest `#recentBytes`, which decays as the rate does. That rate would promise too much,
-   * since a line with a rate limit lets a single chunk pass at full speed.
+   * The highest `#recentBytes`, which decays with each report and with time. The rate would promise
+   * too much, since a line with a rate limit lets a single chunk pass at full speed.
    */
   #peakBytes = 0;
   /** The shortest round trip; 0 before it is measured. */
@@ -97,8 +102,9 @@ export class BulkWindow {
   }
 
   /** Called when a small message was sent on the same path. */
-  smallSent(): void {
+  smallSent(sender: "program" | "gossip" = "program"): void {
     this.#sharedFor = UNSHARED_BYTES;
+    if (sender === "program") this.#sharedWithProgramFor = UNSHARED_BYTES;
   }
 
   /** Whether more may be sent. */
@@ -107,9 +113,9 @@ export class BulkWindow {
   }
 
   /** Whether a short body of so many bytes may be sent whole, even if the window is not open. */
-  admitsBody(bytes: number): boolean {
-    const most = Math.min(this.#unsharedBytes, this.#peakBytes);
-    return !this.#isMeasuring && this.#inFlightBytes + bytes <= most;
+  admitsBody(bytes: number, now: number): boolean {
+    if (this.#isMeasuring || this.#sharedWithProgramFor > 0) return false;
+    return this.#inFlightBytes + bytes <= Math.min(this.#unsharedBytes, this.#peakAt(now));
   }
 
   /** Adds a chunk that was sent. */
@@ -132,6 +138,7 @@ export class BulkWindow {
     }
     this.#inFlightBytes -= bytes;
     this.#sharedFor -= bytes;
+    this.#sharedWithProgramFor -= bytes;
     this.#takenBytes += bytes;
     this.#countRecent(bytes, now);
     this.#partBytes += bytes;
@@ -144,10 +151,14 @@ export class BulkWindow {
     if (last !== undefined) this.#measure(last, now);
   }
 
+  #peakAt(now: number): number {
+    return this.#peakBytes * Math.exp((this.#takenAt - now) / PEAK_DECAY_MS);
+  }
+
   #countRecent(bytes: number, now: number): void {
     const earlier = this.#recentBytes * Math.exp((this.#takenAt - now) / BODIES_MS);
     // Without the bytes of this report: on a slow path, a long chunk has taken much more time.
-    this.#peakBytes = Math.max(this.#peakBytes * RATE_DECAY, earlier);
+    this.#peakBytes = Math.max(this.#peakAt(now) * RATE_DECAY, earlier);
     this.#recentBytes = earlier + bytes;
     this.#takenAt = now;
   }

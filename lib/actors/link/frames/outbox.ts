@@ -145,9 +145,9 @@ export class Outbox {
     return this.#isInBurst;
   }
 
-  /** Whether {@link Outbox.hold} was called in this turn. */
+  /** Whether {@link Outbox.hold} was called, and this turn's write has not happened yet. */
   get isHeld(): boolean {
-    return this.#isHeld;
+    return this.#isHeld && this.#isScheduled;
   }
 
   /** Whether the current frame is nested in another one. */

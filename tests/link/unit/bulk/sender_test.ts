@@ -67,7 +67,7 @@ test("a link that closes while its goodbye waits behind a large message still se
 const CHUNK = 65_536;
 const MEBIBYTE = 1_048_576;
 
-/** A sender on a path that small messages share, and that has carried 2 MiB in a moment. */
+/** A sender on a path that gossip shares, and that has carried 2 MiB in a moment. */
 function onFastPath(): { bulk: BulkSender; outbox: Outbox } {
   const outbox = new Outbox(new RecordingConnection(), () => bulk.pump());
   const bulk = sender(MEBIBYTE, outbox);
@@ -75,7 +75,7 @@ function onFastPath(): { bulk: BulkSender; outbox: Outbox } {
     bulk.window.sent(CHUNK, now);
     bulk.window.taken(CHUNK, now + 0.1);
   }
-  bulk.window.smallSent();
+  bulk.window.smallSent("gossip");
   return { bulk, outbox };
 }
 
@@ -101,10 +101,19 @@ test("BulkSender: a long body and a buffer keep to the window on a fast path too
 });
 
 test("BulkSender: a short body that can be cancelled is not complete before the turn ends", async () => {
-  const { bulk, outbox } = onFastPath();
-  outbox.hold();
+  for (const bytes of [CHUNK, MEBIBYTE]) {
+    const { bulk, outbox } = onFastPath();
+    outbox.hold();
+    sendSegments(bulk, bytes);
+    assert.ok(bulk.queuedBytes > 0);
+    await new Promise<void>((resolve) => systemClock.defer(resolve));
+    assert.equal(bulk.queuedBytes, 0);
+  }
+});
+
+test("BulkSender: short bodies keep to the window while a program's small messages share it", () => {
+  const { bulk } = onFastPath();
+  bulk.window.smallSent("program");
   sendSegments(bulk, MEBIBYTE);
-  assert.ok(bulk.queuedBytes > 0);
-  await new Promise<void>((resolve) => systemClock.defer(resolve));
-  assert.equal(bulk.queuedBytes, 0);
+  assert.ok(bulk.queuedBytes > MEBIBYTE / 2);
 });

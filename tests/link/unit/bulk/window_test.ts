@@ -86,17 +86,24 @@ test("BulkWindow is larger while no small messages share the path, and smaller a
 });
 
 /** The longest body that a window admits, to within a tenth of a chunk. */
-function longestBody(window: BulkWindow): number {
+function longestBody(window: BulkWindow, now: number): number {
   let bytes = 0;
-  while (window.admitsBody(bytes + CHUNK / 10)) bytes += CHUNK / 10;
+  while (window.admitsBody(bytes + CHUNK / 10, now)) bytes += CHUNK / 10;
   return bytes;
 }
 
 for (const [name, path] of Object.entries(PATHS)) {
   test(`BulkWindow admits only the bodies that ${name} carries in 10 ms`, () => {
     const window = new BulkWindow(4_194_304);
-    run(window, () => path, 0, 40 * path.roundTripMs + 20_000_000 / path.rate);
-    const longest = longestBody(window);
+    const { now } = run(
+      window,
+      () => path,
+      0,
+      40 * path.roundTripMs + 20_000_000 / path.rate,
+      "alone",
+    );
+    const longest = longestBody(window, now);
+    assert.ok(longestBody(window, now + 10_000) < CHUNK, "not after a pause");
     assert.ok(longest <= Math.min(4_194_304, 10 * path.rate), `${longest}`);
     if (path.roundTripMs < 1) assert.ok(longest > 4_000_000, `${longest}`);
   });
@@ -109,15 +116,15 @@ test("BulkWindow admits no bodies after single chunks, however fast or long they
       window.sent(bytes, now);
       window.taken(bytes, now + tookMs);
     }
-    assert.equal(longestBody(window), 0);
+    assert.equal(longestBody(window, 10_000), 0);
   }
 });
 
 test("BulkWindow admits no more bodies when the path has become slow", () => {
   const window = new BulkWindow(4_194_304);
-  const { now } = run(window, () => ({ rate: 1_000_000, roundTripMs: 0.1 }), 0, 100);
-  run(window, () => ({ rate: 1_000, roundTripMs: 0.1 }), now, now + 5_000);
-  assert.ok(longestBody(window) < CHUNK);
+  const { now } = run(window, () => ({ rate: 1_000_000, roundTripMs: 0.1 }), 0, 100, "alone");
+  const later = run(window, () => ({ rate: 1_000, roundTripMs: 0.1 }), now, now + 5_000, "alone");
+  assert.ok(longestBody(window, later.now) < CHUNK);
 });
 
 test("BulkWindow measures the round trip again: a path that becomes longer is kept busy", () => {
