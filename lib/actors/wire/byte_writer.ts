@@ -16,6 +16,14 @@ const MAX_SPARE_BYTES = 16_777_216;
 const MAX_REPEATED_BYTES = 131_072;
 
 /**
+ * The slab that this thread has trimmed last, until the next garbage collection. New memory for a
+ * text of 1 MB costs more than encoding it. The slab holds old bytes, so only its writer gets it.
+ *
+ * The slab is not itself the target, since a `WeakRef` keeps its target until the turn ends.
+ */
+let spare: WeakRef<{ writer?: ByteWriter; slab?: Uint8Array | undefined }> | undefined;
+
+/**
  * Appends bytes, and gives away what was written without a copy.
  *
  * All bytes go into one long array, the slab. {@link ByteWriter.take} returns a part of it, which
@@ -30,11 +38,6 @@ export class ByteWriter {
   /** The index of the next byte in the slab. */
   position = 0;
   #taken = 0;
-  /**
-   * The slab that was trimmed last, until the next garbage collection. New memory for a text of
-   * 1 MB costs more than encoding it. The slab holds old bytes, so no other writer gets it.
-   */
-  #spare: WeakRef<Uint8Array> | undefined = undefined;
 
   /**
    * How many bytes were written and not taken. Until the next take, that number is also a _mark_ of
@@ -88,7 +91,11 @@ export class ByteWriter {
     if (bytes.length <= MAX_KEPT_BYTES) return;
     const isSpare = this.#taken === 0 && bytes.length <= MAX_SPARE_BYTES;
     this.#renew(FIRST_SLAB_BYTES, 0);
-    if (isSpare) this.#spare = new WeakRef(bytes);
+    if (!isSpare) return;
+    const held = spare?.deref() ?? {};
+    held.writer = this;
+    held.slab = bytes;
+    spare = new WeakRef(held);
   }
 
   /**
@@ -122,8 +129,8 @@ export class ByteWriter {
     // Double the pending bytes, but not the size of one large value, which could exceed the maximum
     // array length.
     const length = Math.max(least, 2 * kept.length + count + Math.min(count, MAX_KEPT_BYTES));
-    const spare = length > MAX_KEPT_BYTES ? this.#takeSpare(kept.length + count) : undefined;
-    this.bytes = spare ?? new Uint8Array(length);
+    const used = length > MAX_KEPT_BYTES ? this.#takeSpare(kept.length + count) : undefined;
+    this.bytes = used ?? new Uint8Array(length);
     this.view = new DataView(this.bytes.buffer);
     this.bytes.set(kept);
     this.position = kept.length;
@@ -131,8 +138,10 @@ export class ByteWriter {
   }
 
   #takeSpare(least: number): Uint8Array | undefined {
-    const spare = this.#spare?.deref();
-    this.#spare = undefined;
-    return spare !== undefined && spare.length >= least ? spare : undefined;
+    const held = spare?.deref();
+    if (held?.writer !== this) return undefined;
+    const { slab } = held;
+    held.slab = undefined;
+    return slab !== undefined && slab.length >= least ? slab : undefined;
   }
 }

@@ -30,6 +30,13 @@ test("ByteWriter uses a trimmed slab again, and no other writer does", () => {
   assert.deepEqual([...writer.take()], [7]);
 });
 
+test("a thread keeps one trimmed slab, however many writers it has", () => {
+  const writers = [new ByteWriter(), new ByteWriter()];
+  const slabs = writers.map(grow);
+  for (const writer of writers) writer.trim();
+  assert.deepEqual(writers.map((writer, index) => grow(writer) === slabs[index]), [false, true]);
+});
+
 test("ByteWriter does not use a slab again of which bytes were taken", () => {
   const writer = new ByteWriter();
   writer.byte(7);
