@@ -159,7 +159,7 @@ test("another replica cancels and deletes streaming runs", async () => {
   assert.deepEqual(seen, { attempts: 12, aborts: 12, events: [] });
 });
 
-test("result notices within seconds that a replica has ended a run that still works here", async () => {
+test("result notices at once that a replica has ended a run that still works here", async () => {
   await using replicas = await Replicas.start();
   const [here, there] = await replicas.run((run) => run.step("a", never, ONCE));
   await here.start();
@@ -167,7 +167,7 @@ test("result notices within seconds that a replica has ended a run that still wo
   await there.$delete();
   await there.start();
   await there.cancel({ force: true });
-  await assert.rejects(here.$with({ timeoutMs: 2_000 }).result(), { kind: "cancelled" });
+  await assert.rejects(here.$with({ timeoutMs: 50 }).result(), { kind: "cancelled" });
 });
 
 test("of replicas that start or retry a run at once, one does it", async () => {

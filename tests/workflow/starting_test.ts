@@ -36,21 +36,26 @@ test("a run with a new id reaches its first steps after one write", async () => 
   assert.deepEqual(seen, [["write"], []]);
 });
 
-test("the result of a working run needs no check, and that of a waiting run does", async () => {
+test("the result of a run needs no check while a write is under way, and else it does", async () => {
   const storage = new CountedStorage();
   await using rig = await Rig.start(async (run) => {
     await run.step("a", () => pause(100));
-    await run.waitFor("never");
+    await run.step("b", () => pause(100_000));
   }, { backend: storage.backend });
   const run = await rig.started();
+  const write = Promise.withResolvers<void>();
   const checksOfResult = async () => {
     storage.take();
     run.result().catch(() => {});
     await rig.cluster.advance(50);
+    write.resolve();
+    await rig.cluster.advance(50);
     return storage.take().filter((request) => request === "check").length;
   };
+  await rig.cluster.advance(50);
+  storage.gate = write.promise;
+  await rig.cluster.advance(100);
   assert.equal(await checksOfResult(), 0);
-  await rig.until("waiting");
   assert.ok(await checksOfResult() > 0);
 });
 

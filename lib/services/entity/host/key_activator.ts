@@ -425,7 +425,8 @@ export class KeyActivator implements CellActivator, Runnable {
    */
   get #areAllSelfChecking(): boolean {
     const { selfChecking } = this.host.definition;
-    const work = this.cell?.backgroundWork;
+    // Only a write that is under way checks as soon as a check would.
+    const work = this.cell?.writer.isSettled ? undefined : this.cell?.backgroundWork;
     return selfChecking !== undefined &&
       this.#waiting.every(({ method }) =>
         selfChecking.has(method) || work?.answersAfterWrite?.(method)
