@@ -94,7 +94,7 @@ test("entity sqlite: a file keeps version 1 until it gets an item or loses a key
   }
 });
 
-test("entity sqlite: a copy of the main file of an idle node has all writes", async () => {
+test("entity sqlite: a copy of the main file has all writes once a node has been idle for 10 s", async () => {
   await using folder = await temporaryFolder();
   const clock = manualTimers();
   using storage = await open(`${folder.path}/live`, clock);
@@ -107,6 +107,19 @@ test("entity sqlite: a copy of the main file of an idle node has all writes", as
   assert.equal(await copy.revision("a"), 5);
   assert.equal(copy.id, storage.id);
   assert.notEqual(copy.place?.disk, storage.place?.disk);
+});
+
+test("entity sqlite: a main file that is moved away without its log gets all writes", async () => {
+  await using folder = await temporaryFolder();
+  using storage = await open(`${folder.path}/live`, manualTimers());
+  await storage.store("a", recordOf("x"), 0);
+  fs.mkdirSync(`${folder.path}/away`);
+  fs.renameSync(`${folder.path}/live/Box.sqlite`, `${folder.path}/away/Box.sqlite`);
+  const next = async () => await storage.store("a", recordOf("y"), 1);
+  await assert.rejects(next, { kind: "storage-failed" });
+  fs.cpSync(`${folder.path}/away`, `${folder.path}/copy`, { recursive: true });
+  using copy = await open(`${folder.path}/copy`);
+  assert.equal(await copy.revision("a"), 1);
 });
 
 test("entity sqlite: the log is emptied within 10 s of a write, but not after each", async () => {

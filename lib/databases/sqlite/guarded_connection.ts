@@ -160,6 +160,10 @@ class GuardedConnection implements Connection {
   #mainFile(): FileFacts {
     const file = statOf(this.#path);
     if (file !== undefined && inodeOf(file) === this.#inode) return file;
+    // The file may have been moved without its log, which the next new file would discard.
+    if (file === undefined && this.#files?.database.isTransaction === false) {
+      emptyLog(this.#files.database);
+    }
     throw fileGone();
   }
 
