@@ -65,7 +65,7 @@ export function isSameData(plain: unknown, value: unknown): boolean {
   const areBytes = plain instanceof Uint8Array && value instanceof Uint8Array; // also a `Buffer`
   if (!areBytes && Object.getPrototypeOf(plain) !== Object.getPrototypeOf(value)) return false;
   const form = classFormOf(plain);
-  const dataOf = (instance: unknown) => form?.toData(propertiesOf(instance));
+  const dataOf = (instance: unknown) => form?.toData(instance as object); // both are objects
   if (form !== undefined) return isSameData(dataOf(plain), dataOf(value));
   if (plain instanceof Date) return Object.is(Number(plain), Number(value));
   if (isCollection(plain) && isCollection(value)) return isSameData([...plain], [...value]);

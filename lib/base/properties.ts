@@ -4,12 +4,20 @@
 export type Properties = Readonly<Record<PropertyKey, unknown>>;
 
 /**
- * Returns a value as an object whose properties can be read. `null` and `undefined` have none.
+ * Marks a value whose properties must not be read, since that throws: an instance of a class that
+ * this thread has not declared (`actors/wire/class_rules.ts`).
+ */
+export const UNREADABLE: unique symbol = Symbol.for("@pulsing/core/unreadable");
+
+/**
+ * Returns a value as an object whose properties can be read. `null`, `undefined` and a value that
+ * is {@link UNREADABLE} have none.
  *
  * Use it for values from outside, such as a thrown one. Where a type exists, use that type, so that
  * the compiler notices a renamed property.
  */
 export function propertiesOf(value: unknown): Properties {
-  // deno-lint-ignore pulsing/no-hidden-any -- the return type replaces the `any`
-  return Object(value);
+  // deno-lint-ignore pulsing/no-hidden-any -- the declared type replaces the `any`
+  const properties: Properties = Object(value);
+  return properties[UNREADABLE] === true ? {} : properties;
 }

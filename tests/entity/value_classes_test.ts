@@ -165,6 +165,51 @@ test("entity: a part of the data that differs each time hides no change in the o
   }
 });
 
+test("entity: a change is stored however toData and compareBy build their results", async () => {
+  class Log {
+    rows: number[] = [];
+    pending: number[] = [];
+    flushed() {
+      this.rows.push(...this.pending.splice(0));
+      return this.rows;
+    }
+  }
+  const sharing = (log: Log) => {
+    let part: unknown[] = [...log.flushed()];
+    for (let level = 0; level < 60; level++) part = [part, part];
+    return part;
+  };
+  const forms: Partial<pul.ValueClassOptions<Log, number[]>>[] = [
+    {},
+    { compareBy: (log) => log },
+    { compareBy: (log) => log.flushed },
+    { compareBy: (log) => log.flushed().values() },
+    { compareBy: (log) => Object.assign(new Error("a"), { code: log.flushed().length }) },
+    { compareBy: sharing },
+  ];
+  await using rig = await Rig.start(1);
+  for (const [index, form] of forms.entries()) {
+    const fromData = (rows: number[]) => Object.assign(new Log(), { rows });
+    pul.valueClass(Log, { name: "Log", toData: (log) => log.flushed(), fromData, ...form });
+    const entity = rig.at(`${index}`);
+    await rig.run(entity.add(new Log()));
+    const { writes } = rig;
+    await rig.run(entity.items());
+    await rig.run(entity.run(code(({ state }) => (state.items[0] as Log).pending.push(1))));
+    assert.equal(rig.writes, writes + 1, `form ${index}`);
+  }
+});
+
+test("entity: a tell that cannot be encoded is logged", async () => {
+  const { Box, control } = declareBox();
+  const said: string[] = [];
+  const logger = { ...pul.silentLogger, error: (message: string) => void said.push(message) };
+  await using rig = await Rig.start(1, {}, undefined, { logger });
+  control.toDataThrows = true;
+  await assert.rejects(rig.run(pul.tell(rig.at("a")).add(new Box(1))), { kind: "not-encodable" });
+  assert.equal(said.length, 1);
+});
+
 test("entity: a call reads an instance as often if many others share it as if one does", async () => {
   const { Box } = declareBox();
   let reads = 0;
@@ -185,7 +230,7 @@ test("entity: a call reads an instance as often if many others share it as if on
   assert.ok(await readsOfCall(500) <= await readsOfCall(1));
 });
 
-test("entity: what a read-only call changes in an instance reaches no other reader", async () => {
+test("entity: what a read-only call changes in an instance reaches no later reader", async () => {
   await using rig = await Rig.start(0);
   await rig.cluster.add();
   class Links {

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { DECLARED_CLASSES } from "../../lib/actors/wire/class_rules.ts";
-import { encodeValue, Message } from "../../lib/actors/wire/codec.ts";
+import { encodeValue } from "../../lib/actors/wire/codec.ts";
 import { connect } from "../../lib/client/mod.ts";
 import {
   CONNECTION_HEADER,
@@ -16,7 +16,7 @@ import { decode, encode } from "../../lib/client/protocol/values.ts";
 import { toJson } from "../../lib/gateway/plain/json.ts";
 import { test } from "../harness.ts";
 import { consoleWarnings } from "../wire/console_warnings.ts";
-import { declareBox } from "../wire/declared_classes.ts";
+import { arrived, declareBox } from "../wire/declared_classes.ts";
 import { RawConnection } from "./raw_connection.ts";
 import { brief, startSite } from "./site.ts";
 
@@ -74,7 +74,7 @@ for (const isDeclared of [true, false]) {
       const { Box, undeclare } = declareBox();
       Object.assign(Box.prototype, { toJSON: () => "not the data" });
       if (!isDeclared) undeclare();
-      const value = Message.pack("copy", new Box({ prices: [new Box(250)] })).unpack();
+      const value = arrived(new Box({ prices: [new Box(250)] }));
       const site = await serving(value, { exposeErrors });
       await site.orders.at("1").start();
       await site.shelves.at("a").put(value);

@@ -2,8 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { Message } from "../../lib/actors/wire/codec.ts";
-import { declareBox } from "../wire/declared_classes.ts";
+import { arrived, declareBox } from "../wire/declared_classes.ts";
 import { actorClass, plainPythonTest } from "./interpreter.ts";
 
 plainPythonTest(
@@ -15,7 +14,7 @@ plainPythonTest(
     const { Box, undeclare } = declareBox();
     const box = new Box({ price: new Box(250), link: new URL("https://a.invalid/") });
     undeclare();
-    const undeclared = Message.pack("copy", box).unpack();
+    const undeclared = arrived(box);
     const plain = { price: 250, link: "https://a.invalid/" };
     for (const [name, value] of Object.entries({ box, undeclared })) {
       class Source {

@@ -1,6 +1,8 @@
 /** Classes for the tests of `valueClass`. Each call declares new ones, under names of their own. */
 
 import * as pul from "../../mod.ts";
+import { DECLARED_CLASSES } from "../../lib/actors/wire/class_rules.ts";
+import { decodeValue, encodeValue } from "../../lib/actors/wire/codec.ts";
 import { CLASSES } from "../../lib/actors/wire/value_classes.ts";
 
 let declared = 0;
@@ -47,6 +49,12 @@ export function declareBox(): DeclaredBox {
   declare();
   const undeclare = () => CLASSES.byName.delete(name);
   return { Box, name, control, declare, undeclare };
+}
+
+/** A value as it arrives in this thread from another. */
+export function arrived<T>(value: T): T {
+  const hooks = { classes: DECLARED_CLASSES };
+  return decodeValue(encodeValue(value, undefined, hooks), undefined, hooks) as T;
 }
 
 /** The value in a box of any of these classes. Throws for plain data. */

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { declareBox, declareSecret, opened } from "../wire/declared_classes.ts";
+import { arrived, declareBox, declareSecret, opened } from "../wire/declared_classes.ts";
 import { ONCE, Rig } from "./rig.ts";
 
 test("workflow: arguments, events, steps, items, errors and the result keep their classes in a replay", async () => {
@@ -73,4 +73,14 @@ test("workflow: a toData that throws fails its step, and not the write of the ru
   control.toDataThrows = false;
   await rig.at().retry();
   assert.equal(opened(await rig.at().result()), 1);
+});
+
+test("workflow: a step that throws a value whose class is not declared here fails alone", async () => {
+  const { Box, undeclare } = declareBox();
+  undeclare();
+  const thrown = arrived(new Box(1));
+  await using rig = await Rig.start((run) =>
+    run.step("a", () => Promise.reject(thrown), ONCE).catch(() => "caught")
+  );
+  assert.equal(await (await rig.started()).result(), "caught");
 });

@@ -7,6 +7,7 @@
 
 import { asError } from "../../base/errors.ts";
 import type { Logger } from "../../base/platform/logger.ts";
+import { UNREADABLE } from "../../base/properties.ts";
 import { needsRelease } from "../../base/releases.ts";
 import type { NodeId } from "../../base/address.ts";
 import type { ClassForm, ClassRules } from "./codec_hooks.ts";
@@ -14,12 +15,15 @@ import { onceForLossyClass } from "./lossy_classes.ts";
 import { malformed } from "./malformed.ts";
 import { CLASSES } from "./value_classes.ts";
 
-/** Names that the language, or an actor with its message, looks for on any value. */
-const PROBED_NAMES: readonly string[] = ["then", "toJSON", "__call__"];
+/** Names that the language, an actor or Node's `assert` looks for on any value. */
+const PROBED_NAMES: readonly string[] = ["then", "toJSON", "__call__", "href"];
 
 const LOSES_DATA =
   "an instance is sent without its class, and loses what is not in its public fields: " +
   "declare the class with valueClass(), also if it extends a declared one, or send plain data";
+
+/** The methods of `Object` that would give `[object Object]`, the same for all values. */
+const CONVERSIONS: readonly string[] = ["toString", "toLocaleString", "valueOf"];
 
 /** An instance of a class that this thread has not declared. It is encoded again as it came. */
 class UndeclaredValue {
@@ -56,6 +60,10 @@ Object.setPrototypeOf(
   UndeclaredValue.prototype,
   new Proxy({ $class: "", $data: undefined }, {
     get(target, member, value: UndeclaredValue) {
+      if (member === UNREADABLE) return true;
+      if (typeof member === "string" && CONVERSIONS.includes(member)) {
+        return UndeclaredValue.prototype[Symbol.toPrimitive];
+      }
       const isMissing = typeof member === "string" && !(member in target);
       if (isMissing && !PROBED_NAMES.includes(member)) {
         throw notDeclared(`read "${member}" of`, value);

@@ -23,14 +23,15 @@ export function onceForLossyClass(
 ): (prototype: object) => void {
   const checked = new WeakSet<object>();
   // By name too, since a function may define its class anew at each call.
-  const warned = new Set<string | undefined>();
+  const warned = new Set<string>();
   return (prototype) => {
     if (checked.has(prototype)) return;
     checked.add(prototype);
     const lost = lostMemberOf(prototype, isDeclared);
     const name = prototype.constructor?.name;
-    if (lost === undefined || warned.has(name) || warned.size >= MAX_WARNINGS) return;
-    warned.add(name);
+    const key = `${name} ${lost}`;
+    if (lost === undefined || warned.has(key) || warned.size >= MAX_WARNINGS) return;
+    warned.add(key);
     warn(name, lost);
   };
 }

@@ -33,13 +33,13 @@ export interface ValueClassOptions<T, D> {
    */
   fromData(data: D): T;
   /**
-   * Returns what an entity compares after each call, to notice a change in an instance. It is never
-   * sent or stored. Set it if `toData` gives another result each time, as when it encrypts, or if
+   * Returns the data that an entity compares after each call, to notice a change in an instance. It
+   * is never sent or stored. Set it if `toData` gives another result each time, as when it encrypts, or if
    * it is slow. For a class whose instances never change, `() => 0` will do.
    *
    * @default toData
    */
-  compareBy?(value: T): unknown;
+  compareBy?(value: T): NonNullable<unknown> | null;
 }
 
 /** The classes of a thread. */
@@ -122,10 +122,10 @@ export function valueClass<T extends object, D>(
     fromData: required(callback),
     compareBy: callback,
   });
-  const isAsync = [options.toData, options.fromData].some(({ constructor }) =>
-    constructor.name === "AsyncFunction"
+  const isAsync = [options.toData, options.fromData, options.compareBy].some((one) =>
+    one?.constructor.name === "AsyncFunction"
   );
-  const fault = isAsync ? "toData and fromData must be synchronous" : faultOf(cls);
+  const fault = isAsync ? "its functions must be synchronous" : faultOf(cls);
   if (fault !== undefined) throw new TypeError(`Cannot declare "${options.name}": ${fault}`);
   declare(CLASSES, cls, options, "program");
 }
@@ -154,7 +154,11 @@ function declare<T extends object, D>(
   const toData = (value: object) => rule.toData(value);
   const isBuiltIn = origin === "runtime";
   const toPlain = isBuiltIn ? String : toData;
-  const compareBy = rule.compareBy?.bind(rule) ?? toData;
+  const compareBy = (value: object) => {
+    const data = rule.compareBy === undefined ? value : rule.compareBy(value);
+    // The instance itself, or a method that was not called, would hide every change.
+    return data === value || typeof data === "function" ? rule.toData(value) : data;
+  };
   byPrototype.set(prototype, { isBuiltIn, nameOf: () => name, toData, toPlain, compareBy });
   byName.set(name, rule);
 }

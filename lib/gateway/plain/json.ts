@@ -70,7 +70,7 @@ function isSimple(value: unknown, levels: number): boolean {
 function replaceInstance(value: unknown, json: unknown, replace: Replace): unknown {
   const form = classFormOf(value);
   if (form === undefined) return replace(value, json);
-  const plain = form.toPlain(propertiesOf(value));
+  const plain = form.toPlain(value as object); // only an object has a form
   const { toJSON } = propertiesOf(plain);
   return replaceInstance(plain, typeof toJSON === "function" ? toJSON.call(plain) : plain, replace);
 }

@@ -6,7 +6,6 @@
  * @module
  */
 
-import { classFormOf } from "../../actors/wire/class_rules.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import { type Tokens, tokensOf } from "../../services/workflow/journal/tokens.ts";
 import type { StepStatus } from "../../services/workflow/workflow_types.ts";
@@ -46,7 +45,7 @@ export interface ModelAnswer {
  * one. Returns `undefined` for any other value.
  */
 export function modelAnswerIn(value: unknown): ModelAnswer | undefined {
-  const stored = fieldsOf(value);
+  const stored = propertiesOf(value);
   const given = stored["parts"] ?? stored["content"];
   if (!Array.isArray(stored["calls"]) || !Array.isArray(given)) return undefined;
   const parts = given.map(propertiesOf);
@@ -86,7 +85,7 @@ export function problemOfDecision(event: string, value: unknown): string | undef
 
 /** The text of the message that a run of `chat` answers. */
 export function questionIn(args: readonly unknown[] | undefined): string | undefined {
-  const { uiMessages } = fieldsOf(args?.[0]);
+  const { uiMessages } = propertiesOf(args?.[0]);
   if (!Array.isArray(uiMessages)) return undefined;
   const parts = uiMessages.findLast((message) => message?.role === "user")?.parts;
   if (!Array.isArray(parts)) return undefined;
@@ -110,9 +109,4 @@ function joinDeltas(parts: readonly AnswerPart[]): AnswerPart[] {
     else if (!FRAMING.test(String(part.type))) content.push(part);
   }
   return content;
-}
-
-/** An instance has none of the fields sought here. Without its class, reading one would warn. */
-function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
-  return classFormOf(value) === undefined ? propertiesOf(value) : {};
 }

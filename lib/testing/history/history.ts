@@ -10,7 +10,6 @@
 
 import { classFormOf, DECLARED_CLASSES } from "../../actors/wire/class_rules.ts";
 import { decodeValue, encodeValue } from "../../actors/wire/codec.ts";
-import { propertiesOf } from "../../base/properties.ts";
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 import type { MemberStatus } from "../../actors/cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
@@ -322,7 +321,8 @@ function textOf(item: unknown): string {
 function withData(this: Record<string, unknown>, key: string, json: unknown): unknown {
   const value = this[key]; // before its `toJSON`
   const form = classFormOf(value);
-  return form === undefined ? json : { $data: form.toData(propertiesOf(value)) };
+  if (form === undefined) return json;
+  return { $data: form.toData(value as object) }; // only an object has a form
 }
 
 /** A structured clone, unless that would lose the class of a declared instance. */

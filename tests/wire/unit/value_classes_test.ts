@@ -136,6 +136,7 @@ test("a thread without the declaration passes a value on intact, and cannot use 
   assert.throws(() => passed[0]!.cents, TypeError);
   assert.throws(() => Object.assign(passed[0]!, { cents: 1 }), TypeError);
   assert.throws(() => `${passed[0]}`, TypeError);
+  assert.throws(() => passed[0]!.toString(), TypeError);
   declare();
   assert.ok(decode<unknown[]>(bytes)[0] instanceof Box);
 });

@@ -125,8 +125,14 @@ export class Router implements CallRouter, LaneRouter {
     const detached = new Envelope(undefined, undefined); // has the trace, but not the deadline
     detached.sentDuring(currentEnvelope());
     const endless = { ...options, timeoutMs: Infinity };
-    const reply = runInEnvelope(detached, () => this.ask({ ...call, options: endless }));
     const actor = labelOf(this.owners.name, key);
+    let reply: Promise<unknown>;
+    try {
+      reply = runInEnvelope(detached, () => this.ask({ ...call, options: endless }));
+    } catch (error) {
+      logger.error("a tell failed", { actor, method, error }); // few senders await a tell
+      throw error;
+    }
     const handled = reply
       .then((answer) => answer instanceof ReplyStream ? answer.cancel() : undefined)
       .catch((error) => logger.error("a tell failed", { actor, method, error }))

@@ -71,6 +71,8 @@ export class Snapshot {
 
   /** False if anything differs, or was replaced by an equal copy. */
   matches(root: unknown): boolean {
+    // First, since a `toData` may bring the objects that it returns up to date.
+    if (this.#instances?.match() === false) return false;
     if (!Object.is(root, this.#root) || !this.#objectsMatch() || !this.#listsMatch()) return false;
     for (const matches of this.#others) if (!matches()) return false;
     return true;
@@ -125,7 +127,7 @@ export class Snapshot {
     const form = classFormOf(value);
     if (form !== undefined) {
       this.#instances ??= new InstanceChecks(found);
-      this.#others.push(this.#instances.checkOf(value, form));
+      this.#instances.add(value, form);
       return;
     }
     const contents = contentsOf(value);

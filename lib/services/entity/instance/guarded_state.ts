@@ -13,7 +13,7 @@ import { refOfProxy } from "../../../actors/actor/classes/proxy.ts";
 import { currentEnvelope } from "../../../actors/actor/current_call.ts";
 import type { EntityScope } from "../../../actors/actor/entity_context.ts";
 import { classFormOf } from "../../../actors/wire/class_rules.ts";
-import { isPlain } from "./change_check.ts";
+import { isPlain, Snapshot } from "./change_check.ts";
 
 /** The methods that change each kind of value. Freezing alone stops only those of lists. */
 const DATE_CHANGES = Object.getOwnPropertyNames(Date.prototype).filter((name) => /^set/.test(name));
@@ -28,27 +28,55 @@ const REFUSED_METHOD: PropertyDescriptor = { value: refuseChange };
 const FROZEN_MESSAGE =
   /read.?only property|not (?:extensible|writable)|(?:Cannot|Unable to) delete property/;
 
+/** A frozen copy of a stored state, which its readers share. */
+export class FrozenView {
+  /** The stored bytes that it was decoded from. */
+  readonly bytes: Uint8Array;
+  readonly value: unknown;
+  /** Its instances of declared classes, which cannot be frozen. */
+  readonly #instances: object[] = [];
+  readonly #snapshot: Snapshot;
+  readonly #readers = new WeakSet<object>();
+
+  /** @param value The decoded bytes. */
+  constructor(bytes: Uint8Array, value: unknown) {
+    this.bytes = bytes;
+    this.value = deepFreeze(value, this.#instances);
+    this.#snapshot = new Snapshot(this.#instances);
+    this.#readers.add(currentEnvelope() ?? this);
+  }
+
+  /** False for a new reader if an earlier one has changed an instance, such as a `URL`. */
+  isIntactFor(reader: object = this): boolean {
+    if (this.#instances.length === 0 || this.#readers.has(reader)) return true;
+    this.#readers.add(reader);
+    return this.#snapshot.surelyMatches(this.#instances);
+  }
+}
+
 /**
  * Makes each change to a value throw a `TypeError`. Bytes, errors and the instances of declared
  * classes stay changeable: an instance may need to fill a cache of its own.
+ *
+ * @param instances Gets those instances.
  */
-export function deepFreeze(value: unknown): unknown {
+export function deepFreeze(value: unknown, instances: object[] = []): unknown {
   if (typeof value !== "object" || value === null || refOfProxy(value) !== undefined) return value;
   if (!Object.isExtensible(value)) return value; // frozen on another path already
-  if (classFormOf(value) !== undefined) return value;
-  if (Array.isArray(value)) {
+  if (classFormOf(value) !== undefined) instances.push(value);
+  else if (Array.isArray(value)) {
     const items = value.slice(); // Bun reads a frozen list slowly
     freezeWith(value, LIST_CHANGES);
-    for (const item of items) deepFreeze(item);
+    for (const item of items) deepFreeze(item, instances);
   } else if (isPlain(value)) {
     Object.freeze(value);
-    for (const name in value) deepFreeze(value[name]);
+    for (const name in value) deepFreeze(value[name], instances);
   } else if (value instanceof Map) {
     freezeWith(value, MAP_CHANGES);
-    for (const entry of value) entry.forEach(deepFreeze);
+    for (const entry of value) for (const part of entry) deepFreeze(part, instances);
   } else if (value instanceof Set) {
     freezeWith(value, SET_CHANGES);
-    for (const item of value) deepFreeze(item);
+    for (const item of value) deepFreeze(item, instances);
   } else if (value instanceof Date) freezeWith(value, DATE_CHANGES);
   return value;
 }

@@ -25,13 +25,19 @@ type Check = (now: unknown) => boolean;
 /** The check of a part that differs each time. */
 const ANYTHING: Check = () => true;
 
-/** Makes the checks for the instances of one state. */
+/** The check of a part that cannot be compared. The encoded state then decides about a write. */
+const NOTHING: Check = () => false;
+
+/** The checks for the instances of one state. */
 export class InstanceChecks {
   /** About how many values the checks look at. */
   size = 0;
   /** The name of a class whose data cannot be compared in full, since it differs each time. */
   unsteadyClass: string | undefined = undefined;
   readonly #held: Set<object>;
+  /** The objects that were made for a call. One that occurs again is shared, or in a cycle. */
+  readonly #made = new WeakSet<object>();
+  readonly #checks: (() => boolean)[] = [];
   /** How many parts have differed between the two calls so far. */
   #differences = 0;
 
@@ -40,11 +46,17 @@ export class InstanceChecks {
     this.#held = held;
   }
 
-  /**
-   * Returns a function that tells whether an instance is as it is now. If the class's function
-   * throws, the instance counts as changed, so that the encoder reports the error.
-   */
-  checkOf(instance: object, form: ClassForm): () => boolean {
+  add(instance: object, form: ClassForm): void {
+    this.#checks.push(this.#checkOf(instance, form));
+  }
+
+  /** Whether all instances are as they were when they were added. */
+  match(): boolean {
+    return this.#checks.every((check) => check());
+  }
+
+  /** If the class's function throws, the instance counts as changed, and the encoder reports that. */
+  #checkOf(instance: object, form: ClassForm): () => boolean {
     try {
       const before = this.#differences;
       const data = this.#check(form.compareBy(instance), form.compareBy(instance));
@@ -78,15 +90,18 @@ export class InstanceChecks {
       if (!isSameBytes(bytes, bytesOf(other))) return undefined;
       return (now) => isBytes(now) && isSameBytes(bytesOf(now), bytes);
     }
+    if (this.#made.has(one)) return NOTHING;
+    this.#made.add(one);
     const parts = partsOf(one);
     const again = partsOf(other);
+    if (parts === undefined || again === undefined) return NOTHING;
     if (parts.length !== again.length) return undefined;
     const checks = parts.map((part, at) => this.#check(part, again[at]));
     const prototype: unknown = Object.getPrototypeOf(one);
     return (now) => {
       if (!isObject(now) || Object.getPrototypeOf(now) !== prototype) return false;
       const parts = partsOf(now);
-      return parts.length === checks.length && checks.every((check, at) => check(parts[at]));
+      return parts?.length === checks.length && checks.every((check, at) => check(parts[at]));
     };
   }
 }
@@ -99,8 +114,8 @@ function passes(check: Check, read: (instance: object) => unknown, instance: obj
   }
 }
 
-/** The direct parts of an object. */
-function partsOf(value: object): readonly unknown[] {
+/** The direct parts of an object; `undefined` if it hides them, as an iterator does. */
+function partsOf(value: object): readonly unknown[] | undefined {
   const form = classFormOf(value);
   if (form !== undefined) return [form.compareBy(value)];
   if (Array.isArray(value)) return Array.from(value);
@@ -108,9 +123,12 @@ function partsOf(value: object): readonly unknown[] {
   if (value instanceof Map) return [...value.keys(), ...value.values()];
   if (value instanceof Date) return [value.getTime()];
   if (value instanceof RegExp) return [String(value)];
-  if (value instanceof Error) return [value.message, value.cause];
+  if (value instanceof Error) return [value.message, value.cause, ...Object.values(value)];
   const fields = refRecordOf(value) ?? value;
-  return [...Object.keys(fields), ...Object.values(fields)];
+  const names = Object.keys(fields);
+  const prototype: unknown = Object.getPrototypeOf(fields);
+  const isHidden = names.length === 0 && prototype !== Object.prototype && prototype !== null;
+  return isHidden ? undefined : [...names, ...Object.values(fields)];
 }
 
 /** The own fields of an instance, and the values of the getters of its classes. */

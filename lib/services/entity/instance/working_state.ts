@@ -23,7 +23,7 @@ import { ChangeSet } from "./collections/change_set.ts";
 import type { RecordWriter } from "./record_writer.ts";
 import { compareFields, type MissingFields } from "./new_fields.ts";
 import { Snapshot } from "./change_check.ts";
-import { deepFreeze, refuseChange } from "./guarded_state.ts";
+import { FrozenView, refuseChange } from "./guarded_state.ts";
 
 /** What a state is stored with. */
 export interface StateStore {
@@ -38,12 +38,6 @@ export interface StateStore {
   onUnsteady(name: string): void;
   /** Begins to delete the record, and to end the instance. */
   delete(): void;
-}
-
-/** A frozen copy of the state, and the stored bytes that it was decoded from. */
-interface FrozenView {
-  readonly bytes: Uint8Array;
-  readonly value: unknown;
 }
 
 /**
@@ -73,8 +67,8 @@ export class WorkingState {
   #snapshot: Snapshot;
   /** The latest content that is known to be in the storage. */
   #stored: RecordContent;
-  /** The frozen copies, by their reader. The one that all readers share has `this` as its key. */
-  #views: WeakMap<object, FrozenView> | undefined = undefined;
+  /** The frozen copy that all readers share. */
+  #view: FrozenView | undefined = undefined;
   #readers: WeakSet<object> | undefined = undefined;
   /** The object whose field has the working state: the instance, until that gets an accessor. */
   #holder: { state?: unknown };
@@ -118,7 +112,7 @@ export class WorkingState {
 
   /** Whether a stream or a read-only call has read the state. */
   get hasFrozenView(): boolean {
-    return this.#views !== undefined;
+    return this.#view !== undefined;
   }
 
   /** Whether the state or a collection differs from that of the last commit. */
@@ -235,14 +229,10 @@ export class WorkingState {
 
   #frozenView(): unknown {
     const bytes = this.#stored.state;
-    // An instance cannot be frozen, so other readers would see what one has changed in it.
-    const reader = holdsInstances(bytes) ? currentEnvelope() ?? this : this;
-    this.#views ??= new WeakMap();
-    const known = this.#views.get(reader);
-    if (known?.bytes === bytes) return known.value;
-    const value = deepFreeze(this.#store.codec.decode(bytes));
-    this.#views.set(reader, { bytes, value });
-    return value;
+    if (this.#view?.bytes !== bytes || !this.#view.isIntactFor(currentEnvelope())) {
+      this.#view = new FrozenView(bytes, this.#store.codec.decode(bytes));
+    }
+    return this.#view.value;
   }
 
   #takeSnapshot(): Snapshot {
