@@ -4,10 +4,10 @@
 export type Properties = Readonly<Record<PropertyKey, unknown>>;
 
 /**
- * Marks a value whose properties must not be read, since that throws: an instance of a class that
- * this thread has not declared (`actors/wire/class_rules.ts`).
+ * The `Symbol.toStringTag` of a value whose properties must not be read, since that throws: an
+ * instance of a class that this thread has not declared (`actors/wire/class_rules.ts`).
  */
-export const UNREADABLE: unique symbol = Symbol.for("@pulsing/core/unreadable");
+export const UNREADABLE = "undeclared";
 
 /**
  * Returns a value as an object whose properties can be read. `null`, `undefined` and a value that
@@ -19,5 +19,5 @@ export const UNREADABLE: unique symbol = Symbol.for("@pulsing/core/unreadable");
 export function propertiesOf(value: unknown): Properties {
   // deno-lint-ignore pulsing/no-hidden-any -- the declared type replaces the `any`
   const properties: Properties = Object(value);
-  return properties[UNREADABLE] === true ? {} : properties;
+  return properties[Symbol.toStringTag] === UNREADABLE ? {} : properties;
 }

@@ -60,7 +60,7 @@ Object.setPrototypeOf(
   UndeclaredValue.prototype,
   new Proxy({ $class: "", $data: undefined }, {
     get(target, member, value: UndeclaredValue) {
-      if (member === UNREADABLE) return true;
+      if (member === Symbol.toStringTag) return UNREADABLE;
       if (typeof member === "string" && CONVERSIONS.includes(member)) {
         return UndeclaredValue.prototype[Symbol.toPrimitive];
       }
