@@ -135,8 +135,9 @@ export interface Limits {
   readonly chunkThresholdBytes: number;
   /**
    * Size of one chunk at most, in bytes. Chunks are never larger than 524 288 bytes, nor larger
-   * than 65 536 while small messages share the link. If only gossip does, a message of up to this size
-   * without large buffers is sent at once, provided the link has just carried as much within 10 ms.
+   * than 65 536 while small messages share the link. A message of up to this size without large
+   * buffers is sent at once if the link has just carried as much within 10 ms, and no small call
+   * has had to wait behind a large one in the last 2 s.
    *
    * Up to four times as many bytes may be under way on a link that no small messages share. It is
    * more if the link needs that to be busy, and less while small messages would have to wait.

@@ -15,7 +15,7 @@
  * large buffers that are sent beside it (out of band). Chunks are sent only while few enough bytes
  * are unacknowledged (`window.ts`), so that a small call does not wait behind megabytes in the
  * socket. A _short body_, a message without buffers that has at most `chunkBytes`, is sent whole
- * if the path is fast enough, and no small messages of the program share it.
+ * if the path is fast enough, and no small message has had to wait lately.
  *
  * @module
  */

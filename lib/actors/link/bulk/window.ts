@@ -13,8 +13,8 @@
  *
  * More is also in flight for short bodies (see `sender.ts`), such as a list of rows. A peer reports
  * nothing while it decodes one, so with a window that only fills the path both ends would take
- * turns. That does not apply while a program's small messages share the path, since they would wait
- * for those bodies. Gossip can wait that long.
+ * turns. That stops for a while when a small message of the program has had to wait behind a
+ * large one. Gossip does not count, since it can wait.
  *
  * `sender.ts` asks it before each chunk. Pure: the time comes in as an argument.
  *
@@ -38,6 +38,8 @@ const UNSHARED_BYTES = 4_194_304;
  * the time to decode a few of them (`bench payloads rows`).
  */
 const BODIES_MS = 10;
+/** Milliseconds for which short bodies keep to the window after a small message had to wait. */
+const DELAYED_MS = 2_000;
 /** Milliseconds in which an idle path loses two thirds of what it admits of short bodies. */
 const PEAK_DECAY_MS = 1_000;
 /** The part of the highest rate that is left after each report that shows a lower one. */
@@ -64,8 +66,11 @@ export class BulkWindow {
   #partBytes = 0;
   /** Bytes until the path counts as not shared. */
   #sharedFor = 0;
-  /** Like `#sharedFor`, without gossip. */
-  #sharedWithProgramFor = 0;
+  /**
+   * When a small message of the program last had to wait behind bytes in flight. It is `Infinity`
+   * from then until the next report, so that a small message need not read the clock.
+   */
+  #delayedAt = -Infinity;
   /** Bytes per millisecond. */
   #rate = 0;
   /** About the bytes that were taken in the {@link BODIES_MS} before `#takenAt`. */
@@ -104,7 +109,7 @@ export class BulkWindow {
   /** Called when a small message was sent on the same path. */
   smallSent(sender: "program" | "gossip" = "program"): void {
     this.#sharedFor = UNSHARED_BYTES;
-    if (sender === "program") this.#sharedWithProgramFor = UNSHARED_BYTES;
+    if (sender === "program" && this.#inFlightBytes > 0) this.#delayedAt = Infinity;
   }
 
   /** Whether more may be sent. */
@@ -114,7 +119,7 @@ export class BulkWindow {
 
   /** Whether a short body of so many bytes may be sent whole, even if the window is not open. */
   admitsBody(bytes: number, now: number): boolean {
-    if (this.#isMeasuring || this.#sharedWithProgramFor > 0) return false;
+    if (this.#isMeasuring || now < this.#delayedAt + DELAYED_MS) return false;
     return this.#inFlightBytes + bytes <= Math.min(this.#unsharedBytes, this.#peakAt(now));
   }
 
@@ -138,7 +143,7 @@ export class BulkWindow {
     }
     this.#inFlightBytes -= bytes;
     this.#sharedFor -= bytes;
-    this.#sharedWithProgramFor -= bytes;
+    this.#delayedAt = Math.min(this.#delayedAt, now);
     this.#takenBytes += bytes;
     this.#countRecent(bytes, now);
     this.#partBytes += bytes;

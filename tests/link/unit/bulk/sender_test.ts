@@ -111,8 +111,13 @@ test("BulkSender: a short body that can be cancelled is not complete before the 
   }
 });
 
-test("BulkSender: short bodies keep to the window while a program's small messages share it", () => {
+test("BulkSender: short bodies keep to the window once a small message has waited behind one", () => {
   const { bulk } = onFastPath();
+  bulk.window.smallSent("program"); // on an empty path
+  sendSegments(bulk, BYTES);
+  bulk.window.smallSent("gossip");
+  sendSegments(bulk, BYTES);
+  assert.equal(bulk.queuedBytes, 0);
   bulk.window.smallSent("program");
   sendSegments(bulk, MEBIBYTE);
   assert.ok(bulk.queuedBytes > MEBIBYTE / 2);

@@ -120,6 +120,17 @@ test("BulkWindow admits no bodies after single chunks, however fast or long they
   }
 });
 
+test("BulkWindow admits bodies again 2 s after a small message has waited", () => {
+  const window = new BulkWindow(4_194_304);
+  const path = () => ({ rate: 100_000, roundTripMs: 0.1 });
+  window.sent(CHUNK, 0);
+  window.smallSent();
+  window.taken(CHUNK, 1);
+  const { now } = run(window, path, 1, 1_900, "alone");
+  assert.equal(longestBody(window, now), 0);
+  assert.ok(longestBody(window, run(window, path, now, 2_100, "alone").now) > CHUNK);
+});
+
 test("BulkWindow admits no more bodies when the path has become slow", () => {
   const window = new BulkWindow(4_194_304);
   const { now } = run(window, () => ({ rate: 1_000_000, roundTripMs: 0.1 }), 0, 100, "alone");
