@@ -40,7 +40,7 @@ class UndeclaredValue {
     throw notDeclared("convert", this);
   }
 
-  /** Without this, `console.log` would look for properties such as `href`. */
+  /** Prints the name and the data, and keeps `console.log` from looking for other properties. */
   [Symbol.for("nodejs.util.inspect.custom")](): object {
     return { ...this };
   }

@@ -34,7 +34,8 @@ export class EncodedArguments {
 
   /** Makes a new copy of the arguments. */
   decode(): unknown[] {
-    const args = this.#decoder.decode(this.#bytes, 0, this.#bytes.length) as unknown[]; // as encoded
+    const bytes = this.#bytes;
+    const args = this.#decoder.decode(bytes, 0, bytes.length) as unknown[]; // as encoded
     return this.#last === undefined ? args : [...args, this.#last];
   }
 

@@ -15,7 +15,7 @@ const MAX_WARNINGS = 256;
  * Returns an `onUndeclared` for the codec, which calls `warn` once for each class that loses data.
  *
  * @param warn Gets the name of the class, and of a member that is lost.
- * @param isDeclared Whether a prototype is that of a declared class. Its subclasses lose its `toData`.
+ * @param isDeclared Whether a prototype is that of a declared class, whose subclasses lose data.
  */
 export function onceForLossyClass(
   warn: (name: string | undefined, lost: string) => void,

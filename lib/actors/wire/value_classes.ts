@@ -34,8 +34,8 @@ export interface ValueClassOptions<T, D> {
   fromData(data: D): T;
   /**
    * Returns the data that an entity compares after each call, to notice a change in an instance. It
-   * is never sent or stored. Set it if `toData` gives another result each time, as when it encrypts, or if
-   * it is slow. For a class whose instances never change, `() => 0` will do.
+   * is never sent or stored. Set it if `toData` gives another result each time, as when it
+   * encrypts, or if it is slow. For a class whose instances never change, `() => 0` will do.
    *
    * @default toData
    */
@@ -186,8 +186,8 @@ interface TemporalClass {
 }
 
 /**
- * Makes a value of `Temporal`. A `ZonedDateTime` keeps its instant if the rules of its time zone have
- * changed since it was stored. That is only the second try, because the text rounds the offset.
+ * Makes a value of `Temporal`. A `ZonedDateTime` keeps its instant if its time zone has got other
+ * rules since it was stored. That is only the second try, because the text rounds the offset.
  */
 function temporalFrom(cls: TemporalClass, data: unknown): object {
   try {

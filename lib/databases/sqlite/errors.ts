@@ -32,7 +32,8 @@ const PATTERNS: readonly FailurePattern[] = [
     kind: "storage-failed",
     retryable: false,
     state: (path) =>
-      `"${path}" was deleted or replaced while in use, put it back or restart the node with an empty one`,
+      `"${path}" was deleted or replaced while in use, put it back or restart the node with an ` +
+      "empty one",
   },
   {
     pattern: /the log was deleted/,

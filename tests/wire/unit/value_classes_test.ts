@@ -1,4 +1,4 @@
-/** Instances of classes in the codec: `valueClass`, `URL`, `Temporal`, and the warning for others. */
+/** Instances in the codec: `valueClass`, `URL`, `Temporal`, and the warning for other classes. */
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";

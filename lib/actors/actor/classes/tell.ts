@@ -44,15 +44,15 @@ const PROXY = check(
   "the proxy of an actor or an entity; await a spawn first, take one of a pool's $members(), " +
     "and use ref.tell(message) for a reference",
   // Not `instanceof`, since the proxy may come from another copy of this package.
-  (value) => isObject(value) && isObject(value.$ref) && isObject(value.$ref.target),
+  (value) => isObject(value) && isObject(value["$ref"]) && isObject(value["$ref"]["target"]),
 );
 
 /**
  * Returns the methods of a proxy as tells: messages without an answer.
  *
- * A tell resolves and rejects as {@link ActorRef.tell} does, so you may ignore its promise. It stays
- * in order with the sender's calls. What the method returns is dropped, so a generator never runs.
- * What it throws is logged on the actor's node.
+ * A tell resolves and rejects as {@link ActorRef.tell} does, so you may ignore its promise. It
+ * stays in order with the sender's calls. What the method returns is dropped, so a generator never
+ * runs. What it throws is logged on the actor's node.
  *
  * @param proxy The proxy of an actor or an entity. The headers and the trace of its `$with` travel
  * with each tell. Its timeout and signal do not apply.

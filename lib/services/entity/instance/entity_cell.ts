@@ -160,8 +160,8 @@ export class EntityCell extends ActorCell {
       },
       onUnsteady: (name) => {
         this.host.warnOnce(
-          `toData of "${name}" gives another result each time, so a change that shows in no public ` +
-            'field or getter is not stored: add "compareBy" to its valueClass()',
+          `toData of "${name}" gives another result each time, so a change that shows in no ` +
+            'public field or getter is not stored: add "compareBy" to its valueClass()',
           { actor: this.label },
         );
       },

@@ -55,7 +55,7 @@ export class InstanceChecks {
     return this.#checks.every((check) => check());
   }
 
-  /** If the class's function throws, the instance counts as changed, and the encoder reports that. */
+  /** If the class's function throws, the instance counts as changed. The encoder reports it. */
   #checkOf(instance: object, form: ClassForm): () => boolean {
     try {
       const before = this.#differences;

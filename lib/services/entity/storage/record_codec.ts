@@ -12,9 +12,9 @@
  * record has format 2 exactly if such a node would damage it: if it has `collections` or a cron
  * timer.
  *
- * Nodes before 0.7.0 cannot decode an instance of a class that `valueClass` has declared. An encoded
- * value that has one begins with the byte {@link INSTANCES_MARK}. A record has format 3 from the
- * first such value on, wherever that is: in its state, a timer or an item.
+ * Nodes before 0.7.0 cannot decode an instance of a class that `valueClass` has declared. An
+ * encoded value that has one begins with the byte {@link INSTANCES_MARK}. A record has format 3
+ * from the first such value on, wherever that is: in its state, a timer or an item.
  *
  * @module
  */

@@ -4,6 +4,7 @@ import {
   MAX_WAITING_PUBLICATION_BYTES,
   MAX_WAITING_PUBLICATIONS,
 } from "../../../../lib/base/fixed_limits.ts";
+import { DECLARED_CLASSES } from "../../../../lib/actors/wire/class_rules.ts";
 import { readRecords } from "../../../../lib/services/hosting/encoded_records.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import {
@@ -13,7 +14,7 @@ import {
 import { test } from "../../../harness.ts";
 
 const bufferAt = (clock: Clock, maxMessageBytes = Infinity) =>
-  new ResendBuffer({ topic: "t", clock, maxMessageBytes, giveUp() {} });
+  new ResendBuffer({ topic: "t", clock, maxMessageBytes, classes: DECLARED_CLASSES, giveUp() {} });
 const numbersOf = (buffer: ResendBuffer) =>
   buffer.next().flatMap(({ publications }) => publications.map(({ seq }) => seq));
 const reply = (...ends: readonly number[]) => ({
