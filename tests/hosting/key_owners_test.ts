@@ -76,6 +76,19 @@ test("a keyed actor is made anew by the next owner, of which listeners are told"
   await other!.shutdown();
 });
 
+test("a new listener is told once, and the earlier ones are not told again", async () => {
+  await using system = await pul.actorSystem();
+  using listeners = new DisposableStack();
+  const told: string[] = [];
+  const listen = (name: string) => onOwnersChange(hostOf(system), () => told.push(name));
+  for (const name of ["first", "second", "third"]) {
+    listen("removed at once")[Symbol.dispose]();
+    listeners.use(listen(name));
+    await eventually(() => told.includes(name));
+  }
+  assert.deepEqual(told, ["first", "second", "third"]);
+});
+
 test("a system alone owns every key", async () => {
   await using system = await pul.actorSystem();
   assert.equal(ownerOf(hostOf(system), "anything"), system.nodeId);

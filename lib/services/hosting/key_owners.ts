@@ -212,7 +212,12 @@ class OwnersWatch {
     if (this.#listeners.size === 1) {
       this.#ended = new AbortController();
       this.#follow(this.#ended);
-    } else this.#tellSoon();
+    } else {
+      // Nothing has changed for the others, and each of them would compute its owner again.
+      this.#host.clock.defer(() => {
+        if (this.#listeners.has(own)) own("nodes");
+      });
+    }
     return {
       [Symbol.dispose]: () => {
         const wasListening = this.#listeners.delete(own);
