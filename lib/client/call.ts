@@ -8,6 +8,7 @@
 import { AbortableSource, ReplyStream } from "../actors/actor/reply_stream.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../base/errors.ts";
 import type { Clock, Timer } from "../base/platform/clock.ts";
+import { whenAborted } from "../base/platform/when_aborted.ts";
 import { isUndecided } from "../base/undecided_errors.ts";
 import { errorOf, tooLarge } from "./error_conversion.ts";
 import type { ClientCallOptions } from "./client_options.ts";
@@ -48,7 +49,7 @@ export class Call implements Exchange {
   readonly #answer = Promise.withResolvers<unknown>();
   /** The streams in the call's arguments. */
   readonly #uploads: Upload[] = [];
-  readonly #onAbort = () => this.abort(this.#options.signal?.reason);
+  #unlisten: (() => void) | undefined = undefined;
   #args: Uint8Array = NO_BYTES;
   #timer: Timer | undefined = undefined;
   #connection: Connection | undefined = undefined;
@@ -140,7 +141,7 @@ export class Call implements Exchange {
   #watchOptions(): void {
     const { signal, timeoutMs } = this.#options;
     signal?.throwIfAborted();
-    signal?.addEventListener("abort", this.#onAbort);
+    this.#unlisten = whenAborted(signal, () => this.abort(signal?.reason));
     if (timeoutMs === undefined) return;
     const [, actor, method] = this.#target;
     const onTimeout = () => this.abort(new PulsingTimeoutError(method, timeoutMs, { actor }));
@@ -198,7 +199,7 @@ export class Call implements Exchange {
 
   #end(): void {
     this.#timer?.cancel();
-    this.#options.signal?.removeEventListener("abort", this.#onAbort);
+    this.#unlisten?.();
     for (const upload of this.#uploads.splice(0)) upload.cancel();
     this.#detach();
     this.#host.onEnd(this);

@@ -21,6 +21,7 @@ import {
   WebStreamBase,
   type WebStreamSource,
 } from "../../base/platform/web_stream_base.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 import { refuseClones, showAs } from "./inspect_hooks.ts";
 
 const UNCLONEABLE = /* @__PURE__ */ Symbol(
@@ -442,16 +443,17 @@ export class AbortableSource<T> implements StreamSource<T> {
   readonly #iterator: AsyncIterator<T, undefined>;
   readonly #stream: ReplyStream<T>;
   readonly #signal: AbortSignal;
-  readonly #onAbort = (): void => {
-    void this.#stream.cancel(this.#signal.reason);
-  };
+  readonly #forget: () => void;
 
   constructor(stream: ReplyStream<T>, signal: AbortSignal) {
     this.#stream = stream;
     this.#iterator = stream[Symbol.asyncIterator]();
     this.#signal = signal;
-    signal.addEventListener("abort", this.#onAbort, { once: true });
-    if (signal.aborted) this.#onAbort();
+    const onAbort = () => {
+      void stream.cancel(signal.reason);
+    };
+    this.#forget = whenAborted(signal, onAbort);
+    if (signal.aborted) onAbort();
   }
 
   async pull(): Promise<IteratorResult<T, undefined>> {
@@ -474,9 +476,5 @@ export class AbortableSource<T> implements StreamSource<T> {
 
   whenEnded(callback: () => void): void {
     whenStreamEnds(this.#stream, callback);
-  }
-
-  #forget(): void {
-    this.#signal.removeEventListener("abort", this.#onAbort);
   }
 }

@@ -16,13 +16,13 @@
  */
 
 import { ActorRef } from "../actor/actor_ref.ts";
-import { callGroup } from "../actor/calls/call_group.ts";
 import type { CallOptions } from "../actor/calls/call_options.ts";
 import type { AnyProxy } from "../actor/classes/proxy.ts";
 import { captureSender, resumeCall } from "../actor/current_call.ts";
 import { asError, PulsingRuntimeError } from "../../base/errors.ts";
 import { type AsyncValues, captureValues } from "../../base/platform/async_scope.ts";
 import { LinkedQueue } from "../../base/platform/linked_queue.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 import { HeldMember, heldMemberOf } from "./held_member.ts";
 import { ItemTarget } from "./item_target.ts";
 import type { RunningPool } from "./running_pool.ts";
@@ -85,7 +85,7 @@ class MapRun<I, R> {
   readonly #outer: HeldMember | undefined;
   readonly #held = new WeakMap<PoolMember, HeldMember>();
   readonly #signal: AbortSignal | undefined;
-  readonly #cancel = callGroup();
+  readonly #cancel = new AbortController();
   readonly #callOptions: CallOptions;
   readonly #iterator: Iterator<I> | AsyncIterator<I>;
   readonly #waiting = new LinkedQueue<WaitingCall>();
@@ -97,10 +97,7 @@ class MapRun<I, R> {
   #read = 0;
   #finished = 0;
   #taken = 0;
-  readonly #onAbort = (): void => {
-    this.#results.clear();
-    this.#fail(this.#signal?.reason);
-  };
+  #unlisten: (() => void) | undefined = undefined;
 
   constructor(pool: RunningPool, plan: MapPlan<I, R>) {
     const { items, options } = plan;
@@ -117,7 +114,12 @@ class MapRun<I, R> {
 
   begin(): void {
     this.#signal?.throwIfAborted();
-    this.#signal?.addEventListener("abort", this.#onAbort);
+    this.#unlisten = whenAborted(this.#signal, () => {
+      this.#results.clear();
+      this.#fail(this.#signal?.reason);
+    });
+    // Keeps the listener between two calls. Adding it for each took a sixth of the time of an item.
+    whenAborted(this.#cancel.signal, () => {});
     void this.#readItems();
   }
 
@@ -144,7 +146,7 @@ class MapRun<I, R> {
    * Cancels the open calls, and closes the items. It does not wait for items that are being read.
    */
   async close(): Promise<void> {
-    this.#signal?.removeEventListener("abort", this.#onAbort);
+    this.#unlisten?.();
     if (this.#source === "ended" && this.#taken === this.#read) return;
     const hasFailed = (this.#failure ?? this.#sourceFailure) !== undefined;
     this.#fail(loopEnded());

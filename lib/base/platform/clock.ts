@@ -10,6 +10,7 @@
 import { propertiesOf } from "../properties.ts";
 import type { SimulatedMachine } from "./simulated_machine.ts";
 import { deferCallback } from "./event_loop.ts";
+import { whenAborted } from "./when_aborted.ts";
 
 /**
  * A timer that has not fired yet.
@@ -140,15 +141,14 @@ export function endsWithin(
 export function sleep(clock: Timers, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
-    const onAbort = () => {
-      timer.cancel();
-      reject(signal?.reason);
-    };
     const timer = clock.setTimer(() => {
-      signal?.removeEventListener("abort", onAbort);
+      unlisten();
       resolve();
     }, delayMs);
-    signal?.addEventListener("abort", onAbort, { once: true });
+    const unlisten = whenAborted(signal, () => {
+      timer.cancel();
+      reject(signal?.reason);
+    });
   });
 }
 

@@ -10,6 +10,7 @@
 
 import { rejectSoon } from "../../../base/platform/microtask.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
+import { whenAborted } from "../../../base/platform/when_aborted.ts";
 import { isPulsingError, PulsingTimeoutError } from "../../../base/errors.ts";
 import { MAX_HEADER_LENGTH, MAX_HEADERS } from "../../../base/fixed_limits.ts";
 import {
@@ -22,7 +23,6 @@ import {
 } from "../../../base/options.ts";
 import type { ActorIdentity } from "../actor_ref.ts";
 import { answerStreamsOf } from "./answer_streams.ts";
-import { whenAborted } from "./call_group.ts";
 import type { CallHeaders, Envelope } from "./envelope.ts";
 import { AbortableSource, ReplyStream } from "../reply_stream.ts";
 

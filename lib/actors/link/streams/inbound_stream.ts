@@ -11,12 +11,12 @@
  */
 
 import type { AnswerStream } from "../../actor/calls/answer_streams.ts";
-import { whenAborted } from "../../actor/calls/call_group.ts";
 import type { Envelope } from "../../actor/calls/envelope.ts";
 import { isRunningCall } from "../../actor/current_call.ts";
 import { StreamEnd, type StreamSource } from "../../actor/reply_stream.ts";
 import { asError, PulsingRuntimeError } from "../../../base/errors.ts";
 import { MAX_WAITING_READS } from "../../../base/fixed_limits.ts";
+import { whenAborted } from "../../../base/platform/when_aborted.ts";
 import { StreamLoad } from "../inbound_load.ts";
 import { ReceiveWindow } from "./credit.ts";
 import type { FormedStream } from "./stream_forms.ts";

@@ -1,0 +1,59 @@
+/**
+ * Listens to an abort signal that thousands of calls, streams or waits may share, such as a user's
+ * signal or that of a node's shutdown.
+ *
+ * The runtimes search all listeners of a signal whenever one is added or removed, so a listener for
+ * each would take quadratic time. `AbortSignal.any` does not have this problem.
+ *
+ * @module
+ */
+
+/** The callbacks of one signal, and the listener that calls them. */
+interface SharedListener {
+  readonly callbacks: Set<() => void>;
+  readonly listener: () => void;
+}
+
+const shared = /* @__PURE__ */ new WeakMap<AbortSignal, SharedListener>();
+
+/**
+ * Calls back when a signal aborts. All callbacks of a signal share one listener, which is removed
+ * with the last of them.
+ *
+ * A callback behaves like a listener. It is not called if the signal has aborted already, and
+ * counts once if it is added twice. Callbacks run in the order in which they were added, with the
+ * async values of the code that aborts. What one throws is an uncaught error, and the others still
+ * run.
+ *
+ * @returns Removes the callback. It may be called twice, and during or after the abort.
+ */
+export function whenAborted(signal: AbortSignal | undefined, callback: () => void): () => void {
+  if (signal === undefined) return () => {};
+  const { callbacks, listener } = shared.get(signal) ?? share(signal);
+  if (callbacks.size === 0) signal.addEventListener("abort", listener, { once: true });
+  callbacks.add(callback);
+  return () => {
+    callbacks.delete(callback);
+    if (callbacks.size === 0) signal.removeEventListener("abort", listener);
+  };
+}
+
+function share(signal: AbortSignal): SharedListener {
+  const callbacks = new Set<() => void>();
+  const listener = () => {
+    shared.delete(signal); // callbacks that are added from now on come too late
+    for (const callback of callbacks) {
+      callbacks.delete(callback);
+      try {
+        callback();
+      } catch (error) {
+        queueMicrotask(() => {
+          throw error;
+        });
+      }
+    }
+  };
+  const made = { callbacks, listener };
+  shared.set(signal, made);
+  return made;
+}
