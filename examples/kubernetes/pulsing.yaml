@@ -6,7 +6,8 @@
 #   kubectl scale deployment pulsing --replicas=5
 #   kubectl rollout restart deployment pulsing
 #
-# Your own program only has to call `await pul.init()`. The environment variables set the options.
+# Your own program only has to call `await pul.init({ production: true })`. The environment variables
+# set the other options.
 apiVersion: v1
 kind: Service
 metadata:
@@ -46,8 +47,8 @@ data:
     const system = await pul.init({
       // If everything starts at the same time, the name of the service is known only after seconds.
       joinTimeoutMs: 60_000,
-      // A pod that is told to end finishes its calls and streams first.
-      shutdownOnSignal: true,
+      // Unsafe defaults are errors, and a pod that is told to end finishes its calls and streams first.
+      production: true,
       limits: { shutdownTimeoutMs: 25_000 },
       http: gateway({ actors: { greeter: ["greet", "count"] } }).fetch,
     });

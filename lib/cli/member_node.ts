@@ -5,10 +5,11 @@
  * @module
  */
 
-import { formatHostPort, isLoopbackHost, parseHostPort, withListenHost } from "../base/address.ts";
+import { formatHostPort, parseHostPort, withListenHost } from "../base/address.ts";
 import { labelsIn } from "../actors/link/handshake/labels.ts";
 import { looksLikeUrl } from "../actors/wire/node_url.ts";
 import { ActorSystem } from "../actors/system/actor_system.ts";
+import { isLocal } from "../actors/system/options/address_checks.ts";
 import { variableOptions, withVariables } from "../actors/system/options/environment_options.ts";
 import type { InitOptions } from "../actors/system/options/init_options.ts";
 import { defaultTransport } from "../actors/system/options/named_transports.ts";
@@ -50,13 +51,6 @@ export function memberOptions(
     ? labelsIn(args.all("label").join(), "--label")
     : variableOptions(terminal.environment).labels;
   return { addr, ...(advertise !== undefined && { advertise }), ...(labels && { labels }) };
-}
-
-/** Whether only this machine can reach an address or a URL. */
-export function isLocal(address: string): boolean {
-  if (address === STORAGE_ADDRESS) return true; // it opens no port
-  const host = looksLikeUrl(address) ? new URL(address).hostname : parseHostPort(address).host;
-  return isLoopbackHost(host === "[::1]" ? "::1" : host);
 }
 
 /** A free port that the seeds or the head can reach: on all interfaces unless they are local. */

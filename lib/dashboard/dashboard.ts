@@ -29,8 +29,7 @@ const OPTIONS = { identify: callback, allow: callback, system: APP_OPTIONS.syste
 
 const HEADERS = { "cache-control": "no-store", "x-content-type-options": "nosniff" };
 
-const NO_TOKEN =
-  "Cannot change anything without the token: open the URL that the program has printed at its last start";
+const TOKEN_ADVICE = "open the URL that the program has printed at its last start";
 
 /** @internal */
 type HonoApp = Hono;
@@ -73,28 +72,31 @@ export interface OwnPortPage {
    * looks at a cluster without being a member.
    */
   readonly failure?: (() => Error | undefined) | undefined;
-  /** Switches the buttons on. They and calls then need a token for which this is `true`. */
+  /** Recognizes the token that buttons and calls need. In production, reading needs it too. */
   readonly isToken?: (given: string) => boolean;
+  /** Whether the page has its buttons. By default it has them if there is a token. */
+  readonly canSteer?: boolean;
 }
 
 /** Makes the app, for {@link dashboard} and for `own_port.ts`. */
 export function pageApp(
   options: Partial<DashboardOptions>,
-  { failure, isToken }: OwnPortPage = {},
+  { failure, isToken, canSteer = isToken !== undefined }: OwnPortPage = {},
 ): Hono {
   const { allow } = readOptions("the dashboard", options, OPTIONS);
   const app = new HttpApp(options, errorJson);
   const systems = new WeakMap<ActorSystem, ContentCache>();
+  const checkToken = (query: URLSearchParams, action: string) => {
+    if (isToken === undefined || isToken(query.get("token") ?? "")) return;
+    throw new HttpError(403, "forbidden", `Cannot ${action} without the token: ${TOKEN_ADVICE}`);
+  };
   const show: RouteHandler = async ({ req }, system) => {
     const query = new URL(req.url).searchParams;
     if (!query.has("known")) return shellResponse(isToken ? "in-url" : "none");
     await app.identify(req.raw);
+    if (hostOf(system).isProduction) checkToken(query, "show anything");
     const contents = systems.get(system) ??
-      new ContentCache(system, {
-        canCall: allow !== undefined,
-        canSteer: isToken !== undefined,
-        failure,
-      });
+      new ContentCache(system, { canCall: allow !== undefined, canSteer, failure });
     systems.set(system, contents);
     const { version, text } = await contents.of(
       locationOf(query),
@@ -108,11 +110,9 @@ export function pageApp(
   const call: RouteHandler = async ({ req, env }, system) => {
     const identity = await app.identify(req.raw);
     const query = new URL(req.url).searchParams;
-    if (isToken?.(query.get("token") ?? "") === false) {
-      throw new HttpError(403, "forbidden", NO_TOKEN);
-    }
+    checkToken(query, "change anything");
     keepOpen(req.raw, env);
-    if (!isToken || !query.has("steer")) return await answerCall(req, { system, identity, allow });
+    if (!canSteer || !query.has("steer")) return await answerCall(req, { system, identity, allow });
     const command = readCommand(await readJson(req, BODY_LIMITS, hostOf(system).clock));
     const done = await carryOut(system, command).finally(() => systems.get(system)?.outdate());
     return Response.json({ done }, { headers: HEADERS });

@@ -4,6 +4,7 @@
  *
  * The command `pulsing dashboard` and the variable `PULSING_DASHBOARD` use the same server. With
  * `allowCalls`, the URL has a random token, without which a viewer can look but change nothing.
+ * A system with the option `production` always has a token, and needs it for looking too.
  *
  * @module
  */
@@ -27,7 +28,10 @@ export const DEFAULT_PORT = 7790;
 
 /** A page that is being served. It closes with its system. */
 export interface DashboardServer extends AsyncDisposable {
-  /** Where to open it, for example `http://127.0.0.1:7790/`. With `allowCalls` it has the token. */
+  /**
+   * Where to open it, for example `http://127.0.0.1:7790/`. It has the token with `allowCalls`, and
+   * if the system has the option `production`.
+   */
   readonly url: string;
   /** Closes the port and its connections. */
   close(): Promise<void>;
@@ -75,13 +79,13 @@ export async function servePage(
   { port = DEFAULT_PORT, system = getSystem(), allowCalls, ...options }: ServeDashboardOptions,
   { failure, isBackground = false }: Pick<OwnPortPage, "failure"> & { isBackground?: boolean } = {},
 ): Promise<DashboardServer> {
-  const token = checkOption("", "allowCalls", allowCalls ?? false, boolean) &&
-    randomId(systemRandom);
+  const canSteer = checkOption("", "allowCalls", allowCalls ?? false, boolean);
+  const { limits, logger, ended, isProduction } = hostOf(system);
+  const token = (canSteer || isProduction) && randomId(systemRandom);
   const app = pageApp(
-    { ...options, system, ...token && { allow: options.allow ?? (() => true) } },
-    { failure, ...token && { isToken: (given) => isSame(token, given) } },
+    { ...options, system, ...canSteer && { allow: options.allow ?? (() => true) } },
+    { failure, canSteer, ...token && { isToken: (given) => isSame(token, given) } },
   );
-  const { limits, logger, ended } = hostOf(system);
   const listener = await listenOnSharedPort({
     address: `127.0.0.1:${checkOption("", "port", port, integer(0, 65_535))}`,
     isBackground,

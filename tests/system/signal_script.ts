@@ -33,6 +33,13 @@ if (doing.startsWith("call") || doing === "hang") {
   say("answered");
 }
 
+if (doing === "production") {
+  await pul.init({ production: true, ...how === "off" && { shutdownOnSignal: false } });
+  await pul.spawn({ receive() {}, onStop: () => say("stopped") });
+  say("begun");
+  setTimeout(() => {}, 20_000);
+}
+
 if (doing === "queue") {
   await using system = await pul.actorSystem({ ...options, limits });
   await (await system.queue.write("jobs", { numBuckets: 1 })).put([{ id: 1 }, { id: 2 }]);

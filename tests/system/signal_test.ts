@@ -115,3 +115,8 @@ if (spawnSync("unshare", [...AS_FIRST, "true"]).status !== 0) {
     });
   }
 }
+
+test("production shuts down at a signal, unless shutdownOnSignal is false", async () => {
+  assert.deepEqual((await run("production", "SIGTERM")).lines, ["begun", "stopped"]);
+  assert.deepEqual((await run("production", "SIGTERM", { how: "off" })).lines, ["begun"]);
+});

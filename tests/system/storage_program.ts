@@ -16,6 +16,11 @@ export class QueueMaker {
   make(name: string): Promise<string> {
     return backendOfQueue(pul.context().system, name);
   }
+
+  async putJob(name: string): Promise<void> {
+    await using writer = await pul.context().system.queue.write(name);
+    await writer.put({}, { jobId: "a" });
+  }
 }
 pul.remote(QueueMaker, { module: import.meta.url });
 

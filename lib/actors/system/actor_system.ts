@@ -42,6 +42,7 @@ import type { Placement } from "./placement/placement.ts";
 import type { Resolver } from "./resolving/resolver.ts";
 import { backup, restore } from "./services/lazy_backups.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
+import { checkDeclarations } from "./services/production_checks.ts";
 import { addNode } from "./services/service_host.ts";
 import { unlessIndex } from "../../base/options_argument.ts";
 import { checkIsSpawnOptions, ownerOf } from "./spawning.ts";
@@ -179,15 +180,18 @@ export class ActorSystem implements AsyncDisposable {
     const chosen = typeof named === "string" ? namedTransport(named) : named;
     const network = await chooseNetwork(resolved, chosen);
     const system = new ActorSystem(resolved, network, onShutdown, new Workers(), log);
+    const { services } = system.#parts;
     try {
+      if (!resolved.isVisitor) checkDeclarations(services); // before other nodes see this one
       if (system.#lifecycle.handlesSignals) await system.#lifecycle.endOnSignal(system);
       await system.#lifecycle.open();
       await system.#join(signal);
+      if (!resolved.isVisitor) checkDeclarations(services); // more may have been declared by now
     } catch (error) {
       await system.shutdown();
       throw error;
     }
-    if (!resolved.isVisitor) addNode(system.#parts.services);
+    if (!resolved.isVisitor) addNode(services);
     return system;
   }
 

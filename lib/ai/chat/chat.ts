@@ -25,7 +25,12 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { ARGUMENT_RULES } from "../../services/workflow/run_control.ts";
-import { entityOptionsOf, workflow, WORKFLOW_OPTIONS } from "../../services/workflow/workflow.ts";
+import {
+  entityOptionsOf,
+  IS_CHAT,
+  workflow,
+  WORKFLOW_OPTIONS,
+} from "../../services/workflow/workflow.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import type { HistoryBounds } from "../history/history.ts";
 import { isPlainWebUrl } from "../history/web_url.ts";
@@ -124,6 +129,7 @@ export function chat(
     answerIn(run, input, { answer, summarize, parts });
   // A run stores no files: these rules make it read them from the conversation (`run_input.ts`).
   Reflect.set(body, ARGUMENT_RULES, inputRules(() => parts));
+  Reflect.set(body, IS_CHAT, true);
   const keepMs = Math.max(read.keepMs, SHORTEST_KEEP_MS);
   // The app's `concurrency.key` has to see file parts, and not the notes that a run stores for
   // them.

@@ -39,6 +39,8 @@ export interface WorkerSettings {
    * Whether the variable `PULSING_HOLD` keeps this process from starting steps, jobs and timers.
    */
   readonly isHeld?: boolean;
+  /** The node's option `production`. */
+  readonly production?: boolean;
   readonly limits: Limits;
   readonly isolate: "reference" | "clone";
   readonly zeroCopy: "auto" | "off" | "force";

@@ -15,7 +15,8 @@ import { type Arguments, misused } from "../arguments.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import type { Command } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
-import { isLocal, memberOptions, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
+import { isLocal } from "../../actors/system/options/address_checks.ts";
+import { memberOptions, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
 import { toned } from "../text/style.ts";
 
 const ONE_USER = "Warning: without keys, --max-requests-per-user bounds all clients together. " +

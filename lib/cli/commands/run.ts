@@ -66,6 +66,9 @@ export const run: Command = {
     },
     "no-spawn": { help: "Only register the classes, for other nodes to place actors here" },
     "no-stacks": { help: "Send errors to callers without their stacks" },
+    production: {
+      help: "Refuse to run without a passphrase, storage, version or name where one is needed",
+    },
     ...PYTHON_FLAGS,
     watch: {
       short: "w",
@@ -79,7 +82,7 @@ export const run: Command = {
     "Serve a Python class on two GPUs": "run model.py:Embedder --batch embed=32 --gpus 0,1",
     "Offer a machine to the pools of a driver": "run model.ts --no-spawn --label gpu=a100",
     "Add a node to a cluster":
-      "run model.ts --addr 0.0.0.0:7700 --seed 10.0.0.1:7700 --passphrase-file secret",
+      "run model.ts --production --addr :7700 --seed 10.0.0.1:7700 --passphrase-file secret",
   },
   async run(invocation) {
     const { args, words, terminal } = invocation;
@@ -169,6 +172,7 @@ async function nodeOptions(
     ...options,
     ...memberOptions(invocation, usual),
     sendStacks: !args.has("no-stacks"),
+    production: args.has("production"),
     shutdownOnSignal: false, // the command handles the signals, whatever the variable says
   };
 }

@@ -32,10 +32,13 @@ function takeToken() {
   history.replaceState(null, "", "?" + place);
 }
 
-async function post(query, body, signal) {
+function urlOf(query) {
   const token = root.dataset.token === "in-url" && { token: localStorage.pulsingChangeToken ?? "" };
-  const url = "?" + new URLSearchParams({ ...query, ...token });
-  const response = await fetch(url, { method: "POST", body, headers: headers(), signal });
+  return "?" + new URLSearchParams({ ...query, ...token });
+}
+
+async function post(query, body, signal) {
+  const response = await fetch(urlOf(query), { method: "POST", body, headers: headers(), signal });
   if (!response.ok) throw await failureOf(response);
   return response;
 }
@@ -55,15 +58,16 @@ async function load(extra) {
   const { signal } = loading = new AbortController();
   const place = Object.fromEntries(new URLSearchParams(location.search));
   try {
-    const response = await fetch("?" + new URLSearchParams({ ...place, ...extra, known: version }), {
+    const response = await fetch(urlOf({ ...place, ...extra, known: version }), {
       headers: headers(),
       signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]),
     });
     login.hidden = response.status !== 401;
     if (!login.hidden) return askForToken();
-    if (!response.ok) throw await failureOf(response);
+    const refusal = response.status === 403 ? (await failureOf(response)).message : "";
+    if (!response.ok && !refusal) throw await failureOf(response);
     if (response.status === 200) show(await response.json());
-    offline.textContent = "";
+    offline.textContent = refusal;
   } catch (error) {
     if (signal.aborted) return;
     offline.textContent = "The server of this page does not answer: " + error.message;

@@ -34,6 +34,10 @@ import {
 } from "../../base/options.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { getSystem } from "../../actors/system/global.ts";
+import {
+  type Declaration,
+  declareForProduction,
+} from "../../actors/system/services/production_checks.ts";
 import { hostOf, onEachNode, type ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { RefRecord } from "../../actors/wire/codec_hooks.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
@@ -92,6 +96,8 @@ export const KEEP_SCHEDULE: unique symbol = Symbol();
 export const DEFAULT_BACKEND: unique symbol = Symbol();
 /** The static field through which a workflow's class sets `EntityDefinition.selfChecking`. */
 export const SELF_CHECKING: unique symbol = Symbol();
+/** The static field that has the `what` and `missingOption` of a workflow's {@link Declaration}. */
+export const DECLARED_AS: unique symbol = Symbol();
 
 const code = new LateModule(() => import("./node_entities.ts"), "in simulations too");
 /** How many calls wait for `node_entities.ts` to load. Later calls must not overtake them. */
@@ -107,7 +113,8 @@ let waitingCalls = 0;
  * @param cls The class. It may have the hooks `onStart`, `onIdle` and `onStop`.
  * @param options The storage, when entities sleep, and how old states are converted.
  * @throws {TypeError | RangeError} An option is unknown or has a wrong value. Or the option `name`
- * is missing, and the class has no name, or a minified one that another class has too.
+ * is missing, and the class has no name, or a minified one that another class has too. Or a running
+ * system has the option `production`, and the class lacks a `name` or a storage.
  * @category Entities
  *
  * @example One cart for each user
@@ -145,6 +152,8 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
   const definition = define(cls, options);
   const { name, methods, system } = definition;
   claimName(definition);
+  const declaration = declarationOf(definition);
+  const checking = declaration && declareForProduction(declaration);
   // Synchronous once the code is loaded, so that no later call reaches an earlier class of this
   // name.
   const host = async (node: ServiceHost) => {
@@ -166,6 +175,7 @@ export function entity(cls: EntityClass | string, options: EntityOptions = {}): 
       typedProxy(refAt(name, key, options, system), cls, methods),
     async [Symbol.asyncDispose]() {
       hosting[Symbol.dispose]();
+      checking?.[Symbol.dispose]();
       releaseName(definition);
       await (await code.load()).unhost(definition);
     },
@@ -311,6 +321,19 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
     );
   }
   return definition;
+}
+
+/** Describes a class for the checks of `production`; `undefined` for the runtime's own classes. */
+function declarationOf(definition: EntityDefinition): Declaration | undefined {
+  const { cls, name, isNamed, hasOwnStorage, system } = definition;
+  const ofWorkflow: Pick<Declaration, "what" | "missingOption"> | undefined = Reflect.get(
+    cls,
+    DECLARED_AS,
+  );
+  if (ofWorkflow !== undefined) return { ...ofWorkflow, hasOwnStorage, system };
+  if (DEFAULT_BACKEND in cls) return undefined;
+  const missingOption = isNamed ? undefined : `name: "${name}" (another name would start empty)`;
+  return { what: `entity class "${name}"`, missingOption, hasOwnStorage, system };
 }
 
 /** Rejects storage options that the backend would ignore, which could leave the state in memory. */

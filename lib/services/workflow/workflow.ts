@@ -11,7 +11,7 @@
  * @module
  */
 
-import { entity, servicesOf } from "../entity/entity.ts";
+import { DECLARED_AS, entity, servicesOf } from "../entity/entity.ts";
 import type { KeysOptions } from "../entity/export/entity_management.ts";
 import type { Entities, EntityOptions } from "../entity/entity_types.ts";
 import { RESERVED_KEYS, WORKFLOW_PREFIX } from "../entity/key.ts";
@@ -125,6 +125,9 @@ const CONCURRENCY = {
   total: check("an integer from 1 on", isLimit),
 } satisfies OptionTable<ConcurrencyOptions>;
 
+/** Marks the body of a chat's workflow, so that the checks of `production` call it a chat. */
+export const IS_CHAT: unique symbol = Symbol();
+
 let hasCheckedTicks = false;
 const definitions = new WeakMap<object, WorkflowDefinition>();
 
@@ -138,7 +141,8 @@ const definitions = new WeakMap<object, WorkflowDefinition>();
  * @param name The name in the cluster and in the storage: up to 55 of `A-Z a-z 0-9 _ -`.
  * @param body Gets the run, and the arguments of `start`.
  * @param options The version, the storage, the schedule, and the limits of the runs.
- * @throws {TypeError | RangeError} The name or an option is wrong.
+ * @throws {TypeError | RangeError} The name or an option is wrong. Or a running system has the
+ * option `production`, and the workflow lacks a `version` or a storage.
  * @category Workflows
  *
  * @example A refund that waits for its approval
@@ -194,6 +198,10 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   };
   checkTicksOnce();
   const cls = runClass(definition, (id, system) => workflow(name).at(id, { system }));
+  Reflect.set(cls, DECLARED_AS, {
+    what: IS_CHAT in definition.body ? `chat "${name}"` : what,
+    missingOption: version === undefined ? "version: 1" : undefined,
+  });
   const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });
   const declared = {
     ...workflowsOf(name, hosted, storage.system),

@@ -44,6 +44,7 @@ import {
   checkDiscovery,
   checkHead,
   checkMeetingPoint,
+  checkPassphrase,
   checkStorageLinks,
   isVisitor,
 } from "./address_checks.ts";
@@ -84,7 +85,8 @@ const INIT_OPTIONS = {
   acceptedPassphrase: secret(text),
   joinTimeoutMs: orNull(withDefault(typed(duration), 10_000)),
   callTimeoutMs: orNull(typed(positive)),
-  shutdownOnSignal: orNull(withDefault(boolean, false)),
+  shutdownOnSignal: orNull(boolean),
+  production: withDefault(boolean, false),
   transport: check(
     '"tcp", "websocket" or a transport',
     (one) => isText(one) ? isTransportName(one) : !isUncalled(one, "dial"),
@@ -130,6 +132,7 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
   checkHead(options);
   checkMeetingPoint(options);
   checkDiscovery(options);
+  if (read.production) checkPassphrase(options, environment);
   if (acceptedPassphrase && !passphrase) {
     throw new TypeError(
       'Cannot set option "acceptedPassphrase": set "passphrase" as well, which this node proves',
@@ -167,6 +170,8 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
     passphrase: passphrase || undefined,
     acceptedPassphrase: acceptedPassphrase || undefined,
     callTimeoutMs: callTimeoutMs === Infinity ? undefined : callTimeoutMs,
+    // A simulated node does not own the process.
+    shutdownOnSignal: read.shutdownOnSignal ?? (read.production && !machineOf(read.clock)),
     logger,
     limits: resolveLimits({ ...variables.limits, ...overridesOf(read.limits), ...short }),
     zeroCopy: read.zeroCopy ?? variables.mode,

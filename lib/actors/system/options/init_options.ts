@@ -197,9 +197,23 @@ export interface InitOptions {
    * If the program has its own handler for the signal, that has until `limits.shutdownTimeoutMs`
    * after the signal to finish.
    *
-   * @default false: the signals end the process at once, and running calls fail
+   * @default the value of `production`; without it, the signals end the process at once
    */
   readonly shutdownOnSignal?: boolean;
+  /**
+   * Refuses unsafe defaults, with a `TypeError` that says what to add:
+   *
+   * - A node that other machines can reach needs a `passphrase`.
+   * - Entities, workflows and jobs need a `storage`, which may be `"memory"`, or a `backend` of
+   *   their own.
+   * - A workflow or chat needs a `version`, and an entity class a `name`.
+   *
+   * The start checks all that has been declared before it, and a later declaration throws. The
+   * option also turns on `shutdownOnSignal`, and the live page then needs its token for reading.
+   *
+   * @default false
+   */
+  readonly production?: boolean;
   /**
    * How this node dials others: `"tcp"`, `"websocket"`, or a transport of your own.
    *

@@ -42,6 +42,7 @@ export interface SystemOptions {
   readonly joinTimeoutMs: number;
   readonly callTimeoutMs: number | undefined;
   readonly shutdownOnSignal: boolean;
+  readonly production: boolean;
   readonly transport?: Transport | TransportName | undefined;
   readonly workers: number;
   readonly storage?: StorageOptions | undefined;

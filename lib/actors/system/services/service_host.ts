@@ -126,6 +126,7 @@ type HostParts = Pick<
   | "logger"
   | "storage"
   | "isHeld"
+  | "isProduction"
   | "nodeOptions"
   | "nodeEvents"
 >;
@@ -182,6 +183,8 @@ export class ServiceHost {
   usesDefaultFolder = false;
   /** Whether the variable `PULSING_HOLD` holds all work. For the other holds, see `NodeHolds`. */
   readonly isHeld: boolean;
+  /** The option `production`, under which services refuse their unsafe defaults. */
+  readonly isProduction: boolean;
   /** What the node was started with; `undefined` in a worker thread. */
   readonly nodeOptions: SystemOptions | undefined;
   /**
@@ -215,6 +218,7 @@ export class ServiceHost {
     this.limits = node.limits;
     this.storage = parts.storage;
     this.isHeld = parts.isHeld;
+    this.isProduction = parts.isProduction;
     this.nodeOptions = parts.nodeOptions;
     this.nodeEvents = parts.nodeEvents;
     this.#root = root ?? this;

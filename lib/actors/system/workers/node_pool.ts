@@ -57,7 +57,8 @@ export class NodePool {
         const { address } = node;
         const ofNode = { nodeId, address, isVisitor, limits, isolate, zeroCopy, callTimeoutMs };
         const storage = options.storage && withPlainOptions(options.storage);
-        return { workerId, currentActor, storage, isHeld: options.isHeld, ...ofNode };
+        const { isHeld, production } = options;
+        return { workerId, currentActor, storage, isHeld, production, ...ofNode };
       },
       linkHost: (worker) => this.#linkHost(worker),
       labelOf: (actorId) => node.cellWithId(actorId)?.label ?? actorId,

@@ -86,8 +86,25 @@ export class QueueHandle implements KnownQueue {
     this.fallback = {};
   }
 
-  /** Notes that the queue is used for jobs, and warns if it is in memory by default. */
+  /** @throws {TypeError} The system is in production, and nobody has chosen the queue's storage. */
+  checkJobStorage(): void {
+    if (!this.#host.isProduction || this.#hasChosen) return;
+    const { backend, hasDefaultBackend } = this.#definition;
+    if (backend !== undefined && !hasDefaultBackend) return;
+    throw new TypeError(
+      `Cannot run in production: the jobs of queue "${this.queue}" would be lost at exit, set ` +
+        '"storage" or PULSING_STORAGE of all members to the URL of a database, to ' +
+        '"sqlite:./data", or to "memory" if that is intended',
+    );
+  }
+
+  /**
+   * Notes that the queue is used for jobs, and warns if it is in memory by default.
+   *
+   * @throws {TypeError} As {@link QueueHandle.checkJobStorage}.
+   */
   noteJobs(): void {
+    this.checkJobStorage();
     const { backend, hasDefaultBackend } = this.#definition;
     if (this.#hasChosen || !hasDefaultBackend || backend !== "memory") return;
     if (!this.#host.cluster.isVisitor) this.#host.service(MemoryWarning).warn("queue", this.queue);

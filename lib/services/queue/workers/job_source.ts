@@ -65,6 +65,7 @@ export class JobSource {
   #hasWarnedOfVersion = false;
 
   constructor(host: ServiceHost, handle: QueueHandle, terms: LeaseTerms | WorkTerms) {
+    handle.checkJobStorage();
     this.#handle = handle;
     this.#holder = {
       ...terms,

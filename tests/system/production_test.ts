@@ -1,0 +1,160 @@
+/** The option `production`, which turns unsafe defaults into errors. */
+
+import assert from "node:assert/strict";
+import { fileURLToPath } from "node:url";
+import { chat } from "../../lib/ai/mod.ts";
+import { serveDashboard } from "../../lib/dashboard/mod.ts";
+import { resolveOptions } from "../../lib/actors/system/options/init_option_checks.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
+import * as pul from "../../mod.ts";
+import { inThisProcess } from "../cli/running_command.ts";
+import { runtime, test } from "../harness.ts";
+import { QueueMaker } from "./storage_program.ts";
+
+const PRODUCTION = { production: true, shutdownOnSignal: false, logger: pul.silentLogger };
+const answer = () => "hello";
+
+class Cart {
+  state = { items: 0 };
+  add() {
+    return ++this.state.items;
+  }
+}
+
+const naming = (text: string) => (error: unknown) =>
+  error instanceof TypeError && error.message.includes(text);
+
+test("production needs a passphrase exactly where other machines can reach the node", () => {
+  const open: pul.InitOptions[] = [
+    { addr: "0.0.0.0:7700" },
+    { addr: "7700" },
+    { addr: "[::]:7700", passphrase: "" },
+    { addr: "10.0.0.1:7700" },
+    { addr: "127.0.0.1:7700", advertise: "wss://example.com/a" },
+    { addr: "127.0.0.1:7700", advertise: "example.com:7700" },
+  ];
+  for (const options of open) {
+    assert.throws(() => resolveOptions({ ...PRODUCTION, ...options }), naming("passphrase"));
+    resolveOptions({ ...PRODUCTION, ...options, passphrase: "secret" });
+    resolveOptions(options);
+  }
+  const closed: pul.InitOptions[] = [
+    {},
+    { seeds: ["10.0.0.1:7700"] },
+    { addr: "127.0.0.1:7700" },
+    { addr: "[::1]:7700", advertise: "localhost:7701" },
+    { addr: "storage", storage: "postgresql://127.0.0.1/app" },
+  ];
+  for (const options of closed) resolveOptions({ ...PRODUCTION, ...options });
+});
+
+test("in production, a declaration without its name or version throws, and is not hosted", async () => {
+  await using system = await pul.actorSystem({ ...PRODUCTION, storage: "memory" });
+  assert.throws(() => pul.entity(Cart, { system }), naming('name: "Cart"'));
+  assert.throws(() => pul.workflow("refund", () => {}, { system }), naming("version: 1"));
+  assert.throws(() => chat("support", answer, { system }), naming('chat "support"'));
+  assert.deepEqual(system.allNamedActors().filter(({ path }) => /Cart|refund/.test(path)), []);
+
+  assert.equal(await pul.entity(Cart, { system, name: "Cart" }).at("ann").add(), 1);
+  const run = pul.workflow("refund", () => "paid", { system, version: 1 }).at("a");
+  await run.start();
+  assert.equal(await run.result(), "paid");
+  await using _support = chat("support", answer, { system, version: 1 });
+});
+
+test("in production, a declaration needs the system's storage or a backend of its own", async () => {
+  await using system = await pul.actorSystem(PRODUCTION);
+  const declare = (own: { backend?: "memory" }) => [
+    () => pul.entity(Cart, { ...own, system, name: "Cart" }),
+    () => pul.workflow("refund", () => {}, { ...own, system, version: 1 }),
+    () => chat("support", answer, { ...own, system, version: 1 }),
+  ];
+  for (const one of declare({})) assert.throws(one, naming("PULSING_STORAGE"));
+  for (const one of declare({ backend: "memory" })) await one()[Symbol.asyncDispose]();
+});
+
+test("production checks no handle by name, and no class of another system", async () => {
+  await using _strict = await pul.actorSystem(PRODUCTION);
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  pul.entity("Cart");
+  pul.workflow("refund");
+  assert.equal(await pul.entity(Cart, { system }).at("ann").add(), 1);
+});
+
+test("a start in production lists all that the declarations before it lack", async () => {
+  const lines: string[] = [];
+  await using child = new ChildProcess({
+    command: await runtimeCommand(runtime),
+    script: new URL("./production_program.ts", import.meta.url),
+    onLine: (line) => lines.push(line),
+  });
+  await child.ended;
+  const [first = "", mended, late = ""] = lines;
+  for (const part of ['name: "Cart"', 'workflow "refund"', 'chat "support"', "PULSING_STORAGE"]) {
+    assert.ok(first.startsWith("TypeError") && first.includes(part), `${part} in ${lines}`);
+  }
+  assert.doesNotMatch(first, /mail|chats?-support/, "the runtime's own classes are exempt");
+  assert.equal(mended, "started");
+  assert.match(late, /^TypeError.*name: "Late"/);
+}, { tier: "slow" });
+
+test("in production, jobs need a storage, and plain records do not", async () => {
+  await using system = await pul.actorSystem(PRODUCTION);
+  const refusal = naming("PULSING_STORAGE");
+  await assert.rejects(system.queue.work("mails", () => {}), refusal);
+  const writer = await system.queue.write("mails");
+  await writer.put({ id: 1 });
+  await assert.rejects(writer.put({}, { jobId: "a" }), refusal);
+  await assert.rejects(writer.put({}, { delayMs: 1 }), refusal);
+  await assert.rejects(system.queue.work("mails", () => {}), refusal);
+  await assert.rejects((await system.queue.read("mails", { group: "g" })).take(), refusal);
+  assert.equal((await writer.stats()).records, 1);
+
+  await (await system.queue.write("chosen", { backend: "memory" })).put({}, { jobId: "a" });
+  await new Promise((resolve, reject) => system.queue.work("chosen", resolve).catch(reject));
+});
+
+test("in production, the jobs of a worker thread need a storage too", async () => {
+  await using system = await pul.actorSystem(PRODUCTION);
+  const maker = await system.spawnClass(QueueMaker, { placement: "worker" });
+  await assert.rejects(maker.putJob("mails"), /PULSING_STORAGE/);
+});
+
+test("a visitor in production uses the storage of the members for jobs, and needs one", async () => {
+  for (const storage of ["memory", undefined]) {
+    await using cluster = await TestCluster.start(1, {
+      production: true,
+      passphrase: "secret",
+      configure: (options, index) => index === 0 ? { ...options, storage } : options,
+    });
+    const { system } = await cluster.add({ isVisitor: true });
+    const working = system.queue.work("mails", () => {});
+    if (storage === undefined) await assert.rejects(working, naming("PULSING_STORAGE"));
+    else await working;
+  }
+});
+
+test("in production, the live page shows nothing without its token", async () => {
+  await using system = await pul.actorSystem(PRODUCTION);
+  for (const allowCalls of [false, true]) {
+    await using page = await serveDashboard({ system, port: 0, allowCalls });
+    const { origin, search } = new URL(page.url);
+    const status = async (query: string, init?: RequestInit) => {
+      const response = await fetch(`${origin}/${query}`, init);
+      await response.text();
+      return response.status;
+    };
+    assert.equal(await status("?known"), 403);
+    assert.equal(await status("?token=wrong&known"), 403);
+    assert.equal(await status(`${search}&known`), 200);
+    const hold = { method: "POST", body: JSON.stringify({ kind: "resume" }) };
+    assert.equal(await status(`${search}&steer`, hold) === 200, allowCalls);
+  }
+});
+
+test("pulsing run --production makes the checks", async () => {
+  const module = fileURLToPath(new URL("../cli/desk.ts", import.meta.url));
+  const command = inThisProcess()(["run", module, "--production", "--addr", "0.0.0.0:0"]);
+  assert.match((await command.error(2)).message, /PULSING_PASSPHRASE/);
+});
