@@ -78,7 +78,7 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
   readonly idleMs?: number;
   /**
    * The most entities of this class that are awake on one node. Above it, the least recently used
-   * ones sleep.
+   * ones sleep. Busy ones never do, and beside them a tenth of this number may always stay awake.
    *
    * @default 10_000
    */
@@ -86,6 +86,7 @@ export interface EntityOptions<State = unknown, Method extends string = any> {
   /**
    * The most bytes that the encoded states of this class's awake entities take on one node. Above
    * it, the least recently used entities sleep. In memory, states take several times as much.
+   * As with `maxAwake`, a tenth is left to the others if busy entities fill it.
    *
    * The bytes that the states leave hold the items of collections that were written last.
    *

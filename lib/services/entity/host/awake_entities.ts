@@ -3,7 +3,8 @@
  *
  * An entity sleeps when it has been idle for `idleMs`. When too many are awake, the least recently
  * used ones sleep earlier. An entity with a running call or an open stream never sleeps, so the
- * limits can be exceeded for a while.
+ * limits can be exceeded for a while. Busy entities cannot take the room of all others, though:
+ * those may always use a tenth of each limit, or each of them would be loaded again for every call.
  *
  * Each entity may also cache items of its stored lists and maps. States and caches share the limit
  * `maxAwakeBytes`. Above it, the caches that were written to longest ago are dropped first, so no
@@ -18,6 +19,8 @@ import type { EntityDefinition } from "../entity_types.ts";
 
 /** The shortest time between two sweeps for idle entities. */
 const MIN_PAUSE_MS = 10;
+/** The share of each limit that is left to recently used entities, however many others are busy. */
+const RESERVE = 0.1;
 
 /** An entity that is awake. */
 export interface AwakeEntity {
@@ -32,6 +35,13 @@ export interface AwakeEntity {
 
 type Bounds = Pick<EntityDefinition, "idleMs" | "maxAwake" | "maxAwakeBytes">;
 
+interface Entry {
+  usedAt: number;
+  /** When it went to the end of the queue. A sweep looks at it `idleMs` later. */
+  queuedAt: number;
+  bytes: number;
+}
+
 /**
  * The awake entities of one class, in the order of their last use. `EntityHost` owns it. One timer
  * serves them all.
@@ -39,11 +49,15 @@ type Bounds = Pick<EntityDefinition, "idleMs" | "maxAwake" | "maxAwakeBytes">;
 export class AwakeEntities {
   bounds: Bounds;
   readonly #clock: Clock;
-  readonly #entries = new Map<AwakeEntity, { usedAt: number; bytes: number }>();
+  readonly #queue = new Map<AwakeEntity, Entry>();
+  /** The entities that a sweep has found busy. Later sweeps skip them until they are used again. */
+  readonly #busy = new Map<AwakeEntity, Entry>();
   /** The size of each cache, in the order of the last write. */
   readonly #caches = new Map<AwakeEntity, number>();
   #newest: AwakeEntity | undefined = undefined;
   #bytes = 0;
+  /** The part of `#bytes` that belongs to `#busy`. */
+  #busyBytes = 0;
   #cacheBytes = 0;
   #timer: Timer | undefined = undefined;
   #isSweepDue = false;
@@ -54,7 +68,7 @@ export class AwakeEntities {
   }
 
   get size(): number {
-    return this.#entries.size;
+    return this.#queue.size + this.#busy.size;
   }
 
   /** The encoded size of all states and cached items. */
@@ -63,17 +77,17 @@ export class AwakeEntities {
   }
 
   add(entity: AwakeEntity, bytes: number): void {
-    this.#newest = entity;
-    this.#entries.set(entity, { usedAt: this.#clock.now(), bytes: 0 });
+    const now = this.#clock.now();
+    this.#enqueue(entity, { usedAt: now, queuedAt: now, bytes: 0 }, now);
     this.resize(entity, bytes);
-    if (this.#timer === undefined) this.#sweepAfter(this.bounds.idleMs);
   }
 
   /** Notes the size of an entity's state, and that of its cache. */
   resize(entity: AwakeEntity, bytes: number): void {
-    const entry = this.#entries.get(entity);
+    const entry = this.#queue.get(entity) ?? this.#busy.get(entity);
     if (entry === undefined) return;
     this.#bytes += bytes - entry.bytes;
+    if (this.#busy.has(entity)) this.#busyBytes += bytes - entry.bytes;
     entry.bytes = bytes;
     this.#countCache(entity, entity.cacheBytes);
     if (this.bytes > this.bounds.maxAwakeBytes) this.#dropCaches();
@@ -82,26 +96,54 @@ export class AwakeEntities {
 
   /** Marks an entity as the most recently used. */
   touch(entity: AwakeEntity): void {
-    const entry = this.#entries.get(entity);
+    const entry = this.#queue.get(entity) ?? this.#takeBusy(entity);
     if (entry === undefined) return;
     entry.usedAt = this.#clock.now();
+    this.#enqueue(entity, entry, entry.usedAt);
     if (this.#isOverLimit) this.#sweepSoon();
-    if (entity === this.#newest) return;
-    this.#entries.delete(entity);
-    this.#entries.set(entity, entry);
-    this.#newest = entity;
+  }
+
+  /** Runs once a second. Finds the entities whose work has ended without a {@link touch}. */
+  onTick(): void {
+    for (const entity of this.#busy.keys()) if (entity.isIdle) this.touch(entity);
   }
 
   delete(entity: AwakeEntity): void {
-    this.#bytes -= this.#entries.get(entity)?.bytes ?? 0;
-    this.#entries.delete(entity);
+    this.#bytes -= (this.#queue.get(entity) ?? this.#takeBusy(entity))?.bytes ?? 0;
+    this.#queue.delete(entity);
     this.#countCache(entity, 0);
     if (entity === this.#newest) this.#newest = undefined;
-    if (this.#entries.size === 0) this.#sweepAfter(Infinity);
+    if (this.#queue.size === 0) this.#sweepAfter(Infinity);
   }
 
   get #isOverLimit(): boolean {
-    return this.#entries.size > this.bounds.maxAwake || this.#bytes > this.bounds.maxAwakeBytes;
+    const { maxAwake, maxAwakeBytes } = this.bounds;
+    return isOver(maxAwake, this.#queue.size + this.#busy.size, this.#busy.size) ||
+      isOver(maxAwakeBytes, this.#bytes, this.#busyBytes);
+  }
+
+  /** Moves an entity to the end of the queue. */
+  #enqueue(entity: AwakeEntity, entry: Entry, now: number): void {
+    entry.queuedAt = now;
+    if (entity === this.#newest) return;
+    this.#queue.delete(entity);
+    this.#queue.set(entity, entry);
+    this.#newest = entity;
+    if (this.#timer === undefined) this.#sweepAfter(this.bounds.idleMs);
+  }
+
+  #setAside(entity: AwakeEntity, entry: Entry): void {
+    this.#queue.delete(entity);
+    this.#busy.set(entity, entry);
+    this.#busyBytes += entry.bytes;
+    if (entity === this.#newest) this.#newest = undefined;
+  }
+
+  #takeBusy(entity: AwakeEntity): Entry | undefined {
+    const entry = this.#busy.get(entity);
+    this.#busy.delete(entity);
+    this.#busyBytes -= entry?.bytes ?? 0;
+    return entry;
   }
 
   #countCache(entity: AwakeEntity, bytes: number): void {
@@ -135,14 +177,22 @@ export class AwakeEntities {
     const { idleMs } = this.bounds;
     const now = this.#clock.now();
     this.#isSweepDue = false;
-    for (const [entity, { usedAt }] of this.#entries) {
-      const leftMs = usedAt + idleMs - now;
+    for (const [entity, entry] of this.#queue) {
+      const leftMs = idleMs - (now - entry.queuedAt);
       if (leftMs > 0 && !this.#isOverLimit) return this.#sweepAfter(leftMs);
-      const lingers = !this.#isOverLimit && now < usedAt + idleMs * entity.idleFactor;
-      if (lingers || !entity.isIdle) continue;
-      this.delete(entity);
-      entity.sleep();
+      const lingers = !this.#isOverLimit && now < entry.usedAt + idleMs * entity.idleFactor;
+      if (!entity.isIdle) this.#setAside(entity, entry);
+      else if (lingers) this.#enqueue(entity, entry, now);
+      else {
+        this.delete(entity);
+        entity.sleep();
+      }
     }
-    if (this.#entries.size > 0) this.#sweepAfter(idleMs);
+    this.#sweepAfter(this.#queue.size > 0 ? idleMs : Infinity);
   }
+}
+
+/** Whether a total is above its limit, and what is not busy has more than its reserve. */
+function isOver(limit: number, total: number, busy: number): boolean {
+  return total > limit && total - busy > limit * RESERVE;
 }

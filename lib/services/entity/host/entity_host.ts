@@ -426,6 +426,7 @@ export class EntityHost implements InstanceHost, ExportHost {
     if (this.#alarms.unansweredScans >= MAX_UNANSWERED_SCANS) void this.#probeStorage();
     void this.#alarms.scan();
     this.#schedule.onTick();
+    this.awake.onTick();
     this.watchers.sweep();
     this.mover?.sweep();
     this.keysToFence.clear();
