@@ -33,6 +33,7 @@ import {
 import type { PlacementParts } from "../system/placement/placement.ts";
 import { notRegistered } from "../system/placement/spawn_requests.ts";
 import { SystemActor } from "../system/system_actor.ts";
+import { StartQueue } from "./start_queue.ts";
 
 /** How long a node may take to list its classes. The start of a pool waits for all answers. */
 const ASK_TIMEOUT_MS = 5_000;
@@ -47,6 +48,7 @@ interface Candidate {
   error?: Error;
   pause?: Timer;
   readonly backoff: Backoff;
+  readonly starts: StartQueue;
 }
 
 /** Follows the nodes of the cluster for one pool. */
@@ -107,6 +109,12 @@ export class PoolNodes {
     return new Map(fit.map(({ nodeId, cores = 1 }) => [nodeId, inWorker ? cores : 1]));
   }
 
+  /** The queue for starts on a node; `undefined` for this thread, where no argument travels. */
+  startsOn(nodeId: NodeId): StartQueue | undefined {
+    const isHere = nodeId === this.#parts.node.nodeId && !isInWorker(this.#placement);
+    return isHere ? undefined : this.#candidates.get(nodeId)?.starts;
+  }
+
   /** Gives a node no members for a while. The pause grows until a member has started there. */
   setAside(nodeId: NodeId, error: Error): void {
     const candidate = this.#candidates.get(nodeId);
@@ -149,7 +157,8 @@ export class PoolNodes {
     for (const nodeId of matching) {
       if (this.#candidates.has(nodeId)) continue;
       const backoff = new Backoff(PAUSE.firstMs, PAUSE.longestMs);
-      const candidate: Candidate = { state: "asked", backoff };
+      const starts = new StartQueue(this.#parts.node, () => this.#ping(nodeId));
+      const candidate: Candidate = { state: "asked", backoff, starts };
       this.#candidates.set(nodeId, candidate);
       void this.#ask(nodeId, candidate);
     }
@@ -177,6 +186,14 @@ export class PoolNodes {
     const record = cluster.members().find((member) => member.nodeId === nodeId);
     if (record !== undefined && hasRelease(record, "0.5.0")) return;
     throw needsRelease("0.5.0", `start a pool of "${this.#className}"`, { nodeIds: [nodeId] });
+  }
+
+  /** Calls to one actor keep their order, so the answer proves that earlier starts have arrived. */
+  #ping(nodeId: NodeId): Promise<unknown> | undefined {
+    const { node, resolver } = this.#parts;
+    if (nodeId === node.nodeId) return undefined;
+    const core = resolver.targetOf(resolver.systemActorOf(nodeId));
+    return core.ask("ping", [], { signal: this.#signal });
   }
 
   #matching(): readonly MemberRecord[] {

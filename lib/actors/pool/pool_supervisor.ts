@@ -1,7 +1,8 @@
 /**
  * Keeps the actors of a pool (its members) running: starts them, replaces lost ones, and ends them.
  * `RunningPool` owns it. `PoolNodes` says which nodes can take a member, `planStarts` chooses among
- * them, and each started member is added to the `CallQueue`.
+ * them, a `StartQueue` paces the starts on each, and each started member is added to the
+ * `CallQueue`.
  *
  * Each member has an _anchor_, an actor in the pool's process that the member's node watches.
  * Ending the anchor ends the member, even if it is out of reach or its start was never answered.
@@ -253,6 +254,7 @@ export class PoolSupervisor {
     const { signal } = this.#closed;
     const { earlyEnds = 0, indexOnNode = 0 } = this.#indexes.get(index) ?? {};
     const pauseMs = earlyEnds === 0 ? 0 : backoffMs(PAUSE.firstMs, PAUSE.longestMs, earlyEnds - 1);
+    const starts = this.#nodes.startsOn(nodeId);
     let anchor: ActorRef | undefined;
     let isRefused = false;
     const onRefused = (error: Error) => {
@@ -265,10 +267,12 @@ export class PoolSupervisor {
       // A simulation has no threads, and needs none, since computing takes none of its time.
       const worker = isInWorker(placement) && machineOf(node.clock) === undefined;
       const there = { nodeId, worker };
-      const args = argsOf(index, { indexOnNode });
-      const options = { ...spawnOptions, args, placement: there, signal };
+      const options = { ...spawnOptions, placement: there, signal };
       const pool = { id, index, anchor, membersOnNode };
-      const ref = await this.#placement.spawnOn(nodeId, cls, options, { pool, onRefused });
+      const makeArgs = () => argsOf(index, { indexOnNode });
+      const spawn = (args: readonly unknown[]) =>
+        this.#placement.spawnOn(nodeId, cls, { ...options, args }, { pool, onRefused });
+      const ref = await (starts?.run({ makeArgs, spawn }, signal) ?? spawn(makeArgs()));
       signal.throwIfAborted();
       // See `PoolMember` in `call_queue.ts` for these counters.
       const idle = { calls: 0, callers: 0, streams: 0, probes: 0, isReserved: false };

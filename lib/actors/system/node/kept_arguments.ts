@@ -16,6 +16,8 @@ import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import type { LocalNode } from "./local_node.ts";
 import { refRecordOf } from "./ref_table.ts";
 
+type EncodingNode = Pick<LocalNode, "limits" | "zeroCopy" | "logger">;
+
 /**
  * Encodes arguments as they are now.
  *
@@ -24,8 +26,23 @@ import { refRecordOf } from "./ref_table.ts";
  */
 export function keepArguments(
   args: readonly unknown[],
-  { limits, zeroCopy, logger }: Pick<LocalNode, "limits" | "zeroCopy" | "logger">,
+  node: EncodingNode,
 ): () => readonly unknown[] {
+  const { hooks, writer, large } = encode(args, node);
+  return copierOf(new Decoder(node.limits, hooks), writer.take(), copies(large));
+}
+
+/**
+ * The bytes that arguments take in a message. It copies no large buffers, and opens no streams.
+ *
+ * @throws {PulsingRuntimeError} Kind `"not-encodable"`: an argument cannot be sent.
+ */
+export function sizeOfArguments(args: readonly unknown[], node: EncodingNode): number {
+  const { writer, large } = encode(args, node);
+  return large.reduce((sum, buffer) => sum + buffer.length, writer.pending);
+}
+
+function encode(args: readonly unknown[], { limits, zeroCopy, logger }: EncodingNode) {
   const shared: object[] = [];
   const share = (value: object) => shared.push(value) - 1;
   const hooks: CodecHooks = {
@@ -45,7 +62,7 @@ export function keepArguments(
   };
   const writer = new ByteWriter();
   const large = new Encoder(limits, hooks).encode(args, writer, "outOfBand", "arguments");
-  return copierOf(new Decoder(limits, hooks), writer.take(), copies(large));
+  return { hooks, writer, large };
 }
 
 function copierOf(
