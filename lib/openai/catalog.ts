@@ -19,7 +19,6 @@ import type { RoutedModel } from "./routed_model.ts";
 import type { RequestContext } from "./routed_request.ts";
 import { Discovery } from "./upstream/discovery.ts";
 import { ROUTER_HEADER } from "./upstream/offer_format.ts";
-import { outagesIn } from "./upstream/outage.ts";
 
 /** Ollama lists a model with this tag, and finds it without. */
 const USUAL_TAG = ":latest";
@@ -52,7 +51,7 @@ export class Catalog {
     for (const { path, ...model } of settings.models) {
       this.#models.set(model.name, { ...model, sources: () => [{ path }] });
     }
-    this.#discovery = settings.discover && new Discovery(system, settings.discover);
+    this.#discovery = settings.discover && new Discovery(this.#host, settings.discover);
   }
 
   /** The configured models, and those that are offered now. */
@@ -67,8 +66,7 @@ export class Catalog {
     const actors = unserved.flatMap(({ name, sources }) =>
       sources().map(({ path }) => ({ server: path, models: name, problem: NO_ACTOR }))
     );
-    if (this.#discovery === undefined) return actors;
-    return [...actors, ...outagesIn(this.#system.allNamedActors())];
+    return [...actors, ...this.#discovery?.outages() ?? []];
   }
 
   /** @throws {HttpError} 404: there is no such model. 403: the user may not use it. */

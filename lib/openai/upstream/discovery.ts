@@ -8,25 +8,39 @@
  * @module
  */
 
-import type { ActorSystem, NamedActor } from "../../actors/system/actor_system.ts";
+import type { NamedActor } from "../../actors/system/actor_system.ts";
+import type { DownServer } from "../../actors/system/node_report.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import type { ActorPath } from "../../base/address.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 import type { ModelSource, RoutedModel, Routing } from "../routed_model.ts";
-import { offersIn } from "./offer_format.ts";
+import { isOfferPath, offersIn } from "./offer_format.ts";
+import { isOutagePath, outagesIn } from "./outage.ts";
 
 /** Models that are remembered without an offer. Requests for them get 503 instead of 404. */
 const MAX_ABSENT_MODELS = 1_024;
 
 /** Reads the offers from the names of the cluster, so it needs no task and no message. */
 export class Discovery {
-  readonly #system: ActorSystem;
+  readonly #cluster: ServiceHost["cluster"];
   readonly #routing: Routing;
   /** In the order in which they were last seen. */
   readonly #models = new Map<string, RoutedModel>();
+  /** The offers and the notices of outages, and the cluster's revision up to which they hold. */
+  #listed: { readonly actors: readonly NamedActor[]; revision: number } | undefined;
+  /** The list from which `#offers` was read. */
   #actors: readonly NamedActor[] | undefined;
   #offers: ReadonlyMap<string, readonly ModelSource[]> = new Map();
 
-  constructor(system: ActorSystem, routing: Routing) {
-    this.#system = system;
+  constructor({ cluster, ended }: ServiceHost, routing: Routing) {
+    this.#cluster = cluster;
     this.#routing = routing;
+    // A cluster may have many other names, so their changes must not lead to a new list.
+    const stopListening = cluster.onChange((paths) => {
+      if (paths === undefined || paths.some(isOfUpstream)) this.#listed = undefined;
+      else if (this.#listed !== undefined) this.#listed.revision = cluster.revision;
+    });
+    whenAborted(ended, stopListening);
   }
 
   /** A model that is offered, or was offered at an earlier request. */
@@ -40,8 +54,22 @@ export class Discovery {
     return [...this.#update().keys()].sort().flatMap((id) => this.#models.get(id) ?? []);
   }
 
+  /** The servers that their nodes report as down. */
+  outages(): DownServer[] {
+    return outagesIn(this.#list());
+  }
+
+  /** Returns the same array until an offer or an outage may have changed. */
+  #list(): readonly NamedActor[] {
+    const { revision, names } = this.#cluster;
+    if (this.#listed?.revision !== revision) {
+      this.#listed = { actors: names.all().filter(({ path }) => isOfUpstream(path)), revision };
+    }
+    return this.#listed.actors;
+  }
+
   #update(): ReadonlyMap<string, readonly ModelSource[]> {
-    const actors = this.#system.allNamedActors(); // the same array until something changes
+    const actors = this.#list();
     if (actors === this.#actors) return this.#offers;
     this.#actors = actors;
     this.#offers = offersIn(actors);
@@ -55,4 +83,8 @@ export class Discovery {
     for (const id of this.#models.keys().take(Math.max(0, excess))) this.#models.delete(id);
     return this.#offers;
   }
+}
+
+function isOfUpstream(path: ActorPath): boolean {
+  return isOfferPath(path) || isOutagePath(path);
 }

@@ -31,6 +31,11 @@ export function offerPath(id: string, unique: string): ActorPath {
   return `${NAMESPACE}${id.replace(/\W+/g, "-").slice(-48)}-${unique.slice(0, 12)}`;
 }
 
+/** Whether a name is that of an offer. */
+export function isOfferPath(path: ActorPath): boolean {
+  return path.startsWith(NAMESPACE);
+}
+
 /** The metadata of an offer. A long id continues in `model1`, `model2` and so on. */
 export function offerMetadata(id: string, server: ServerFacts): Record<string, string> {
   const pieces = (id.match(ID_PIECE) ?? []).map((piece, at) => [keyAt(at), piece]);
@@ -48,7 +53,7 @@ export function offersIn(
 ): ReadonlyMap<string, readonly ModelSource[]> {
   const offers = new Map<string, ModelSource[]>();
   for (const { path, instances: [first] } of actors) {
-    if (first === undefined || !path.startsWith(NAMESPACE)) continue;
+    if (first === undefined || !isOfferPath(path)) continue;
     const id = idIn(first.metadata);
     const offer = { path, server: serverIn(first.metadata) };
     if (id !== "") offers.set(id, [...offers.get(id) ?? [], offer]);

@@ -45,10 +45,15 @@ export class OutageNotice {
   }
 }
 
+/** Whether a name is that of the notice of an outage. */
+export function isOutagePath(path: ActorPath): boolean {
+  return path.startsWith(NAMESPACE);
+}
+
 /** The servers that their nodes report as down. */
 export function outagesIn(actors: readonly NamedActor[]): DownServer[] {
   return actors.flatMap(({ path, instances: [first] }) => {
-    if (first === undefined || !path.startsWith(NAMESPACE)) return [];
+    if (first === undefined || !isOutagePath(path)) return [];
     const { server = "", models = "", problem = "" } = first.metadata;
     return [{ nodeId: first.nodeId, server, models, problem }];
   });

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import * as pul from "../../../mod.ts";
 import { openai, serveUpstream } from "../../../lib/openai/mod.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 import { inThisProcess } from "../../cli/running_command.ts";
 import { eventually, test } from "../../harness.ts";
 import { outcomeOf } from "../serving.ts";
@@ -13,6 +14,29 @@ const KEY = 'sk-s3cr"t-key';
 const hold = () => {};
 const begin = (exchange: Exchange) => exchange.send(chunk({ content: "a" }));
 const finish = (exchange: Exchange) => exchange.end(chunk({ content: "z" }, "stop"), DONE);
+
+test("upstream: a change of another name does not make the router list all names", async () => {
+  await using fronting = await Fronting.start();
+  await fronting.add({ ids: ["llm"] });
+  const { router } = fronting;
+  const host = hostOf(router);
+  assert.deepEqual(await fronting.listed(), ["llm"]);
+  const { names } = host.cluster;
+  const all = names.all.bind(names);
+  let lists = 0;
+  names.all = () => {
+    lists++;
+    return all();
+  };
+  for (let user = 0; user < 20; user++) {
+    await router.spawn({ receive() {} }, { name: `session/${user}` });
+    assert.deepEqual(await fronting.listed(), ["llm"]);
+    for (const read of host.figures) read(); // as for a report, which has the outages
+  }
+  assert.ok(lists < 10, `${lists} lists`); // news of the other node may still arrive
+  await fronting.add({ ids: ["other"] });
+  assert.deepEqual(await fronting.listed(), ["llm", "other"]);
+});
 
 test("upstream: any text is a model id, and the list follows the server", async () => {
   await using fronting = await Fronting.start();
