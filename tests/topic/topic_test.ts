@@ -437,6 +437,33 @@ test("topics that nobody uses any more leave a bounded number of actors", async 
   await eventually(async () => (await core.metrics()).actors <= 2 * 1_024 + 1);
 }, { tier: "slow" });
 
+test("topics that are read do not end the session of a topic that is only written", async () => {
+  await using system = await quiet();
+  const writers = await Promise.all(["one", "two"].map((name) => system.topic.write(name)));
+  await Promise.all(Array.from({ length: 1_100 }, (_, user) => started(system, `user ${user}`)));
+  for (let round = 0; round < 3; round++) {
+    for (const writer of writers) await writer.publish(round, { mode: "wait-all" });
+  }
+  const { counters } = hostOf(system).node;
+  assert.equal(counters.ended, 0, "no broker was stopped and started again");
+});
+
+test("unused topics are ended beside topics that are read, and those go on", async () => {
+  await using system = await quiet();
+  const core = (await system.resolve("system/core")).asType(pul.SystemActor);
+  const writer = await system.topic.write("idle at first");
+  await writer.publish("unread");
+  for (let user = 0; user < 100; user++) await started(system, `user ${user}`);
+  const { seen } = await started(system, "idle at first");
+  for (let count = 0; count < 1_500; count++) {
+    await (await system.topic.write(`topic ${count}`)).publish(count);
+  }
+  const sessions = 1_024 + 2 * 101;
+  await eventually(async () => (await core.metrics()).actors <= 2 * sessions + 1);
+  await writer.publish("read", { mode: "wait-all" });
+  assert.deepEqual(seen, ["read"]);
+}, { tier: "slow" });
+
 test("a message is encoded once, however many readers and nodes there are", async () => {
   const options = { addr: "127.0.0.1:0", logger: silentLogger };
   await using one = await pul.actorSystem(options);

@@ -38,6 +38,9 @@ const READ_OPTIONS = {
   signal: abortSignal,
 } satisfies OptionTable<TopicReadOptions>;
 
+/** How many busy sessions are looked at for each new one, to find those that have become idle. */
+const LOOKS_PER_SESSION = 4;
+
 /** The topics of a system, always the same object. */
 export function topicsOf(host: ServiceHost): Topics {
   return host.service(SystemTopics);
@@ -47,6 +50,9 @@ export function topicsOf(host: ServiceHost): Topics {
 class SystemTopics implements Topics {
   readonly #host: ServiceHost;
   readonly #sessions = new Map<string, TopicSession>();
+  /** Each session is in one of these two sets, by its state at the last look, the oldest first. */
+  readonly #busy = new Set<TopicSession>();
+  readonly #idle = new Set<TopicSession>();
 
   constructor(host: ServiceHost) {
     this.#host = host.inRoom("topic");
@@ -97,18 +103,37 @@ class SystemTopics implements Topics {
   #sessionOf(topic: string): TopicSession {
     const known = this.#sessions.get(topic);
     if (known !== undefined) return known;
-    if (this.#sessions.size >= MAX_IDLE_TOPICS) this.#endOldestIdle();
+    for (const busy of [...this.#busy.values().take(LOOKS_PER_SESSION)]) this.#sort(busy);
+    this.#endOldestIdle();
     const session = new TopicSession(this.#host, topic, () => {
       if (this.#sessions.get(topic) === session) this.#sessions.delete(topic);
+      this.#unlist(session);
     });
     this.#sessions.set(topic, session);
+    this.#busy.add(session);
     return session;
   }
 
-  /** Bounds the number of sessions. If none is idle, the limit is exceeded instead. */
+  /** Makes room for a new session. Busy ones do not count against the limit. */
   #endOldestIdle(): void {
-    for (const session of this.#sessions.values()) {
+    for (const session of this.#idle) {
+      if (this.#idle.size < MAX_IDLE_TOPICS) return;
       if (session.isIdle) return session.retire();
+      this.#sort(session);
     }
+  }
+
+  /**
+   * Puts a session at the end of the set that fits it now. Sessions do not report their state, since
+   * any timeout or eviction can change it, and each message would pay for that.
+   */
+  #sort(session: TopicSession): void {
+    this.#unlist(session);
+    (session.isIdle ? this.#idle : this.#busy).add(session);
+  }
+
+  #unlist(session: TopicSession): void {
+    this.#busy.delete(session);
+    this.#idle.delete(session);
   }
 }
