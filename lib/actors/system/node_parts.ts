@@ -28,6 +28,7 @@ import { Placement } from "./placement/placement.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
+import { DuplicateWatch } from "./unique/duplicate_watch.ts";
 import { UniqueNameResponder } from "./unique/unique_name_responder.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
@@ -99,7 +100,9 @@ export class NodeParts<N extends Network = Network> {
     this.spawning = spawning;
     const members = () => this.cluster.members();
     const end: ObservedNode["end"] = (actorId, mode) => this.ending.endOwn(actorId, mode);
-    const names = new UniqueNameResponder(node, () => this.cluster);
+    const names = new UniqueNameResponder(node, () => this.cluster, (path, actorId) => {
+      this.services.service(DuplicateWatch).add(path, actorId);
+    });
     const changeHolds: ObservedNode["changeHolds"] = async (change) =>
       await (await holdCode.load()).changeOwnHolds(this.services, change);
     // The uptime begins here.
@@ -156,6 +159,7 @@ export class NodeParts<N extends Network = Network> {
         telemetry,
         observed: this.#observed,
         links: () => this.links.all,
+        duplicates: () => this.services.service(DuplicateWatch).duplicates,
         measureWorkers: (record) => threads.measure?.(record),
       })
     );

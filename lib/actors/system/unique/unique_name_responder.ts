@@ -8,7 +8,7 @@
  */
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
-import { type NodeId, pathOfName } from "../../../base/address.ts";
+import { type ActorId, type ActorPath, type NodeId, pathOfName } from "../../../base/address.ts";
 import type { NodeCluster } from "../network.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { untilAborted } from "../services/waiting.ts";
@@ -32,16 +32,21 @@ export type NameState =
     readonly members: readonly { readonly nodeId: NodeId; readonly address: string | undefined }[];
   };
 
+/** Called when a unique actor has started on this node. */
+type OnSpawned = (path: ActorPath, actorId: ActorId) => void;
+
 /** Answers `nameState` and `lockName` of a node's system actor. */
 export class UniqueNameResponder {
   readonly #node: LocalNode;
   readonly #cluster: () => NodeCluster;
+  readonly #onSpawned: OnSpawned;
   readonly #locks = new NameLocks();
 
   /** @param cluster Called at each use, because the cluster is made after the system actor. */
-  constructor(node: LocalNode, cluster: () => NodeCluster) {
+  constructor(node: LocalNode, cluster: () => NodeCluster, onSpawned: OnSpawned) {
     this.#node = node;
     this.#cluster = cluster;
+    this.#onSpawned = onSpawned;
   }
 
   stateOf(name: string): NameState {
@@ -55,14 +60,24 @@ export class UniqueNameResponder {
     return { kind: node.isDraining ? "leaving" : "taken", actor: cell.ref };
   }
 
-  /** Yields once when the caller has the lock, and holds it until the signal aborts. */
+  /**
+   * Yields once when the caller has the lock, and holds it until the signal aborts.
+   *
+   * A request to spawn does not say that the actor is unique. An actor counts as unique if it
+   * takes a locked name.
+   */
   async *lock(name: string, signal: AbortSignal): AsyncGenerator<void> {
-    const unlock = await this.#locks.take(pathOfName(name), signal);
+    const path = pathOfName(name);
+    const unlock = await this.#locks.take(path, signal);
+    const before = this.#node.cellAt(path);
     try {
       yield;
       await untilAborted(new Promise(() => {}), signal);
     } finally {
       unlock();
+      const cell = this.#node.cellAt(path);
+      const isNew = cell !== undefined && cell !== before && this.#node.isPublic(cell);
+      if (isNew) this.#onSpawned(path, cell.actorId);
     }
   }
 }
