@@ -12,6 +12,7 @@ import { checkOptions } from "../base/options.ts";
 import { canBeOptions, unlessIndex } from "../base/options_argument.ts";
 import { backgroundClock, systemClock } from "../base/platform/clock.ts";
 import { systemRandom } from "../base/platform/random.ts";
+import { whenAborted } from "../base/platform/when_aborted.ts";
 import { Call, type CallTarget } from "./call.ts";
 import {
   checkCallOptions,
@@ -146,10 +147,9 @@ export async function connectIn(
   signal?.throwIfAborted();
   const dialler = new Dialler(urlsOf(addresses), options, world);
   const clientCalls = new ClientCalls(dialler, options, world.clock);
-  const onAbort = () => {
+  const unlisten = whenAborted(signal, () => {
     void clientCalls.close(signal?.reason);
-  };
-  signal?.addEventListener("abort", onAbort);
+  });
   try {
     await clientCalls.connect();
     return clientOf(clientCalls);
@@ -157,7 +157,7 @@ export async function connectIn(
     await clientCalls.close(error);
     throw signal?.aborted ? signal.reason : error;
   } finally {
-    signal?.removeEventListener("abort", onAbort);
+    unlisten();
   }
 }
 

@@ -18,6 +18,7 @@ import type { ActorSystem } from "../actors/system/actor_system.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
 import type { Clock } from "../base/platform/clock.ts";
 import type { RateLimitedWarnings } from "../base/platform/rate_limited_warnings.ts";
+import { whenAborted } from "../base/platform/when_aborted.ts";
 import { draining, LimitError, nodesTooOld } from "./api_error.ts";
 import { Attempt } from "./attempt.ts";
 import type { Catalog } from "./catalog.ts";
@@ -238,7 +239,8 @@ export class RoutedRequest {
   #drain(): Promise<unknown> {
     const { signal } = this.#ended;
     const { ended } = hostOf(this.#context.system);
-    ended.addEventListener("abort", () => this.end(ended.reason), { signal });
+    const unlisten = whenAborted(ended, () => this.end(ended.reason));
+    whenAborted(signal, unlisten);
     return new Promise((resolve) => signal.addEventListener("abort", resolve));
   }
 }

@@ -8,6 +8,7 @@ import { isPulsingError } from "../../base/errors.ts";
 import { abortSignal, callback, checkArgument, checkOptions } from "../../base/options.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
 import { sleep, systemTimers } from "../../base/platform/clock.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 import { isUndecided } from "../../base/undecided_errors.ts";
 import { iteratorOf, ReplyStream, type StreamSource } from "./reply_stream.ts";
 
@@ -91,6 +92,7 @@ class ReopeningSource<T> implements StreamSource<T> {
   readonly #onAbort = (): void => {
     this.#leave(this.#signal?.reason).catch(() => {}); // the reader gets the reason instead
   };
+  #unlisten: (() => void) | undefined = undefined;
   #isCancelled = false;
   #iterator: AsyncIterator<unknown> | Iterator<unknown> | undefined = undefined;
   /** Set while a read waits for the stream to open, or for its next item. */
@@ -115,7 +117,7 @@ class ReopeningSource<T> implements StreamSource<T> {
   }
 
   async *#read(): AsyncGenerator<T, undefined> {
-    this.#signal?.addEventListener("abort", this.#onAbort);
+    this.#unlisten = whenAborted(this.#signal, this.#onAbort);
     if (this.#signal?.aborted) this.#onAbort();
     try {
       for (let pauses = 0;; pauses++) {
@@ -139,7 +141,7 @@ class ReopeningSource<T> implements StreamSource<T> {
     } catch (error) {
       if (!this.#isCancelled) throw error;
     } finally {
-      this.#signal?.removeEventListener("abort", this.#onAbort);
+      this.#unlisten?.();
     }
   }
 
@@ -169,7 +171,7 @@ class ReopeningSource<T> implements StreamSource<T> {
   }
 
   async #leave(reason: unknown): Promise<void> {
-    this.#signal?.removeEventListener("abort", this.#onAbort);
+    this.#unlisten?.();
     this.#left.abort(reason);
     this.#failRead?.(reason);
     const iterator = this.#iterator;

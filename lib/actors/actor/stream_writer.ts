@@ -12,6 +12,7 @@ import {
   MAX_WAITING_WRITES,
 } from "../../base/fixed_limits.ts";
 import { checkOption, integer } from "../../base/options.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 import { currentEnvelope } from "./current_call.ts";
 import { ReplyStream, type StreamSource } from "./reply_stream.ts";
 
@@ -302,8 +303,7 @@ function endWithCall(queue: ItemQueue<unknown>): void {
 function endWithSignal(queue: ItemQueue<unknown>, signal: AbortSignal): void {
   const onAbort = () => queue.leave({ error: signal.reason });
   if (signal.aborted) return onAbort();
-  signal.addEventListener("abort", onAbort, { once: true });
-  queue.whenEnded(() => signal.removeEventListener("abort", onAbort));
+  queue.whenEnded(whenAborted(signal, onAbort));
 }
 
 function closedError(message: string): PulsingRuntimeError {

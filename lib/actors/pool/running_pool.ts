@@ -17,6 +17,7 @@ import type { Sender } from "../actor/current_call.ts";
 import { ReplyStream, whenStreamEnds } from "../actor/reply_stream.ts";
 import type { EndMode } from "../actor/stop_options.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 import { isPython } from "../system/placement/placed_class.ts";
 import type { Placement, PlacementParts } from "../system/placement/placement.ts";
 import { asOneWait, untilAborted } from "../system/services/waiting.ts";
@@ -38,9 +39,7 @@ export class RunningPool {
   readonly #stuck: StuckMembers;
   readonly #systemEnded: AbortSignal;
   #drained: Promise<void> | undefined = undefined;
-  readonly #onSystemEnded = (): void => {
-    void this.#close("stop", this.#systemEnded.reason);
-  };
+  #unlisten: (() => void) | undefined = undefined;
 
   /** @param systemEnded Aborts when the system shuts down, which ends the pool. */
   constructor(placement: Placement, settings: PoolSettings, systemEnded: AbortSignal) {
@@ -57,7 +56,9 @@ export class RunningPool {
   async open(signal: AbortSignal | undefined): Promise<void> {
     signal?.throwIfAborted();
     this.#systemEnded.throwIfAborted();
-    this.#systemEnded.addEventListener("abort", this.#onSystemEnded);
+    this.#unlisten = whenAborted(this.#systemEnded, () => {
+      void this.#close("stop", this.#systemEnded.reason);
+    });
     const opened = this.supervisor.open();
     try {
       await (signal === undefined ? opened : untilAborted(opened, signal));
@@ -142,7 +143,7 @@ export class RunningPool {
   }
 
   #close(mode: "stop" | "kill", error: Error): Promise<void> {
-    this.#systemEnded.removeEventListener("abort", this.#onSystemEnded);
+    this.#unlisten?.();
     this.refusal ??= error;
     this.queue.close(error);
     return this.supervisor.close(mode, error);

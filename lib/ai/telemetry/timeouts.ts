@@ -15,6 +15,7 @@
 import { type GenerateTextStartEvent, getChunkTimeoutMs, getFirstChunkTimeoutMs } from "ai";
 import type { RecordedTimeout, RunControl } from "../../services/workflow/run_control.ts";
 import type { ModelPart } from "../model_parts.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 
 type Read = () => Promise<ModelPart | undefined>;
 
@@ -64,11 +65,9 @@ export class Timeouts {
     recorded?.fired.catch(() => {
       this.#hasFired = true;
     });
-    const onAbort = () => {
+    this.#unwatch = whenAborted(signal, () => {
       if (recorded === undefined && signal?.reason?.name === "TimeoutError") record(signal.reason);
-    };
-    signal?.addEventListener("abort", onAbort);
-    this.#unwatch = () => signal?.removeEventListener("abort", onAbort);
+    });
     return answer;
   }
 

@@ -23,6 +23,7 @@ import { MAX_FAILURES } from "./broker/subscriber.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { ObservedWork, ServiceHost } from "../../actors/system/services/service_host.ts";
 import { callback as aFunction, checkArgument, checkOptions } from "../../base/options.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 
 /** What a reader needs. */
 export interface ReaderParts {
@@ -60,6 +61,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   #work: ObservedWork | undefined = undefined;
   /** Set while the reader is started. */
   #running: Running | undefined = undefined;
+  #unlisten: (() => void) | undefined = undefined;
   /** Listens only while the reader is started, so that a long-lived signal holds no idle reader. */
   readonly #onAbort = (): void => {
     for (const iterator of this.#iterators) iterator.end(this.#parts.signal?.reason);
@@ -114,7 +116,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
       this.#missed = 0;
       const session = this.#parts.session();
       this.#running = { session, ...session.join(this) };
-      signal?.addEventListener("abort", this.#onAbort);
+      this.#unlisten = whenAborted(signal, this.#onAbort);
     }
     const operation = `start reader of topic "${this.topic}"`;
     await within(this.#parts.host.clock, this.#running.joined, operation, options);
@@ -129,7 +131,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   async #stop(isDone: boolean): Promise<void> {
     const running = this.#running;
     this.#running = undefined;
-    this.#parts.signal?.removeEventListener("abort", this.#onAbort);
+    this.#unlisten?.();
     for (const iterator of this.#iterators) iterator.end();
     await running?.session.leave(running.inbox, isDone);
   }
@@ -195,7 +197,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
     // must not think that the topic has ended. So its loops throw.
     const isCutShort = signal !== undefined && this.#running !== undefined;
     this.#running = undefined;
-    signal?.removeEventListener("abort", this.#onAbort);
+    this.#unlisten?.();
     const error = cause && evicted(this.topic, this.readerId, cause);
     const thrown = error ?? (isCutShort ? cutShort(this.topic) : undefined);
     for (const iterator of this.#iterators) iterator.end(thrown);

@@ -35,6 +35,7 @@ import { ReadBudget } from "../read_budget.ts";
 import { judgeTrust } from "./trust.ts";
 import { joined } from "../../../base/platform/byte_allocation.ts";
 import { runWithValues } from "../../../base/platform/async_scope.ts";
+import { whenAborted } from "../../../base/platform/when_aborted.ts";
 
 const SHUTTING_DOWN: Rejection = {
   reason: "shutdown",
@@ -93,6 +94,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   /** Limits how much is read in one turn of the event loop, so that other links are read too. */
   readonly #budget: ReadBudget;
   readonly #timer: Timer;
+  readonly #unlisten: () => void;
   readonly #onAbort = (): void => {
     if (this.#isOver || this.#link !== undefined) return;
     if (this.#side === "listener" && this.#onProven === undefined) {
@@ -132,7 +134,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
       limits.handshakeTimeoutMs,
     );
     // Set here and not in begin(): the link may be up with the first bytes, and then removes it.
-    options.signal.addEventListener("abort", this.#onAbort);
+    this.#unlisten = whenAborted(options.signal, this.#onAbort);
   }
 
   begin(): void {
@@ -344,7 +346,7 @@ class LinkOpening implements ConnectionHandler, FrameSink {
 
   #stopWaiting(): void {
     this.#timer.cancel();
-    this.#options.signal.removeEventListener("abort", this.#onAbort);
+    this.#unlisten();
   }
 
   /** Checks the magic at the start of a connection; returns what follows it. */

@@ -6,6 +6,7 @@
  */
 
 import { type Clock, machineOf } from "../../../base/platform/clock.ts";
+import { whenAborted } from "../../../base/platform/when_aborted.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";
 import { abortSignal, duration, type OptionTable } from "../../../base/options.ts";
 
@@ -37,13 +38,13 @@ export async function within<R>(
   const expire = () => reject(new PulsingTimeoutError(operation, timeoutMs));
   const timer = timeoutMs === Infinity ? undefined : clock.setTimer(expire, timeoutMs);
   const onAbort = () => reject(signal?.reason);
-  signal?.addEventListener("abort", onAbort, { once: true });
+  const unlisten = whenAborted(signal, onAbort);
   if (signal?.aborted) onAbort();
   try {
     return await Promise.race([work, givenUp]);
   } finally {
     timer?.cancel();
-    signal?.removeEventListener("abort", onAbort);
+    unlisten();
   }
 }
 
@@ -55,12 +56,12 @@ export async function within<R>(
 export async function untilAborted<R>(work: Promise<R>, signal: AbortSignal): Promise<R> {
   const { promise, reject } = Promise.withResolvers<never>();
   const onAbort = () => reject(signal.reason);
-  signal.addEventListener("abort", onAbort, { once: true });
+  const unlisten = whenAborted(signal, onAbort);
   if (signal.aborted) onAbort();
   try {
     return await Promise.race([work, promise]);
   } finally {
-    signal.removeEventListener("abort", onAbort);
+    unlisten();
   }
 }
 

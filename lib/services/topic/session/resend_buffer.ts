@@ -12,6 +12,7 @@
 
 import type { ClassRules } from "../../hosting/stored_classes.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
+import { whenAborted } from "../../../base/platform/when_aborted.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import {
   MAX_WAITING_PUBLICATION_BYTES,
@@ -272,11 +273,10 @@ export class ResendBuffer {
       if (publication.mode === "best-effort") this.#giveUp(publication);
       else this.failed(publication, lateError(this.#topic, timeoutMs));
     }, timeoutMs);
-    const onAbort = () => this.failed(publication, signal?.reason);
-    signal?.addEventListener("abort", onAbort, { once: true });
+    const unlisten = whenAborted(signal, () => this.failed(publication, signal?.reason));
     publication.bind(() => {
       timer.cancel();
-      signal?.removeEventListener("abort", onAbort);
+      unlisten();
       this.#removeIfOver(batch);
     });
   }

@@ -19,6 +19,7 @@
 
 import { currentEnvelope } from "../../../actors/actor/current_call.ts";
 import { needsRelease } from "../../../base/releases.ts";
+import { whenAborted } from "../../../base/platform/when_aborted.ts";
 import { Attempt } from "../attempt/attempt.ts";
 import { insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
@@ -252,14 +253,14 @@ export class EntryOpener {
   /** Ends an entry as aborted when the `signal` in its options aborts. */
   #rejectOnAbort(pending: PendingEntry, signal: AbortSignal): void {
     const { entries, gate } = this.#target;
-    pending.onAbort = () => {
+    const onAbort = () => {
       gate.hold(() => entries.reject(pending, "aborted", signal.reason));
       // A signal can abort while the loop is idle, so this does not wait for the next iteration.
       // `release` does nothing until the gate has passed the replay.
       gate.release();
     };
-    if (signal.aborted) pending.onAbort();
-    else signal.addEventListener("abort", pending.onAbort);
+    if (signal.aborted) onAbort();
+    else pending.unlisten = whenAborted(signal, onAbort);
   }
 
   #entry(id: string): Entry | undefined {

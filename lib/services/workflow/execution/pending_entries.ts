@@ -40,7 +40,8 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
   /** Whether the entry is a `waitFor` with a list of names. Its result is `{ name, value }`. */
   hasList?: true;
   signal?: AbortSignal;
-  onAbort?: () => void;
+  /** Stops listening to the signal. */
+  unlisten?: () => void;
 }
 
 /** The pending entries of one execution, which is one call of the workflow's function. */
@@ -155,7 +156,7 @@ export class PendingEntries {
     this.#byId.delete(pending.id);
     this.#settledCount++;
     if (pending.step !== undefined) this.#stepCount--;
-    removeAbortListener(pending);
+    pending.unlisten?.();
     return pending;
   }
 
@@ -166,14 +167,10 @@ export class PendingEntries {
    */
   release(): void {
     this.steps.release();
-    for (const pending of this.#byId.values()) removeAbortListener(pending);
+    for (const pending of this.#byId.values()) pending.unlisten?.();
   }
 
   #entry(id: string): Entry | undefined {
     return this.#run.journal.history.entries.get(id);
   }
-}
-
-function removeAbortListener({ signal, onAbort }: PendingEntry): void {
-  if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
 }
