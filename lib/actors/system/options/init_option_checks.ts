@@ -3,7 +3,7 @@
  * compares two sets of options, for a second `init`. `init_options.ts` explains each option.
  */
 
-import { withListenHost } from "../../../base/address.ts";
+import { hostPortOf, isLoopbackHost, withListenHost } from "../../../base/address.ts";
 import { propertiesOf } from "../../../base/properties.ts";
 import { type Clock, machineOf, systemClock } from "../../../base/platform/clock.ts";
 import { warnOnConsole } from "../../../base/platform/console_warning.ts";
@@ -165,7 +165,7 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
     role,
     isVisitor: isVisitor(options),
     isHeld: hasHoldVariable(environment),
-    traits: traitsOf(labels, workers),
+    traits: { ...traitsOf(labels, workers), ...(isDirect(options) && { isDirect: true }) },
     workers,
     passphrase: passphrase || undefined,
     acceptedPassphrase: acceptedPassphrase || undefined,
@@ -231,6 +231,12 @@ function traitsOf(labels: Labels | undefined, workers: number): NodeTraits {
   const traits = { cores: Math.min(workers, MAX_CORES), release: VERSION };
   if (labels === undefined || Object.keys(labels).length === 0) return traits;
   return { labels: Object.freeze({ ...labels }), ...traits };
+}
+
+/** Whether a node takes part in the default of `gossip.trustRefusals`. */
+function isDirect({ addr, advertise, gossip }: InitOptions): boolean {
+  const host = hostPortOf(addr)?.host ?? "";
+  return isLoopbackHost(host) && advertise === undefined && gossip === undefined;
 }
 
 function checkToken(token: unknown): string | undefined {
