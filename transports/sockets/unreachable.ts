@@ -19,7 +19,10 @@ export function checkDial(address: string, host: string = address): void {
 
 /** Makes the error for a node that cannot be reached. */
 export function unreachable(address: string, cause: Error): PulsingRuntimeError {
-  return new PulsingRuntimeError(`Cannot reach node at ${address}: ${reasonOf(cause)}`, {
+  // The error for a host name with several addresses has no message of its own.
+  const attempts = cause instanceof AggregateError ? cause.errors.map(asError) : [cause];
+  const reasons = attempts.map(reasonOf).join(", ");
+  return new PulsingRuntimeError(`Cannot reach node at ${address}: ${reasons}`, {
     kind: "node-unreachable",
     retryable: true,
     address,

@@ -50,7 +50,7 @@ import { isReachable, MAX_INCARNATION, memberOf, type MemberRecord } from "./mem
 import { judgePeer } from "./membership/peer_admission.ts";
 import { membersAt } from "./membership/shared_addresses.ts";
 import { type NamedCell, NameLookup } from "./name_lookup.ts";
-import type { ClusterSettings } from "./settings.ts";
+import type { GossipSettings } from "./settings.ts";
 import type { ClusterView } from "./views/cluster_view.ts";
 import { FollowerView } from "./views/follower_view.ts";
 import { GossipView } from "./views/gossip_view.ts";
@@ -71,7 +71,7 @@ export interface ClusterOptions {
   readonly node: NodeBasics;
   readonly links: Links;
   readonly random: Random;
-  readonly settings: ClusterSettings;
+  readonly settings: GossipSettings;
   /**
    * In a cluster with a head, the central node that replaces gossip: whether this node is the head
    * or one of its followers. Absent if the node gossips.
@@ -101,7 +101,7 @@ export class Cluster {
   readonly names: NameLookup;
   readonly #node: NodeBasics;
   readonly #links: Links;
-  readonly #settings: ClusterSettings;
+  readonly #settings: GossipSettings;
   readonly #random: Random;
   readonly #traits: NodeTraits;
   readonly #createView: (() => ClusterView) | undefined;

@@ -5,7 +5,7 @@
  */
 
 import { overridden } from "../../base/limits.ts";
-import { checkOption, isObject, oneOf } from "../../base/options.ts";
+import { boolean, checkOption, isObject, oneOf } from "../../base/options.ts";
 
 /**
  * How quickly nodes notice changes in the cluster, and how much they send for it.
@@ -108,7 +108,24 @@ export type GossipOptions =
      * @default "lan"
      */
     readonly preset?: ClusterPreset;
+    /**
+     * Whether a member is dead after only `lastProbeMs`, if its link has ended, its port refuses,
+     * and no other member reaches it.
+     *
+     * Set it if nodes dial each other directly. Do not set it if a proxy, a tunnel, a published
+     * port or a rejecting firewall is between them, since those can refuse while the member lives.
+     *
+     * @default true only between two nodes that both listen on loopback, and have neither
+     * `advertise` nor `gossip`
+     */
+    readonly trustRefusals?: boolean;
   });
+
+/** The option `gossip`, completed with the settings of its preset. */
+export interface GossipSettings extends ClusterSettings {
+  /** Absent if it depends on the two nodes; see `membership/port_checks.ts`. */
+  readonly trustRefusals?: boolean;
+}
 
 const LAN: ClusterSettings = {
   probeIntervalMs: 1_000,
@@ -164,22 +181,23 @@ export const CLUSTER_PRESETS: Readonly<Record<ClusterPreset, ClusterSettings>> =
  * @throws {RangeError} A value is not a positive integer, or `probeTimeoutMs` is not below
  * `probeIntervalMs`.
  * @throws {TypeError} The option is neither a text nor an object, or contains an unknown preset or
- * setting.
+ * setting, or `trustRefusals` is not a boolean.
  */
-export function resolveClusterSettings(options: GossipOptions = {}): ClusterSettings {
+export function resolveClusterSettings(options: GossipOptions = {}): GossipSettings {
   if (typeof options !== "string" && (!isObject(options) || Array.isArray(options))) {
     throw new TypeError(
       `Cannot set option "gossip" to "${String(options)}": expected "local", "lan", "wan" or an ` +
         "object of settings",
     );
   }
-  const { preset = "lan", ...changes } = typeof options === "string"
+  const { preset = "lan", trustRefusals, ...changes } = typeof options === "string"
     ? { preset: options }
     : options;
   checkOption("gossip", "preset", preset, oneOf(...Object.keys(CLUSTER_PRESETS)));
-  const settings = Object.freeze(overridden("gossip setting", changes, CLUSTER_PRESETS[preset]));
+  if (trustRefusals !== undefined) checkOption("gossip", "trustRefusals", trustRefusals, boolean);
+  const settings = overridden("gossip setting", changes, CLUSTER_PRESETS[preset]);
   checkProbe(settings, changes, preset);
-  return settings;
+  return Object.freeze(trustRefusals === undefined ? settings : { ...settings, trustRefusals });
 }
 
 /** Checks the two probe settings; the error names the one that the user has set. */

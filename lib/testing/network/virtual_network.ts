@@ -198,10 +198,7 @@ export class VirtualNetwork {
       this.route(from, to).carry(() => {
         if (signal?.aborted || clock.isKilled) return;
         const listener = to.listeners.get(address);
-        if (listener === undefined) {
-          const why = `Cannot reach node at ${address}: nobody listens there`;
-          return answer(() => reject(unreachable(why, address)));
-        }
+        if (listener === undefined) return answer(() => reject(refused(address)));
         answer(() => {
           if (signal?.aborted) return; // the promise has rejected, so nobody would close this
           resolve(this.#connect(from, to, address, listener));
@@ -248,6 +245,13 @@ export class VirtualNetwork {
   }
 }
 
-function unreachable(message: string, address: string): PulsingRuntimeError {
-  return new PulsingRuntimeError(message, { kind: "node-unreachable", retryable: true, address });
+/** The error for a closed port, with the code of a real socket. A cut route is silent instead. */
+function refused(address: string): PulsingRuntimeError {
+  const message = `Cannot reach node at ${address}: nobody listens there`;
+  return unreachable(message, address, { cause: { code: "ECONNREFUSED" } });
+}
+
+function unreachable(message: string, address: string, more?: ErrorOptions): PulsingRuntimeError {
+  const options = { kind: "node-unreachable", retryable: true, address, ...more } as const;
+  return new PulsingRuntimeError(message, options);
 }

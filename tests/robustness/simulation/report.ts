@@ -10,7 +10,7 @@
  * @module
  */
 
-import type { ClusterPreset } from "../../../lib/actors/cluster/settings.ts";
+import type { GossipOptions } from "../../../lib/actors/cluster/settings.ts";
 import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { TestCluster, type TestClusterOptions } from "../../../lib/testing/mod.ts";
 import { encodeValue } from "../../../lib/actors/wire/codec.ts";
@@ -52,6 +52,8 @@ const MEASURES: readonly (() => Promise<readonly ReportRow[]>)[] = [
   () => detection(10, "lan", "process", 50, 6_000),
   () => detection(100, "lan", "process", 5, 12_000),
   () => detection(10, "local", "process", 50, 1_500),
+  () => detection(10, { trustRefusals: true }, "process", 50, 1_000),
+  () => detection(100, { trustRefusals: true }, "process", 5, 1_500),
   () => detection(10, "lan", "machine", 50, undefined),
   () => detection(100, "lan", "machine", 5, undefined),
   () => detection(10, "local", "machine", 50, undefined),
@@ -72,7 +74,7 @@ const MEASURES: readonly (() => Promise<readonly ReportRow[]>)[] = [
  */
 async function detection(
   size: number,
-  gossip: ClusterPreset,
+  gossip: GossipOptions,
   how: "process" | "machine",
   seeds: number,
   wantedMs: number | undefined,
@@ -99,8 +101,9 @@ async function detection(
     }
   }
   const worst = Math.max(...times);
+  const name = typeof gossip === "string" ? gossip : Object.keys(gossip).join();
   return [{
-    what: `a dead ${how} is dead for all, N = ${size}, \`${gossip}\`, ${seeds} seeds`,
+    what: `a dead ${how} is dead for all, N = ${size}, \`${name}\`, ${seeds} seeds`,
     measured: `${seconds(median(times))} (worst ${seconds(worst)}), taken back ${revivals} times`,
     wanted: wantedMs === undefined ? "never taken back" : `≤ ${seconds(wantedMs)}`,
     isMet: revivals === 0 && worst <= (wantedMs ?? Infinity),

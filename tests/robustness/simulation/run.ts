@@ -17,7 +17,7 @@
 
 import process from "node:process";
 import { readArguments, runTool, UsageError } from "../../tools/command_line.ts";
-import { runScenario, type Scenario, seedsOf } from "./scenario.ts";
+import { runScenario, type Scenario, type Seeds, seedsOf } from "./scenario.ts";
 import { LONG_SCENARIOS, SCENARIOS } from "./scenarios.ts";
 
 const HELP = `Runs the scenarios of the simulation over many seeds.
@@ -27,6 +27,7 @@ const HELP = `Runs the scenarios of the simulation over many seeds.
   --first S          the first seed (default 1)
   --scenario "name"  only this one, also as a line of --list; may be given several times
   --short            leaves out the five scenarios with a hundred nodes, a thousand states or a year
+  --trust-refusals   gives all nodes gossip: { trustRefusals: true }
   --list             names the scenarios: what each promises, and its share of the seeds
   --report           measures the promises of the cluster and prints them as a table; takes minutes
   -h, --help         this text
@@ -37,16 +38,14 @@ called wrongly.`;
 /** How many names are suggested for one that is not there. */
 const MAX_SUGGESTED = 3;
 
-interface Command {
-  readonly seeds: number;
-  readonly first: number;
+interface Command extends Seeds {
   readonly scenarios: readonly Scenario[];
   readonly only: "list" | "help" | "report" | undefined;
 }
 
 await runTool((args) => main(readCommand(args)));
 
-async function main({ seeds, first, scenarios, only }: Command): Promise<number> {
+async function main({ scenarios, only, ...series }: Command): Promise<number> {
   if (only === "help") {
     console.log(HELP);
     return 0;
@@ -61,7 +60,7 @@ async function main({ seeds, first, scenarios, only }: Command): Promise<number>
   let virtualMs = 0;
   console.log(row("scenario", "seeds", "virtual s", "real s"));
   for (const scenario of scenarios) {
-    const took = await runOne(scenario, { seeds, first });
+    const took = await runOne(scenario, series);
     if (took === undefined) failed++;
     else virtualMs += took;
   }
@@ -82,15 +81,13 @@ async function printReport(): Promise<number> {
 }
 
 /** Runs one scenario; how much virtual time it took, `undefined` when a seed failed. */
-async function runOne(
-  scenario: Scenario,
-  { seeds, first }: { readonly seeds: number; readonly first: number },
-): Promise<number | undefined> {
+async function runOne(scenario: Scenario, series: Seeds): Promise<number | undefined> {
+  const { seeds, first } = series;
   const { name } = scenario;
   const count = seedsOf(scenario, seeds);
   const start = performance.now();
   try {
-    const { virtualMs } = await runScenario(scenario, { seeds, first }, (seed) => {
+    const { virtualMs } = await runScenario(scenario, series, (seed) => {
       progress(`${name}: seed ${seed}, ${seed - first + 1} of ${count}`);
     });
     progress("");
@@ -120,11 +117,12 @@ function inSeconds(ms: number): string {
 }
 
 function readCommand(args: readonly string[]): Command {
-  const { seeds, first, scenario, short, list, report, help } = parse(args);
+  const { seeds, first, scenario, short, list, report, help, ...flags } = parse(args);
   const all = SCENARIOS.filter((one) => !short || !LONG_SCENARIOS.includes(one));
   return {
     seeds: readCount("seeds", seeds ?? "20"),
     first: readCount("first", first ?? "1"),
+    trustsRefusals: flags["trust-refusals"] === true,
     scenarios: scenario === undefined ? all : scenario.map(find),
     only: help ? "help" : list ? "list" : report ? "report" : undefined,
   };
@@ -136,6 +134,7 @@ function parse(args: readonly string[]) {
     first: { type: "string" },
     scenario: { type: "string", multiple: true },
     short: { type: "boolean" },
+    "trust-refusals": { type: "boolean" },
     list: { type: "boolean" },
     report: { type: "boolean" },
     help: { type: "boolean", short: "h" },

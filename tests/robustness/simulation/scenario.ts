@@ -31,6 +31,8 @@ export interface Scenario {
 export interface Seeds {
   readonly first: number;
   readonly seeds: number;
+  /** Whether all nodes get `gossip.trustRefusals`. */
+  readonly trustsRefusals?: boolean;
 }
 
 /** What a scenario took. */
@@ -58,12 +60,13 @@ export function seedsOf({ share = 1 }: Scenario, seeds: number): number {
  */
 export async function runScenario(
   scenario: Scenario,
-  { first, seeds }: Seeds,
+  { first, seeds, trustsRefusals = false }: Seeds,
   onSeed: (seed: number) => void = () => {},
 ): Promise<Tally> {
   const { name, cases = [] } = scenario;
   const count = seedsOf(scenario, seeds);
-  const replay = (seed: number) => replayCommand(name, seed);
+  const flag = trustsRefusals ? " --trust-refusals" : "";
+  const replay = (seed: number) => replayCommand(name, seed) + flag;
   let virtualMs = 0;
   const isLong = count >= SEEDS_FOR_CASES;
   const options = { seeds: count, first, name, replay, maxFailures: 1 };
@@ -71,6 +74,7 @@ export async function runScenario(
     onSeed(seed);
     for (const one of isLong ? cases : []) run.sometimes(one, false);
     const trial = new Trial(run, name);
+    trial.trustsRefusals = trustsRefusals;
     await runTrial(scenario, trial);
     virtualMs += trial.elapsedMs;
   });

@@ -10,6 +10,7 @@ import { PAUSE_SCENARIOS } from "./pause_scenarios.ts";
 import { POOL_SCENARIOS } from "./pool_scenarios.ts";
 import { QUEUE_SCENARIOS } from "./queue_scenarios.ts";
 import { RATE_LIMIT_SCENARIOS } from "./rate_limit_scenarios.ts";
+import { REFUSAL_SCENARIOS } from "./refusal_scenarios.ts";
 import type { Scenario } from "./scenario.ts";
 import { SCHEDULE_SCENARIOS } from "./schedule_scenarios.ts";
 import { TOPIC_SCENARIOS } from "./topic_scenarios.ts";
@@ -22,6 +23,7 @@ export const LONG_SCENARIOS: readonly Scenario[] = [...SCHEDULE_SCENARIOS, ...LA
 export const SCENARIOS: readonly Scenario[] = [
   ...NETWORK_SCENARIOS,
   ...PAUSE_SCENARIOS,
+  ...REFUSAL_SCENARIOS,
   ...JOIN_SCENARIOS,
   ...UPGRADE_SCENARIOS,
   ...NAME_SCENARIOS,

@@ -60,6 +60,8 @@ export class Trial extends Draws implements AsyncDisposable {
   groups: readonly (readonly number[])[] | undefined = undefined;
   /** Virtual time of what runs without a cluster, in milliseconds. */
   modelledMs = 0;
+  /** Whether the nodes that start from now on get `gossip.trustRefusals`. */
+  trustsRefusals = false;
   readonly #run: SimulationRun;
   readonly #belongings = new Map<number, Belongings>();
   /** What each node was started with last. */
@@ -255,7 +257,8 @@ export class Trial extends Draws implements AsyncDisposable {
     started: InitOptions,
     index: number,
   ): InitOptions {
-    const options = configure(started, index);
+    const configured = configure(started, index);
+    const options = this.trustsRefusals ? trusting(configured) : configured;
     const { clock, transport } = options;
     const belongings = new Belongings();
     this.#belongings.set(index, belongings);
@@ -298,4 +301,9 @@ export class Trial extends Draws implements AsyncDisposable {
       assert.deepEqual(left, [], `node ${index} has left something behind`);
     }
   }
+}
+
+function trusting({ gossip, ...options }: InitOptions): InitOptions {
+  const settings = typeof gossip === "string" ? { preset: gossip } : gossip;
+  return { ...options, gossip: { ...settings, trustRefusals: true } };
 }

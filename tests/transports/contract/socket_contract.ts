@@ -7,10 +7,13 @@
 
 import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { createServer } from "node:net";
 import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
+import { isPortRefused } from "../../../lib/actors/link/dialling/refused_port.ts";
 import type { Transport } from "../../../lib/base/contracts/transport.ts";
 import { eventually, test } from "../../harness.ts";
 import { isLong, repetitions } from "../../tools/test_length.ts";
+import { freePort } from "../loopback.ts";
 import { type End, Network, transportContract } from "./transport_contract.ts";
 
 const MIB = 1_048_576;
@@ -122,6 +125,18 @@ class Flow {
 /** Registers the tests of {@link transportContract}, and those for real sockets. */
 export function socketContract(name: string, make: () => Transport): void {
   transportContract(name, make);
+
+  test(`${name}: a closed port counts as refused, and one that hangs up does not`, async () => {
+    const port = await freePort();
+    const isRefused = (host: string) =>
+      make().dial(`${host}:${port}`).then((open) => open.abort()).then(() => false, isPortRefused);
+    assert.deepEqual([await isRefused("127.0.0.1"), await isRefused("localhost")], [true, true]);
+    const server = createServer((socket) => socket.on("error", () => {}).destroy());
+    await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
+    const isStillRefused = await isRefused("127.0.0.1");
+    await new Promise((resolve) => server.close(resolve));
+    assert.equal(isStillRefused, false);
+  });
 
   // Both ends of a WebSocket run the same code, so one direction is enough for the short form.
   const sides = isLong || name.startsWith("tcp") ? ["dialler", "listener"] : ["dialler"];

@@ -199,6 +199,11 @@ export class Membership {
     this.#suspicions.get(nodeId)?.postpone(now + this.#settings.probeIntervalMs);
   }
 
+  /** Ends the time of a suspect at `latest`, unless it ends before. */
+  shortenSuspicion(nodeId: NodeId, latest: number): void {
+    this.#suspicions.get(nodeId)?.shorten(latest);
+  }
+
   /** Gives a suspect more time, once; returns whether it did. */
   extendSuspicion(nodeId: NodeId, now: number): boolean {
     return this.#suspicions.get(nodeId)?.extend(now) ?? false;

@@ -21,8 +21,11 @@ import type { ClusterMessage } from "../messages.ts";
 import { LocalHealth } from "./local_health.ts";
 import type { ClusterSettings } from "../settings.ts";
 
-/** Why a member could not be linked: another node has answered at its address, or anything else. */
-export type DialFailure = "other-node" | "unreachable";
+/**
+ * Why a member could not be linked: another node has answered at its address, nobody listens there,
+ * or anything else.
+ */
+export type DialFailure = "other-node" | "refused" | "unreachable";
 
 /** What a {@link Prober} needs from its node, and what it reports. */
 export interface ProberHost {
@@ -177,12 +180,14 @@ export class Prober {
    * Probes a suspect a last time before it is declared dead.
    *
    * Helpers are asked at once: they may reach it, or know that it has refuted.
+   *
+   * @param waitMs How long it has to answer; by default longer if this node seems to be slow.
    */
-  probeFinally(nodeId: NodeId, now: number): void {
+  probeFinally(nodeId: NodeId, now: number, waitMs?: number): void {
     for (const { target, reason } of this.#probes.values()) {
       if (target === nodeId && reason === "final") return;
     }
-    this.#begin(nodeId, "final", now);
+    this.#begin(nodeId, "final", now, waitMs);
   }
 
   /** Ends all probes of a member that is dead or has left. */
@@ -265,10 +270,10 @@ export class Prober {
     }
   }
 
-  #begin(target: NodeId, reason: Reason, now: number): void {
+  #begin(target: NodeId, reason: Reason, now: number, waitMs?: number): void {
     const { probeIntervalMs, probeTimeoutMs, lastProbeMs } = this.#settings;
     const isFinal = reason === "final";
-    const endsAt = now + this.#scaled(isFinal ? lastProbeMs : probeIntervalMs);
+    const endsAt = now + (waitMs ?? this.#scaled(isFinal ? lastProbeMs : probeIntervalMs));
     const askAt = now + this.#scaled(probeTimeoutMs);
     this.#seq++;
     const seq = this.#seq;

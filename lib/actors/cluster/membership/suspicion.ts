@@ -61,7 +61,7 @@ export class Suspicion {
   readonly #accusers: Set<NodeId>;
   #startedAt: number;
   #isExtended = false;
-  #postponedTo: number | undefined = undefined;
+  #movedTo: number | undefined = undefined;
 
   constructor(bounds: SuspicionBounds, accuser: NodeId, now: number) {
     this.#bounds = bounds;
@@ -71,14 +71,14 @@ export class Suspicion {
 
   /** When the suspect is declared dead unless it refutes. */
   get endsAt(): number {
-    return this.#postponedTo ??
+    return this.#movedTo ??
       this.#startedAt + suspicionTimeoutMs(this.#bounds, this.#accusers.size - 1);
   }
 
   /** Starts the time again, because the suspect has answered and can refute. */
   restart(now: number): void {
     this.#startedAt = now;
-    this.#postponedTo = undefined;
+    this.#movedTo = undefined;
     this.isExpired = false;
   }
 
@@ -95,8 +95,13 @@ export class Suspicion {
    * earlier postponement has not expired yet, its end stays.
    */
   postpone(until: number): void {
-    this.#postponedTo = this.isExpired ? until : this.#postponedTo ?? until;
+    this.#movedTo = this.isExpired ? until : this.#movedTo ?? until;
     this.isExpired = false;
+  }
+
+  /** Ends the suspicion at `latest`, unless it ends before. */
+  shorten(latest: number): void {
+    this.#movedTo = Math.min(this.endsAt, latest);
   }
 
   /**

@@ -89,6 +89,7 @@ export class GossipView extends ViewTables implements ClusterView {
 
   linkUp(peer: MemberRecord, isDialler: boolean, at: number): void {
     const now = this.advance(at);
+    this.ports.cancel(peer.nodeId);
     this.#passOn(this.membership.merge(peer, now), now);
     this.#checkPredecessors(peer.nodeId, isDialler, now);
     const isFirst = this.#newUntil === Infinity;
@@ -108,11 +109,13 @@ export class GossipView extends ViewTables implements ClusterView {
     const now = this.advance(at);
     this.fullComparisons.giveUp(nodeId);
     if (this.membership.get(nodeId)?.status === "alive") this.#prober.recheck(nodeId, now);
+    this.ports.begin(nodeId);
   }
 
   unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {
     const now = this.advance(at);
     this.#prober.unreachable(nodeId, now, failure);
+    if (this.ports.dialFailed(nodeId, failure)) this.#skipSuspicion(nodeId, now);
     this.fullComparisons.giveUp(nodeId);
     if (this.membership.get(nodeId)?.status === "alive") this.#prober.recheckOnce(nodeId, now);
   }
@@ -300,6 +303,16 @@ export class GossipView extends ViewTables implements ClusterView {
   #endSuspicion(nodeId: NodeId, now: number): void {
     if (this.settings.lastProbeMs > 0) this.#prober.probeFinally(nodeId, now);
     else this.#declareDead(nodeId, now);
+  }
+
+  /**
+   * Leaves a member whose port refuses only its final probe. Its time is not stretched if this node
+   * seems to be slow, since that would not cause a refusal.
+   */
+  #skipSuspicion(nodeId: NodeId, now: number): void {
+    this.#passOn(this.membership.suspect(nodeId, now), now);
+    this.membership.shortenSuspicion(nodeId, now);
+    this.#prober.probeFinally(nodeId, now, this.settings.lastProbeMs);
   }
 
   #declareDead(nodeId: NodeId, now: number): void {

@@ -60,6 +60,7 @@ export class HeadView extends ViewTables implements ClusterView {
 
   linkUp(peer: MemberRecord, _isDialler: boolean, at: number): void {
     const now = this.advance(at);
+    this.ports.cancel(peer.nodeId);
     this.#passOn(this.membership.merge(peer, now));
     for (const { nodeId, addr } of this.addresses.linked(peer.nodeId, now)) {
       this.send({ to: nodeId, addr, message: { kind: "gossip" } }); // shows who answers there
@@ -67,21 +68,18 @@ export class HeadView extends ViewTables implements ClusterView {
     this.#noteHeard(peer.nodeId, now);
   }
 
-  /** Suspects the follower and dials it. It has until the suspicion expires to come back. */
   linkLost(nodeId: NodeId, at: number): void {
-    const now = this.advance(at);
-    if (this.member(nodeId)?.status !== "alive") return;
-    const suspect = this.membership.suspect(nodeId, now);
-    this.#passOn(suspect);
-    if (suspect === undefined || suspect.addr === "") return;
-    const message = { kind: "gossip", members: [suspect] } as const;
-    this.send({ to: nodeId, addr: suspect.addr, message });
+    this.#suspectUnlinked(nodeId, this.advance(at));
+    this.ports.begin(nodeId);
   }
 
   unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {
     const now = this.advance(at);
     if (failure === "other-node") this.#passOn(this.declareDeadIfReplaced(nodeId, now));
-    this.linkLost(nodeId, at);
+    this.#suspectUnlinked(nodeId, now);
+    if (!this.ports.dialFailed(nodeId, failure)) return;
+    // A follower that lives dials its head again within this time.
+    this.membership.shortenSuspicion(nodeId, now + this.settings.lastProbeMs);
   }
 
   refute(incarnation: number, at: number): void {
@@ -127,6 +125,16 @@ export class HeadView extends ViewTables implements ClusterView {
   override takeOutgoing(): readonly OutgoingMessage[] {
     this.#sendUpdates();
     return super.takeOutgoing();
+  }
+
+  /** Suspects a follower and dials it. It has until the suspicion expires to come back. */
+  #suspectUnlinked(nodeId: NodeId, now: number): void {
+    if (this.member(nodeId)?.status !== "alive") return;
+    const suspect = this.membership.suspect(nodeId, now);
+    this.#passOn(suspect);
+    if (suspect === undefined || suspect.addr === "") return;
+    const message = { kind: "gossip", members: [suspect] } as const;
+    this.send({ to: nodeId, addr: suspect.addr, message });
   }
 
   #mergeUpdates(from: NodeId, message: ClusterMessage, now: number): void {

@@ -14,11 +14,13 @@ import type { NodeId } from "../../../base/address.ts";
 import type { Timer } from "../../../base/platform/clock.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
+import { isPortRefused } from "../../link/dialling/refused_port.ts";
 import { isRejected } from "../../link/handshake/handshake_messages.ts";
 import type { Link } from "../../link/link.ts";
 import type { Links } from "../../link/links.ts";
 import type { ClusterMessage, OutgoingMessage } from "../messages.ts";
 import type { InMemory } from "../gossip/loads.ts";
+import type { DialFailure } from "../membership/prober.ts";
 import { type Deaths, MemberLog } from "./member_log.ts";
 import { MessageSender } from "./message_sender.ts";
 import type { ReachWarnings } from "./reach_warnings.ts";
@@ -187,14 +189,18 @@ export class ViewDriver<V extends ClusterView> {
   #unreachable(nodeId: NodeId, error: unknown): void {
     if (this.#isStopped) return;
     this.#log.unlinked(nodeId, error);
-    const failure = isRejected(error, "other-node") ? "other-node" : "unreachable";
-    this.handle((view, now) => view.unreachable(nodeId, now, failure));
+    this.handle((view, now) => view.unreachable(nodeId, now, failureOf(error)));
   }
 
   #send(link: Link, message: ClusterMessage): void {
     this.#log.linked(link.nodeId);
     this.#sender.send(link, message);
   }
+}
+
+function failureOf(error: unknown): DialFailure {
+  if (isRejected(error, "other-node")) return "other-node";
+  return isPortRefused(error) ? "refused" : "unreachable";
 }
 
 function declaredDead(nodeId: NodeId): PulsingRuntimeError {

@@ -18,12 +18,13 @@ import { NO_UPDATES, type Update } from "../gossip/updates.ts";
 import { type InMemory, Loads } from "../gossip/loads.ts";
 import { isGone, isReachable, type MemberRecord } from "../membership/member.ts";
 import { Membership } from "../membership/membership.ts";
+import { PortChecks } from "../membership/port_checks.ts";
 import { Reachability, type SilenceOf } from "../membership/reachability.ts";
 import { SharedAddresses } from "../membership/shared_addresses.ts";
 import type { Ignored } from "./cluster_view.ts";
 import type { RegistryEntry } from "../gossip/owned_names.ts";
 import { type Registration, Registry } from "../gossip/registry.ts";
-import type { ClusterSettings } from "../settings.ts";
+import type { GossipSettings } from "../settings.ts";
 import { lossText } from "./member_log.ts";
 import { RunningTime } from "./running_time.ts";
 import { WithdrawnNames } from "./withdrawn_names.ts";
@@ -33,7 +34,7 @@ export interface ViewOptions {
   /** This node. */
   readonly self: MemberRecord;
   readonly limits: Limits;
-  readonly settings: ClusterSettings;
+  readonly settings: GossipSettings;
   readonly random: Random;
   /** The current time. */
   readonly now: number;
@@ -43,13 +44,15 @@ export interface ViewOptions {
 
 /** The part of a `ClusterView` that does not depend on how updates reach other nodes. */
 export abstract class ViewTables {
-  readonly settings: ClusterSettings;
+  readonly settings: GossipSettings;
   readonly time: RunningTime;
   readonly membership: Membership;
   /** Tells which members are linked, and from which of them data has arrived lately. */
   readonly reachability: Reachability;
   /** Tells a member that has replaced another at its address from two that share one. */
   readonly addresses: SharedAddresses;
+  /** Tells whether the process of a member has ended, after its link has. */
+  readonly ports: PortChecks;
   /** The actor names, by their owner: the node on which the actor runs. */
   readonly registry: Registry;
   readonly loads: Loads;
@@ -78,6 +81,11 @@ export abstract class ViewTables {
     this.membership = new Membership({ self, maxMembers, settings, random });
     this.reachability = new Reachability(this.membership.ring, settings, silenceOf);
     this.addresses = new SharedAddresses(this.membership, settings.probeIntervalMs);
+    this.ports = new PortChecks({
+      membership: this.membership,
+      trustRefusals: settings.trustRefusals,
+      send: (message) => this.send(message),
+    });
     const isOwnerGone = (owner: NodeId) => isGone(this.member(owner));
     this.registry = new Registry(self.nodeId, maxRegistryEntries, isOwnerGone);
     this.loads = new Loads(self.nodeId);
@@ -260,6 +268,7 @@ export abstract class ViewTables {
       const names = this.registry.of(member.nodeId)?.entries() ?? [];
       this.#losses.set(member, lossText(this.loads.get(member.nodeId), names));
     }
+    this.ports.cancel(member.nodeId);
     this.loads.forget(member.nodeId);
     this.registry.ownerGone(member.nodeId);
     this.#gone.push(member);

@@ -36,6 +36,12 @@ export class VisitorView extends ViewTables implements ClusterView {
   /** What the linked members have said about themselves in their handshakes. */
   readonly #linked = new Map<NodeId, MemberRecord>();
   #answered = 0;
+  #lostAt = -Infinity;
+
+  /** When a link has last ended to a member that the others may declare dead within a second. */
+  get lostAt(): number {
+    return this.#lostAt;
+  }
 
   /** The members, without the visitor itself. */
   override get members(): readonly MemberRecord[] {
@@ -100,7 +106,11 @@ export class VisitorView extends ViewTables implements ClusterView {
     this.membership.complete(peer);
   }
 
-  linkLost(nodeId: NodeId): void {
+  linkLost(nodeId: NodeId, now: number): void {
+    const member = this.member(nodeId);
+    if (isReachable(member) && (this.settings.trustRefusals ?? member?.isDirect)) {
+      this.#lostAt = now;
+    }
     this.#linked.delete(nodeId);
     this.#answers.delete(nodeId);
   }

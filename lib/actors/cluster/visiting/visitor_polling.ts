@@ -23,11 +23,14 @@ const ASK_INTERVAL_MS = 1_000;
 /** A large cluster sends longer answers, so the polling interval grows with it, up to `maxMs`. */
 const LARGE_CLUSTER = { perMemberMs: 30, maxMs: 3_000 };
 
-/** The factor by which a visitor polls more often while it is new or waits for a name. */
+/** The factor by which a visitor polls more often while it is new or waits for news. */
 const HURRY = 10;
 
 /** How long a visitor counts as new after a search. Members often start at the same time as it. */
 const NEW_MS = 3_000;
+
+/** How long a visitor waits for the death of a member whose port may refuse (`trustRefusals`). */
+const VERDICT_MS = 2_000;
 
 /** The time for one search. Members that cannot be reached for this long count as dead. */
 const LOST_AFTER_MS = 5_000;
@@ -162,8 +165,9 @@ export class VisitorPolling {
    * Whether to poll at the faster rate. Never during an outage, when each try dials all addresses.
    */
   #isInHurry(): boolean {
-    const { node: { clock }, changes } = this.#options;
+    const { node: { clock }, changes, links, view } = this.#options;
     if (this.#failure !== undefined) return false;
+    if (links.silenceClock.now() < view.lostAt + VERDICT_MS) return true;
     return !this.#contact?.isOpen || clock.now() < this.#newUntil || changes.isNameAwaited;
   }
 

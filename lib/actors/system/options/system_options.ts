@@ -4,7 +4,7 @@
  */
 
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
-import type { ClusterSettings } from "../../cluster/settings.ts";
+import type { GossipSettings } from "../../cluster/settings.ts";
 import type { HttpConnection } from "../../../base/contracts/http_handler.ts";
 import type { Transport } from "../../../base/contracts/transport.ts";
 import type { Limits } from "../../../base/limits.ts";
@@ -59,7 +59,7 @@ export interface SystemOptions {
   readonly random: Random;
   readonly limits: Limits;
   readonly zeroCopy: ZeroCopyMode;
-  readonly gossip: ClusterSettings;
+  readonly gossip: GossipSettings;
   /** The option `http`. It is given the `ActorSystem`, whose type the parts do not know. */
   http?(request: Request, env: HttpConnection & { system: unknown }): Response | Promise<Response>;
   readonly telemetry: boolean;
