@@ -7,6 +7,7 @@
 
 import type { ActorPath } from "../../base/address.ts";
 import type { Clock } from "../../base/platform/clock.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 
 /** Called at a change. `paths` is `undefined` if members or any name may have changed. */
 export type ChangeListener = (paths?: readonly ActorPath[]) => void;
@@ -17,14 +18,16 @@ export class ChangeNotifier {
   readonly #listeners = new Set<ChangeListener>();
   /** Listeners that care about one name only. */
   readonly #byPath = new Map<ActorPath, Set<() => void>>();
+  /** Those of them that belong to a wait. The others may listen for ever. */
+  readonly #nameWaits = new Set<() => void>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Whether any listener waits for a change of one particular name. */
+  /** Whether any call of {@link ChangeNotifier.until} waits for one particular name. */
   get isNameAwaited(): boolean {
-    return this.#byPath.size > 0;
+    return this.#nameWaits.size > 0;
   }
 
   /**
@@ -40,8 +43,13 @@ export class ChangeNotifier {
     for (const listener of [...this.#listeners]) listener(paths);
   }
 
-  /** Adds a listener; the returned function removes it. */
-  listen(listener: ChangeListener): () => void {
+  /**
+   * Adds a listener; the returned function removes it.
+   *
+   * @param path The only name that concerns the listener. Changes of other names skip it.
+   */
+  listen(listener: ChangeListener, path?: ActorPath): () => void {
+    if (path !== undefined) return this.#listenTo(path, listener);
     this.#listeners.add(listener);
     return () => {
       this.#listeners.delete(listener);
@@ -79,8 +87,9 @@ export class ChangeNotifier {
       if (signal?.aborted) return reject(signal.reason);
       const stop = () => {
         stopListening();
+        this.#nameWaits.delete(onChange);
         timer.cancel();
-        signal?.removeEventListener("abort", onAbort);
+        unlisten();
       };
       const look = (isLast: boolean) => {
         try {
@@ -93,15 +102,13 @@ export class ChangeNotifier {
         stop();
       };
       const onChange = () => look(false);
-      const onAbort = () => {
+      const timer = this.#clock.setTimer(() => look(true), timeoutMs);
+      const stopListening = this.listen(onChange, path);
+      if (path !== undefined) this.#nameWaits.add(onChange);
+      const unlisten = whenAborted(signal, () => {
         stop();
         reject(signal?.reason);
-      };
-      const timer = this.#clock.setTimer(() => look(true), timeoutMs);
-      const stopListening = path === undefined
-        ? this.listen(onChange)
-        : this.#listenTo(path, onChange);
-      signal?.addEventListener("abort", onAbort, { once: true });
+      });
     });
   }
 

@@ -187,9 +187,9 @@ export class Cluster {
     return this.#driver.revision + this.#localChanges;
   }
 
-  /** Adds a listener for changes of members and names; the returned function removes it. */
-  onChange(listener: ChangeListener): () => void {
-    return this.#changes.listen(listener);
+  /** Adds a listener for changes of members and names; see {@link ChangeNotifier.listen}. */
+  onChange(listener: ChangeListener, path?: ActorPath): () => void {
+    return this.#changes.listen(listener, path);
   }
 
   /** Waits for the next change of members or names, but not longer than `timeoutMs`. */

@@ -124,8 +124,8 @@ class SystemTopics implements Topics {
   }
 
   /**
-   * Puts a session at the end of the set that fits it now. Sessions do not report their state, since
-   * any timeout or eviction can change it, and each message would pay for that.
+   * Puts a session at the end of the set that fits it now. Sessions do not report their state,
+   * since any timeout or eviction can change it, and each message would pay for that.
    */
   #sort(session: TopicSession): void {
     this.#unlist(session);

@@ -53,3 +53,16 @@ test("a new name does not wake the waits for all other names", async () => {
   assert.deepEqual(checked, ["actors/b", "actors/a"]);
   assert.deepEqual(await Promise.all(waits), [true, true]);
 });
+
+test("a name counts as awaited during a wait for it, and not for a mere listener", async () => {
+  const changes = new ChangeNotifier(new ManualClock());
+  let calls = 0;
+  changes.listen(() => calls++, "actors/a");
+  assert.equal(changes.isNameAwaited, false);
+  const wait = changes.until(() => true, 1_000, undefined, "actors/a");
+  changes.notify(["actors/b"]);
+  assert.deepEqual([changes.isNameAwaited, calls], [true, 0]);
+  changes.notify(["actors/a"]);
+  await wait;
+  assert.deepEqual([changes.isNameAwaited, calls], [false, 1]);
+});

@@ -30,9 +30,9 @@ test("10 000 subscriptions left, aborted and ended leave no listener and no time
     },
     instances: (path) => resolver.instances(path),
     refTo: (actor) => resolver.refTo(actor),
-    onChange(wake) {
+    onChange(wake, path) {
       waiting++;
-      const forget = resolver.onChange(wake);
+      const forget = resolver.onChange(wake, path);
       return () => {
         waiting--;
         forget();
@@ -53,7 +53,7 @@ test("10 000 subscriptions left, aborted and ended leave no listener and no time
       follow(false).then(count, count);
     }
     await clock.settle();
-    assert.deepEqual([waiting, counted.listeners], [500, 500]);
+    assert.deepEqual([waiting, counted.listeners], [500, 1]);
     counted.renew(new Error("enough"));
     await clock.settle();
     assert.deepEqual([waiting, counted.listeners, clock.pendingTimers], [0, 0, 0]);

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../../lib/testing/mod.ts";
 import { test } from "../../harness.ts";
 
@@ -170,4 +171,29 @@ test("system/core stands for the nodes themselves", async () => {
   await cluster.stop(2);
   await cluster.until(() => follower.there.size === 2);
   assert.equal(follower.told.at(-1), `down ${left}`);
+});
+
+test("a subscription does not look at its name when only other names change", async () => {
+  await using cluster = await TestCluster.start(2);
+  await using lone = await pul.actorSystem();
+  for (const system of [cluster.at(0).system, lone]) {
+    const follower = new Follower(system, "echo");
+    await cluster.advance(10_000);
+    const { names } = hostOf(system).cluster;
+    const instances = names.instances.bind(names);
+    let looks = 0;
+    names.instances = (path) => {
+      if (path === "actors/echo") looks++;
+      return instances(path);
+    };
+    for (const other of [system, cluster.at(1).system]) {
+      await cluster.run(other.spawnClass(Echo, { name: "other" }));
+      await cluster.advance(1_000);
+      await cluster.run(other.stop("other"));
+      await cluster.advance(1_000);
+    }
+    assert.equal(looks, 0);
+    await cluster.run(system.spawnClass(Echo, { name: "echo" }));
+    await cluster.until(() => follower.there.size === 1);
+  }
 });

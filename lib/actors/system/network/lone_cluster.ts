@@ -50,8 +50,8 @@ export class LoneCluster implements NodeCluster {
     return this.#revision;
   }
 
-  onChange(listener: ChangeListener): () => void {
-    return this.#changes.listen(listener);
+  onChange(listener: ChangeListener, path?: ActorPath): () => void {
+    return this.#changes.listen(listener, path);
   }
 
   until(

@@ -148,7 +148,7 @@ export class Resolver implements Resolving {
       },
       instances: (path) => this.instances(path),
       refTo: (actor) => this.refTo(actor),
-      onChange: (wake) => this.onChange(wake),
+      onChange: (wake, path) => this.onChange(wake, path),
     };
     return subscribe(source, SYSTEM_ACTOR_PATH, { signal });
   }
@@ -186,10 +186,11 @@ export class Resolver implements Resolving {
   }
 
   /**
-   * Calls back at each change of {@link Resolver.revision}; returns a function that unsubscribes.
+   * Calls back when the actors of a name may have changed, and when the node drains and closes.
+   * Returns a function that unsubscribes.
    */
-  onChange(wake: () => void): () => void {
-    return this.#cluster.onChange(wake);
+  onChange(wake: () => void, path: ActorPath): () => void {
+    return this.#cluster.onChange(wake, path);
   }
 
   /** The actors of a name on reachable nodes, with their metadata. */

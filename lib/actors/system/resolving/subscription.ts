@@ -9,6 +9,7 @@ import type { ActorRef } from "../../actor/actor_ref.ts";
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import type { LocatedActor } from "../../cluster/name_lookup.ts";
 import { abortSignal, readOptions } from "../../../base/options.ts";
+import { whenAborted } from "../../../base/platform/when_aborted.ts";
 
 /**
  * One actor of a name, as `ActorSystem.subscribe` reports it.
@@ -83,8 +84,8 @@ export interface InstanceSource {
   instances(path: ActorPath): readonly LocatedActor[];
   /** A reference to one actor. */
   refTo(actor: LocatedActor): ActorRef;
-  /** Calls back at each change; returns a function that unsubscribes. */
-  onChange(wake: () => void): () => void;
+  /** Calls back when a name or `isOver` may have changed; returns a function that unsubscribes. */
+  onChange(wake: () => void, path: ActorPath): () => void;
 }
 
 /** The fields of an actor that {@link difference} uses. */
@@ -199,18 +200,18 @@ class InstanceReader implements AsyncIterator<InstanceEvent, undefined> {
     return Object.freeze(instance);
   }
 
-  /** Waits until something has changed, the signal aborts or the reader leaves. */
+  /** Waits until the name may have changed, the signal aborts or the reader leaves. */
   async #nextChange(): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const wake = () => resolve();
     this.#wake = wake;
-    const forget = this.#source.onChange(wake);
-    this.#signal?.addEventListener("abort", wake, { once: true });
+    const forget = this.#source.onChange(wake, this.#path);
+    const unlisten = whenAborted(this.#signal, wake);
     try {
       await promise;
     } finally {
       forget();
-      this.#signal?.removeEventListener("abort", wake);
+      unlisten();
     }
   }
 }
