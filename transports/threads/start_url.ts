@@ -16,6 +16,13 @@ const OWN_FILE = /\/(?:threads\/|dist\/pulsing_)(?:worker|keeper)_entry\.m?[jt]s
 /** A thread that started from a bundle would run the whole program before it has a system. */
 const BUNDLED = 'this package is part of a bundle, mark "@pulsing/core" as external in the bundler';
 
+/** The folder in which an executable of `bun build --compile` has its files, also on Windows. */
+const IN_EXECUTABLE = /^\/(?:\$bunfs|B:\/(?:~|%7E)BUN)\//;
+
+/** Such an executable does not find an external package, so the advice above would break it. */
+const COMPILED = 'an executable of "bun build --compile" lacks the files that threads need, run ' +
+  'the program with "bun" instead';
+
 /**
  * The URL for `new Worker` that runs the entry module.
  *
@@ -27,7 +34,9 @@ const BUNDLED = 'this package is part of a bundle, mark "@pulsing/core" as exter
  */
 export function startUrl(entry: string | undefined, greeting?: string): URL {
   const url = entry === undefined ? undefined : new URL(entry);
-  if (url === undefined || !OWN_FILE.test(url.pathname)) throw new Error(BUNDLED);
+  if (url === undefined || !OWN_FILE.test(url.pathname)) {
+    throw new Error(IN_EXECUTABLE.test(url?.pathname ?? "") ? COMPILED : BUNDLED);
+  }
   if (mayBeTypeChecked(url)) return dataUrl(loaderOf(url, greeting));
   // Deno loads packages of JSR from `https:`, but starts threads only from `file:` and `data:`.
   return url.protocol === "file:" ? url : dataUrl(`import ${JSON.stringify(url.href)};`);

@@ -62,7 +62,13 @@ if (runtime === "deno") {
 }
 
 test("a thread does not start from a bundle, and the error says what to do", () => {
-  for (const entry of ["file:///app/out.js", "file:///$bunfs/root/app", undefined]) {
+  for (const entry of ["file:///app/out.js", undefined]) {
     assert.throws(() => startUrl(entry), /mark "@pulsing\/core" as external/);
+  }
+});
+
+test("the error in an executable of Bun does not advise an external package", () => {
+  for (const entry of ["file:///$bunfs/root/app", "file:///B:/~BUN/root/app.exe"]) {
+    assert.throws(() => startUrl(entry), /^(?!.*external).*bun build --compile/);
   }
 });
