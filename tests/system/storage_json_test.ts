@@ -118,3 +118,16 @@ test("storage: with its own schema, it does not join the nodes of a URL in disco
   assert.equal(await warningsOf({ storage: variables.PULSING_STORAGE, discovery: storage }), "");
   assert.equal(await warningsOf({ storage: url, discovery: url }), "");
 });
+
+test("storage: a schema with an unexpanded variable stays in use, with a warning", async () => {
+  const unexpanded = ["${STAGE}", "$STAGE", "app_$STAGE", "app${stage}", "%STAGE%", "{{stage}}"];
+  for (const [index, schema] of [...unexpanded, "staging", "app$1", "OPS$APP"].entries()) {
+    const entries: LogEntry[] = [];
+    const storage = { backend: "postgres", backendOptions: { url: `${URL}_${index}`, schema } };
+    const logger = loggerOf((entry) => void entries.push(entry), "system");
+    assert.deepEqual(await readStorage(JSON.stringify(storage), logger), storage);
+    const said = entries.map(({ level, message }) => [level, message.includes(schema)]);
+    assert.deepEqual(said, unexpanded.includes(schema) ? [["warn", true]] : [], schema);
+    assert.ok(!inspect(entries).includes("hunter2"));
+  }
+});

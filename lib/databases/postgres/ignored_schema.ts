@@ -2,6 +2,7 @@
  * The warning about a URL that names a schema as other clients expect it, such as Prisma's
  * `?schema=staging`. Only the option `schema` chooses one here, so two apps whose URLs differ in
  * nothing else share their data. Released programs run with such URLs, so they are not refused.
+ * The same holds for a `schema` with a variable that nothing has expanded.
  *
  * @module
  */
@@ -14,6 +15,8 @@ const PARAMETER = /^(?:(?:current_?)?schema|search_?path)$/i;
 const SERVER_OPTION = /(?:-c\s*|--)search[_-]path=(\S*)/i;
 /** Schemas that tell no two apps apart: the defaults of PostgreSQL, and that of this package. */
 const USUAL = ["", "public", "$user", "pulsing"];
+/** A variable of a shell or a template, as in `${STAGE}`, `app_$STAGE`, `%STAGE%` or `{{stage}}`. */
+const VARIABLE = /\$[{(]|(?<![a-zA-Z\d])\$[A-Z_]|%\w+%|\{\{/;
 
 /** The warnings that this process has logged. All classes and queues may share one URL. */
 const logged = new Set<string>();
@@ -37,6 +40,14 @@ export function ignoredSchemaWarning(
     '"pulsing", which all apps on this database share. Set the option "schema", to "pulsing" to ' +
     "keep that data, or to another name to start empty, as in PULSING_STORAGE=" +
     `'{"backend":"postgres","backendOptions":{"url":"postgresql://…","schema":"staging"}}'`;
+}
+
+/** Makes the warning for a `schema` whose name has a variable; `undefined` if it has none. */
+export function unexpandedSchemaWarning(schema: string): string | undefined {
+  if (!VARIABLE.test(schema)) return undefined;
+  return `variables are not expanded in the PostgreSQL schema "${schema}": all apps with this ` +
+    "setting share the schema of that very name. Write the value to start empty, or stop all " +
+    "nodes and rename the schema first to keep its data";
 }
 
 /** Logs the warning of checked options, if they have one, once for each database. */

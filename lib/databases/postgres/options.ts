@@ -14,7 +14,7 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { type Environment, systemEnvironment } from "../../base/platform/environment.ts";
-import { ignoredSchemaWarning } from "./ignored_schema.ts";
+import { ignoredSchemaWarning, unexpandedSchemaWarning } from "./ignored_schema.ts";
 import { bytesOfName, quoted } from "./names.ts";
 import { settingsIn } from "./url.ts";
 
@@ -132,7 +132,7 @@ export interface PostgresOptions {
   /** The name of the schema in quotes, ready for SQL. */
   readonly schema: string;
   readonly schemaName: string;
-  /** What to tell the user if the URL names another schema, which is ignored. */
+  /** What to tell the user if the schema is probably not the one that was meant. */
   readonly schemaWarning: string | undefined;
   /** How long to retry a request while the server is unavailable. */
   readonly retryForMs: number;
@@ -172,7 +172,7 @@ export function postgresOptions(
   const address = `${hosts.join()}/${pool.database}`;
   const schemaWarning = options["schema"] === undefined
     ? ignoredSchemaWarning(given, pool.serverOptions)
-    : undefined;
+    : unexpandedSchemaWarning(schema);
   return { pool, address, schema: quoted(schema), schemaName: schema, schemaWarning, retryForMs };
 }
 
