@@ -13,8 +13,8 @@ const Counter = pul.remote(
     incr() {
       return ++this.value;
     }
-    child(actor: never, options: never) {
-      return pul.context().spawn(actor, options);
+    child(actor: never, options: never, ...rest: []) {
+      return pul.context().spawn(actor, options, ...rest);
     }
   },
 );
@@ -91,6 +91,32 @@ test("bound forms of resolve and spawn still serve as the callback of map", asyn
   assert.equal(ref!.actorId, proxy!.$ref.actorId);
   const [spawned] = await Promise.all<pul.ActorRef>([receiver].map(system.spawn as never, system));
   assert.equal(await spawned!.ask("hi"), "heard");
+});
+
+test("each form of spawn and pool warns of arguments behind its options", async () => {
+  const { warnings, logger } = noting();
+  await using system = await pul.init({ logger });
+  const ten = [10] as unknown as [];
+  const parent = await Counter.spawn({}, ...[undefined] as unknown as []);
+  await Promise.all([{}, {}].map(Counter.spawn, Counter));
+  assert.equal(warnings.length, 0);
+  const signal = AbortSignal.abort();
+  const forms = [
+    () => Counter.spawn({ name: "counter" }, ...ten),
+    () => Counter.pool({}, ...ten),
+    () => system.spawnClass(Counter, {}, ...ten),
+    () => parent.child(Counter as never, {} as never, ...ten),
+    () => assert.rejects(Embedder.spawn({ placement: "worker" }, ...ten), TypeError),
+    () => assert.rejects(Embedder.pool({ signal }, ...ten)),
+  ];
+  for (const form of forms) {
+    await form();
+    assert.deepEqual(
+      warnings.splice(0).map(([text]) => text.includes('"args"')),
+      [true],
+      `${form}`,
+    );
+  }
 });
 
 test("pul.spawn of a class says how to spawn it", async () => {

@@ -44,7 +44,7 @@ import { backup, restore } from "./services/lazy_backups.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 import { checkDeclarations } from "./services/production_checks.ts";
 import { addNode } from "./services/service_host.ts";
-import { unlessIndex } from "../../base/options_argument.ts";
+import { unlessIndex, warnOfDropped } from "../../base/options_argument.ts";
 import { checkIsSpawnOptions, ownerOf } from "./spawning.ts";
 import { uniqueSpawnsOf } from "./unique/unique_spawns.ts";
 import { Workers } from "./workers/workers.ts";
@@ -358,8 +358,12 @@ export class ActorSystem implements AsyncDisposable {
    */
   spawnClass<C extends ActorClass>(
     cls: C,
-    ...[options = NO_OPTIONS]: SpawnArguments<C, ClassSpawnOptions<ConstructorParameters<C>>>
+    ...[options = NO_OPTIONS, ...rest]: SpawnArguments<
+      C,
+      ClassSpawnOptions<ConstructorParameters<C>>
+    >
   ): Promise<ActorProxy<InstanceType<C>>> {
+    warnOfDropped(this.#parts.node.logger, rest);
     return observeWait((this.#spawnClass<C>).bind(this, cls, options));
   }
 

@@ -29,7 +29,7 @@ import {
   isText,
   nonEmptyText,
 } from "../../base/options.ts";
-import { checkIsOptions, unlessIndex } from "../../base/options_argument.ts";
+import { checkIsOptions, unlessIndex, warnOfDropped } from "../../base/options_argument.ts";
 import { HigherModule } from "../../base/platform/late_module.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
@@ -228,11 +228,15 @@ function declare<C extends ActorClass>(cls: C, options: ClassOptions): RemoteCla
 
 const STATICS = {
   /** Not `async`: one promise fewer saves a tenth of a spawn (`bench/local_bench.ts`). */
-  spawn(this: ActorClass, given: RemoteSpawnOptions<unknown[]> = {}): Promise<unknown> {
+  spawn(
+    this: ActorClass,
+    given: RemoteSpawnOptions<unknown[]> = {},
+    ...rest: []
+  ): Promise<unknown> {
     try {
       checkIsSpawnOptions("spawn", given);
       const { system, ...options } = given;
-      return (system ?? getSystem()).spawnClass(this, options);
+      return (system ?? getSystem()).spawnClass(this, options, ...rest);
     } catch (error) {
       return Promise.reject(error);
     }
@@ -245,8 +249,8 @@ const STATICS = {
   ): Promise<unknown> {
     return (await resolveIn(name, unlessIndex(options, list))).asType(this);
   },
-  pool(this: ActorClass, options: GivenPoolOptions = {}): Promise<unknown> {
-    return startPool(definitionOf(this), options);
+  pool(this: ActorClass, options: GivenPoolOptions = {}, ...rest: []): Promise<unknown> {
+    return startPool(definitionOf(this), options, rest);
   },
 };
 
@@ -268,10 +272,11 @@ interface PoolCode {
 /** The module `lib/actors/pool/pool.ts`. */
 export const poolCode: HigherModule<PoolCode> = new HigherModule("start a pool");
 
-async function startPool(cls: PlacedClass, given: GivenPoolOptions): Promise<unknown> {
+async function startPool(cls: PlacedClass, given: GivenPoolOptions, rest: []): Promise<unknown> {
   checkIsSpawnOptions("pool", given);
   const { system, ...options } = given;
   const chosen = system ?? getSystem();
+  warnOfDropped(placementOf(chosen).parts.node.logger, rest);
   return await (await poolCode.load()).openPool(chosen, cls, options);
 }
 
@@ -336,18 +341,19 @@ export function python<
   // An untyped proxy has every method.
   const proxyOf = (ref: ActorRef) => anyProxy(ref) as ActorProxy<T>;
   const cls: PythonClass<T, A> = {
-    spawn: (given: PythonSpawnOptions<A> = {}) =>
+    spawn: (given: PythonSpawnOptions<A> = {}, ...rest: []) =>
       observeWait(async () => {
         checkIsSpawnOptions("spawn", given);
         const { system, ...spawnOptions } = given;
         const placement = placementOf(system ?? getSystem());
+        warnOfDropped(placement.parts.node.logger, rest);
         if (spawnOptions.unique === true) {
           return proxyOf(await uniqueSpawnsOf(placement).ofClass(declaration, spawnOptions));
         }
         return owning(proxyOf(await placement.spawn(declaration, spawnOptions)));
       }),
     // The cast holds because the pool's proxy accepts every method name.
-    pool: (poolOptions = {}) => startPool(declaration, poolOptions) as Promise<Pool<T>>,
+    pool: (given = {}, ...rest: []) => startPool(declaration, given, rest) as Promise<Pool<T>>,
     resolve: async (name, wait, list?: unknown) =>
       proxyOf(await resolveIn(name, unlessIndex(wait, list))),
   };
