@@ -19,13 +19,17 @@ export class LockProbe {
   readonly #buffer = Buffer.alloc(256);
 
   constructor(paths: readonly string[]) {
-    for (const descriptor of fromProc("self/fd", (path) => readdirSync(path)) ?? []) {
-      const file = pathOfOpenFile(Number(descriptor));
-      if (file === undefined || !paths.includes(file)) continue;
+    const missing = new Set(paths);
+    for (const descriptor of descriptorsNewestFirst()) {
+      const file = pathOfOpenFile(descriptor);
+      if (file === undefined || !missing.has(file)) continue;
       const report = fromProc(`self/fdinfo/${descriptor}`, (path) => openSync(path, "r"));
       if (report === undefined) continue;
-      if (this.#showsLock(report)) this.#reports.push(report);
-      else closeSync(report);
+      if (this.#showsLock(report)) {
+        this.#reports.push(report);
+        missing.delete(file); // a process loses all its locks on a file at once
+      } else closeSync(report);
+      if (missing.size === 0) return;
     }
   }
 
@@ -56,6 +60,19 @@ export function kernelId(): string | undefined {
 /** The path that an open file has now. That of a deleted or replaced file ends in " (deleted)". */
 export function pathOfOpenFile(descriptor: number): string | undefined {
   return fromProc(`self/fd/${descriptor}`, (path) => readlinkSync(path));
+}
+
+/**
+ * Yields all descriptors of the process, which may be thousands. A file gets the lowest free
+ * number, so those that were just opened are usually right below the one that is free now.
+ */
+function* descriptorsNewestFirst(): Generator<number> {
+  const free = fromProc("self/stat", (path) => openSync(path, "r"));
+  if (free === undefined) return;
+  closeSync(free);
+  for (let descriptor = free - 1; descriptor >= 0; descriptor--) yield descriptor;
+  const all = fromProc("self/fd", (path) => readdirSync(path)) ?? [];
+  yield* all.map(Number).filter((descriptor) => descriptor >= free);
 }
 
 let mayAsk: boolean | undefined;
