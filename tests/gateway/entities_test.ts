@@ -81,6 +81,19 @@ test("gateway: streams of entities are events, and resume only for the same key"
   assert.match(text, /data: {"lines":\["hi"\]}/);
 });
 
+test("gateway: a reader of changes beyond the host's limit gets 429", async () => {
+  const limits = { runningCalls: 2 };
+  await using site = await startSite({ entities: { Room: ["$changes"] } }, "node port", { limits });
+  await using changes = await pul.entity(Room, { system: site.system }).at("a").$changes();
+  await changes.next();
+  changes.next().catch(() => {});
+  await eventually(async () => {
+    const response = await fetch(`${site.url}/entities/Room/b/$changes`);
+    await response.body?.cancel();
+    return response.status === 429;
+  });
+});
+
 for (const transport of ["websocket", "http"] as const) {
   test(`client by ${transport}: follows an entity through sleep, a cut and a change of gateway`, async () => {
     const entities = { Room: ["say", "$changes"] };

@@ -16,8 +16,9 @@ import { HttpError } from "../../http/http_error.ts";
 import { outsideCalls } from "../../services/hosting/run_outside_call.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { Timer } from "../../base/platform/clock.ts";
+import { whenAborted } from "../../base/platform/when_aborted.ts";
 import { followChat } from "./chat_changes.ts";
-import { eventOf, KEEP_ALIVE, KEEP_ALIVE_MS, STREAM_HEADERS } from "./responses.ts";
+import { eventOf, KEEP_ALIVE, KEEP_ALIVE_MS, refusal, STREAM_HEADERS } from "./responses.ts";
 import type { UserChat } from "./user_chat.ts";
 
 /** The most open feeds of one user on one node. A hidden browser tab keeps no feed open. */
@@ -45,7 +46,8 @@ export class ChatFeeds {
   }
 
   /**
-   * Opens a feed for a chat.
+   * Opens a feed for a chat, and answers when it has something to send. If it fails before that, as
+   * when the chat's host has too many readers, the status is 503, and a page tries again.
    *
    * @throws {HttpError} 429: the user has too many feeds. 503: the node shuts down.
    */
@@ -67,7 +69,10 @@ export class ChatFeeds {
     const feed: Feed = outsideCalls(() => new Feed(chat, () => this.#remove(user, feed)));
     feeds.add(feed);
     this.#byUser.set(user, feeds);
-    return new Response(feed.body, { headers: STREAM_HEADERS });
+    if (await feed.opening.promise) return new Response(feed.body, { headers: STREAM_HEADERS });
+    // This is not thrown, or each attempt of each page would be logged as an error.
+    const message = "Cannot follow the chat: the service is full or unavailable, try again";
+    return refusal(new HttpError(503, "system", message));
   }
 
   #begin(): void {
@@ -104,6 +109,8 @@ export class ChatFeeds {
 /** One feed: follows a chat, and writes its changes to the body of a response. */
 class Feed {
   readonly body: ReadableStream<Uint8Array>;
+  /** Resolves with `true` at the first write, or with `false` if the feed ends before it. */
+  readonly opening = Promise.withResolvers<boolean>();
   readonly #ending = new AbortController();
   #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
   #lastEvent = "";
@@ -117,7 +124,7 @@ class Feed {
       cancel: () => this.#ending.abort(),
     }, { highWaterMark: MAX_UNREAD });
     signal.addEventListener("abort", onEnd);
-    chat.parts.disposed.addEventListener("abort", () => this.end(), { signal });
+    signal.addEventListener("abort", whenAborted(chat.parts.disposed, () => this.end()));
     followChat(chat, {
       signal,
       onChange: (change) => this.#tell(eventOf(change)),
@@ -131,12 +138,14 @@ class Feed {
 
   write(text: string): void {
     if (this.#ending.signal.aborted) return;
+    this.opening.resolve(true);
     if (this.#controller?.desiredSize === 0) this.end();
     else this.#controller?.enqueue(new TextEncoder().encode(text));
   }
 
   end(): void {
     if (this.#ending.signal.aborted) return;
+    this.opening.resolve(false);
     this.#ending.abort();
     this.#controller?.close();
   }

@@ -25,6 +25,11 @@ export const PROBE = "$probe";
 /** The longest time for which `watch` waits for a change. */
 export const WATCH_MS = 5_000;
 
+/** The revision that a reader of `watch` has seen before its first state. */
+export const NEW_READER = -1;
+/** The same for a reader whose key has moved. Only the limit on readers treats it differently. */
+export const MOVED_READER = -2;
+
 /**
  * Marks a reader of `$changes` for which the host does not poll the storage: as the payload of that
  * call, and as the last argument of `watch`. A host before version 0.5.0 ignores it.

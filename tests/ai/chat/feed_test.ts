@@ -167,6 +167,35 @@ test("a user's feeds are bounded, and one that is closed or not read makes room"
   assert.equal((await site.fetch("/2/changes")).status, 200);
 });
 
+test("a page beyond the limit of readers gets 503 and a warning, and joins when there is room", async () => {
+  await using browser = new Browser(await Site.start(agent(), { limits: { runningCalls: 8 } }));
+  const { site } = browser;
+  for (const id of ["1", "2", "3", "4"]) await browser.open({ id });
+  const refused = await site.fetch("/5/changes");
+  assert.deepEqual([refused.status, refused.headers.get("retry-after")], [503, "1"]);
+  const late = await browser.open({ id: "5" });
+  await site.chat.at("ann", "5").append([reply("news")]);
+  await browser.advance(10_000);
+  assert.deepEqual([late.lines, late.chat.error], [[], undefined]);
+  assert.equal(site.warnings.length, 1);
+  assert.match(site.warnings[0]!, /runningCalls/);
+  browser.tabs[0]!.disconnect();
+  await browser.advance(6_000);
+  assert.deepEqual(late.lines, ["news"]);
+});
+
+test("a feed that cannot read its chat answers 503, and is not counted", async () => {
+  const down = () => Promise.reject(new Error("connection refused"));
+  const backend: pul.EntityBackend = async (opening) => {
+    const storage = await sharedBackend().backend(opening);
+    return { ...storage, load: (key) => key.includes("ann") ? down() : storage.load(key) };
+  };
+  await using site = await Site.start(agent(), { backend });
+  for (let left = MAX_FEEDS + 1; left > 0; left--) {
+    assert.equal((await site.fetch("/1/changes")).status, 503);
+  }
+});
+
 test("no request of one user reads, follows or changes the chat of another", async () => {
   await using browser = new Browser(await Site.start(agent({ a: [["pay"]] }, { pay })));
   const { site } = browser;

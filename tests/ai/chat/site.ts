@@ -80,15 +80,19 @@ export class Site implements AsyncDisposable {
 
   static async start(
     answer: Answer,
-    { nodes = 1, fetch, ...options }: ChatOptions & Pick<TestClusterOptions, "fetch"> & {
-      nodes?: number;
-    } = {},
+    { nodes = 1, fetch, limits, ...options }:
+      & ChatOptions
+      & Pick<TestClusterOptions, "fetch" | "limits">
+      & {
+        nodes?: number;
+      } = {},
   ): Promise<Site> {
     const site = Object.assign(new Site(), { answer });
     const warn = (message: string) => void site.warnings.push(message);
     site.cluster = await TestCluster.start(nodes, {
       logger: { ...pul.silentLogger, warn, error: warn },
       fetch,
+      limits,
       onStart: ({ index, system }) =>
         site.chats[index] = chat("c", site.answer, { ...options, system }),
     });

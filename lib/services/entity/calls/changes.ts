@@ -22,13 +22,22 @@ import { sleep } from "../../../base/platform/clock.ts";
 import type { EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
-import { QUIET, QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
+import {
+  MOVED_READER,
+  NEW_READER,
+  QUIET,
+  QUIET_WATCH_MS,
+  WATCH_MS,
+  type Watched,
+} from "../protocol.ts";
 import type { RecordCodec } from "../storage/record_codec.ts";
 import type { ActorTarget } from "../../../actors/actor/actor_ref.ts";
 
 type Step = IteratorResult<unknown, undefined>;
 
 const DONE: Step = { done: true, value: undefined };
+/** How often an open stream asks for changes while its host has no room for another long poll. */
+const POLL_MS = 1_000;
 
 /** Resolves with the stream when it has the current state. The deadline applies until then. */
 export function openChanges(
@@ -72,8 +81,8 @@ class Changes implements StreamSource<unknown> {
   /** Carries the user of the call that opened the stream, but not its deadline. */
   readonly #sender = new Envelope(undefined, undefined);
   #target: ActorTarget | undefined = undefined;
-  /** The revision that the reader has seen. With -1, the owner answers at once. */
-  #revision = -1;
+  /** The revision that the reader has seen. With a negative one, the owner answers at once. */
+  #revision = NEW_READER;
   #state: Uint8Array | undefined = undefined;
   #first: Step | undefined = undefined;
   #lastPull: Promise<unknown> = Promise.resolve();
@@ -138,7 +147,8 @@ class Changes implements StreamSource<unknown> {
       if (answer === undefined || answer instanceof Error) {
         const failure = failureAfter(answer);
         if (failure !== undefined) throw failure;
-        await sleep(this.#owners.services.clock, pauses.next(), this.#options.signal);
+        const pauseMs = isPulsingError(answer, "limit-exceeded") ? POLL_MS : pauses.next();
+        await sleep(this.#owners.services.clock, pauseMs, this.#options.signal);
         continue;
       }
       const { revision, state } = answer;
@@ -151,7 +161,8 @@ class Changes implements StreamSource<unknown> {
 
   #watch(): Promise<Watched> | undefined {
     const target = this.#owners.of(this.#key)?.target;
-    if (target !== this.#target) this.#revision = -1; // in memory, revisions may restart
+    // In memory, revisions may restart on another host.
+    if (target !== this.#target && this.#revision !== NEW_READER) this.#revision = MOVED_READER;
     this.#target = target;
     const args = [this.#key, this.#revision, ...this.#isQuiet ? [QUIET] : []];
     const ask = () => target?.ask("watch", args, this.#options);

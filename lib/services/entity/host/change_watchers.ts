@@ -8,6 +8,9 @@
  * _quiet_ reader has asked to do without that polling, and the node skips it as long as it knows of
  * no other writer.
  *
+ * The number of waiting readers is limited. Beyond it, a new reader is refused. One whose stream is
+ * open already gets a change if there is one, and otherwise has to ask again.
+ *
  * @module
  */
 
@@ -16,8 +19,8 @@ import { READ_ATTRIBUTE } from "../../../actors/actor/classes/methods.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { notHere } from "../errors.ts";
 import { mayLackFields } from "../instance/new_fields.ts";
-import { QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
-import { InitialStateCall, load } from "./activation.ts";
+import { NEW_READER, QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
+import { InitialStateCall, load, loadRevision } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
 /**
@@ -26,10 +29,13 @@ import type { EntityHost } from "./entity_host.ts";
  */
 const AFTER_MOVE_MS = 15_000;
 
+const TOO_MANY_READERS = "too many readers of changes or pages of a chat, so new ones are " +
+  'refused: add nodes, or raise the limit "runningCalls"';
+
 /** One call of `watch`. */
 export interface Watch {
   /**
-   * The revision that the reader has seen. A new reader passes -1, and always gets a state that was
+   * The revision that the reader has seen. With a negative one, it always gets a state that was
    * read after its call.
    */
   readonly seen: number;
@@ -87,12 +93,18 @@ export class ChangeWatchers {
   async watch(key: string, watch: Watch): Promise<Watched> {
     const { services: { node }, definition: { name }, handover } = this.#host;
     // Each reader counts as a running call of the host. Half the limit is left for other calls.
-    if (this.#count >= node.limits.runningCalls / 2) throw tooManyReaders(name);
+    const isFull = this.#count >= node.limits.runningCalls / 2;
+    if (isFull && watch.seen === NEW_READER) throw this.#refusal();
     this.#count++;
     try {
       // A key that has just moved here is read only once its former owner has released it.
       if (!await handover.untilFree(key)) throw notHere(name, node.nodeId);
       if (watch.seen < 0) return await this.#read(key);
+      if (isFull) {
+        const revision = await loadRevision(this.#host, key);
+        if (revision === watch.seen) throw this.#refusal();
+        this.onLoaded(key, revision); // so that it is answered at once
+      }
       return await this.#next(key, { ...watch, isQuiet: watch.isQuiet && this.#isOnlyWriter });
     } finally {
       this.#count--;
@@ -108,7 +120,7 @@ export class ChangeWatchers {
     for (const reader of entry.readers) reader.check();
   }
 
-  /** Reads a key again if an instance has loaded another revision than its readers know. */
+  /** Reads a key again if the storage has shown another revision than its readers know. */
   onLoaded(key: string, revision: number | undefined): void {
     if (this.#keys.get(key)?.latest?.revision !== revision) this.readAgain(key);
   }
@@ -147,6 +159,12 @@ export class ChangeWatchers {
   get #isOnlyWriter(): boolean {
     const { owners, isLeaving, services: { clock } } = this.#host;
     return !owners.storage.hasReplicas && !isLeaving && clock.now() >= this.#othersWriteUntil;
+  }
+
+  #refusal(): PulsingRuntimeError {
+    const { definition: { name }, services: { limits: { runningCalls } } } = this.#host;
+    this.#host.warn(TOO_MANY_READERS, { runningCalls });
+    return tooManyReaders(name);
   }
 
   async #next(key: string, watch: Watch): Promise<Watched> {
