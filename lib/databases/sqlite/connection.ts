@@ -50,6 +50,11 @@ export interface Connection {
    * @throws If the sync fails; it may also reject.
    */
   makeDurable(after: "commit" | "read"): void | Promise<void>;
+  /**
+   * Returns a text that stays the same only while nobody but this user of the connection writes, or
+   * `undefined` if it cannot tell. It must follow {@link Connection.check}.
+   */
+  writeMark?(): string | undefined;
   /** Closes the database at once. Returns a promise if a sync is still running. */
   close(): void | Promise<void>;
 }

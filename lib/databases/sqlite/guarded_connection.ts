@@ -74,6 +74,8 @@ class GuardedConnection implements Connection {
   #files: OpenFiles | undefined;
   #modifiedAt: number;
   #users = 1;
+  /** Counts what `data_version` does not show: new users, and changed or reopened files. */
+  #epoch = 0;
 
   constructor(path: string, setUp: SetUp, clock: Clock, logger: Logger) {
     this.#files = openFiles(path, setUp, clock);
@@ -101,6 +103,7 @@ class GuardedConnection implements Connection {
     this.check();
     setUpAgain(this.#open(), setUp);
     this.#users++;
+    this.#epoch++;
     return this;
   }
 
@@ -113,6 +116,7 @@ class GuardedConnection implements Connection {
     if (isSame && files.locks.isLocked) {
       if (isUntouched) return undefined;
       // Mostly a checkpoint. But if the file was overwritten, cached pages must not mix with it.
+      this.#epoch++;
       files.database.exec("PRAGMA shrink_memory");
       setUpAgain(files, this.#setUp);
       this.#modifiedAt = mtimeMs;
@@ -150,6 +154,11 @@ class GuardedConnection implements Connection {
     return files.sync?.wait();
   }
 
+  writeMark(): string | undefined {
+    if (this.#users > 1) return undefined; // `data_version` ignores the commits of its connection
+    return `${this.#epoch} ${this.sql("PRAGMA data_version").get()?.["data_version"]}`;
+  }
+
   close(): void | Promise<void> {
     this.#users--;
     if (this.#users > 0) return;
@@ -184,6 +193,7 @@ class GuardedConnection implements Connection {
   #closeFiles(): void | Promise<void> {
     const files = this.#files;
     this.#files = undefined;
+    this.#epoch++;
     files?.locks.close();
     files?.database.close();
     files?.reader.close();

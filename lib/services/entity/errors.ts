@@ -99,3 +99,11 @@ export function itemsMissing(field: string, actor: string): Error {
     { kind: "storage-corrupt", actor },
   );
 }
+
+/** A workflow run has no room for another reader. */
+export function tooManyStreams(actor: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot read ${actor}: it has too many readers (limit "runningCalls")`,
+    { kind: "limit-exceeded", retryable: true, actor },
+  );
+}

@@ -43,6 +43,7 @@ import { Handover } from "./handover.ts";
 import type { ExportHost } from "../export/export_host.ts";
 import { sweepStaged } from "../export/export_work.ts";
 import { takeProbe } from "./probes.ts";
+import { checkReaders } from "./reader_checks.ts";
 import { maxMovedBytes, RecordMover } from "./record_mover.ts";
 import { RunIndexer } from "../runs/run_indexer.ts";
 import { KeyActivator } from "./key_activator.ts";
@@ -431,7 +432,8 @@ export class EntityHost implements InstanceHost, ExportHost {
     this.mover?.sweep();
     this.keysToFence.clear();
     this.indexer?.onTick(this.counts.writes);
-    for (const activator of this.activators.values()) activator.check();
+    for (const activator of this.activators.values()) activator.onTick();
+    void checkReaders(this, TICK_MS);
     if (clock.now() >= this.#sweepAt) {
       this.#sweepAt = clock.now() + SWEEP_MS;
       void sweepStaged(this);

@@ -23,7 +23,7 @@ import type { Runnable } from "../../../actors/actor/cell/dispatcher.ts";
 import { DELETE } from "../../../actors/actor/classes/methods.ts";
 import { mailboxFull } from "../../../actors/actor/mailbox.ts";
 import { asError, isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
-import { isOwnConflict, labelOf } from "../errors.ts";
+import { isOwnConflict, labelOf, tooManyStreams } from "../errors.ts";
 import type { CellActivator, EntityCell } from "../instance/entity_cell.ts";
 import { TimerCall } from "../instance/timer_run.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
@@ -46,6 +46,9 @@ import { Grace } from "./grace.ts";
  */
 const CONFLICT_REMEDY =
   "if this keeps coming, another cluster uses the same storage: join the two, or give each its own";
+
+const TOO_MANY_STREAMS =
+  'an entity or a run has too many open streams, so others must wait (limit "runningCalls")';
 
 /**
  * A workflow run whose id is said to be new is inserted without a load. If the storage refuses an
@@ -106,8 +109,10 @@ export class KeyActivator implements CellActivator, Runnable {
     const { limits, nodeId, observer } = this.host.services.node;
     observer?.held(cell ?? this.#sleeping, envelope);
     const length = this.#waiting.length + (cell?.mailboxLength ?? 0);
-    if (length >= limits.mailboxCapacity + limits.mailboxWaiters) {
-      const error = mailboxFull({ label: this.#label, nodeId }, "wait");
+    const error = length >= limits.mailboxCapacity + limits.mailboxWaiters
+      ? mailboxFull({ label: this.#label, nodeId }, "wait")
+      : this.#refuseStream(envelope, length);
+    if (error !== undefined) {
       this.host.refuse(envelope, error);
       return error;
     }
@@ -172,15 +177,26 @@ export class KeyActivator implements CellActivator, Runnable {
     this.cell?.sleep();
   }
 
-  /**
-   * Runs once a second. Detects a replaced instance that has only readers, and so gets no check
-   * from a call.
-   */
-  check(): void {
-    const { cell } = this;
+  /** Runs once a second. */
+  onTick(): void {
+    const { cell, host } = this;
     cell?.entity.tick();
-    if (this.#isRetiring || this.#waiting.length > 0) return this.#schedule();
-    if (cell?.state === "running" && readersOf(cell) > 0 && !this.#isPending) this.#confirm(cell);
+    if (cell !== undefined && cell.runner.openStreams >= cell.node.limits.runningCalls) {
+      host.warn(TOO_MANY_STREAMS, { actor: this.#label });
+    }
+    if (this.#isRetiring || this.#waiting.length > 0) this.#schedule();
+  }
+
+  /** Whether the instance has readers, but no call is about to check that it was not replaced. */
+  get needsCheck(): boolean {
+    const { cell } = this;
+    if (this.#isRetiring || this.#isPending || this.#waiting.length > 0) return false;
+    return cell?.state === "running" && readersOf(cell) > 0;
+  }
+
+  /** Ends such an instance if it was replaced; see `reader_checks.ts`. */
+  check(mark: string | undefined): void {
+    if (this.cell !== undefined && this.needsCheck) this.#confirm(this.cell, mark);
   }
 
   requeue(envelopes: readonly Envelope[]): void {
@@ -231,6 +247,19 @@ export class KeyActivator implements CellActivator, Runnable {
     this.#isRetiring = false;
     this.host.awake.delete(this);
     this.#schedule();
+  }
+
+  /**
+   * Refuses a stream of a workflow run that could take the last place of `runningCalls`. No call
+   * could then reach the run, not even the one that its readers wait for. Its handle tries again.
+   */
+  #refuseStream({ method = "" }: Envelope, queued: number): PulsingRuntimeError | undefined {
+    const { definition: { methods, isWorkflow }, services: { node } } = this.host;
+    if (!isWorkflow || methods.get(method)?.form !== "stream") return undefined;
+    const others = queued + (this.cell?.runner.openStreams ?? 0);
+    if (others === 0 || others + 1 < node.limits.runningCalls) return undefined;
+    this.host.warn(TOO_MANY_STREAMS, { actor: this.#label });
+    return tooManyStreams(this.#label);
   }
 
   #schedule(): void {
@@ -338,7 +367,7 @@ export class KeyActivator implements CellActivator, Runnable {
   }
 
   /** Checks that the instance was not replaced, and then delivers the calls that wait now. */
-  #confirm(cell: EntityCell): void {
+  #confirm(cell: EntityCell, mark?: string): void {
     if (!this.#isRetiring && isRacing(cell)) return; // `onProgress` tries again
     const last = this.#waiting.at(-1);
     if (last !== undefined && this.#areAllSelfChecking) return this.#deliver(cell, last);
@@ -348,7 +377,7 @@ export class KeyActivator implements CellActivator, Runnable {
       this.#failAll(asError(error));
     };
     try {
-      const confirmed = cell.writer.confirm();
+      const confirmed = cell.writer.confirm(mark);
       if (confirmed === undefined) this.#deliver(cell, last);
       else this.#await(confirmed.then(() => this.#deliver(cell, last), failed));
     } catch (error) {

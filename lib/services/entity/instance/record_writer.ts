@@ -97,6 +97,8 @@ export class RecordWriter {
   #nextWrite: Write | undefined = undefined;
   /** The reads of items. They run beside each other, and the next write waits for them. */
   #reads: Set<Promise<unknown>> | undefined = undefined;
+  /** The mark that was passed to the last check. */
+  #checkedMark: string | undefined = undefined;
   #isDeleted = false;
   #hasLostWrites = false;
 
@@ -180,14 +182,17 @@ export class RecordWriter {
   /**
    * Checks that no other instance has stored.
    *
+   * @param mark The storage's `writeMark` of just now. If an earlier check had the same, the
+   * storage is not asked.
    * @returns `undefined` if that is certain already.
    * @throws {PulsingRuntimeError} Kind `"not-owner"`, or the error of the storage. It may also
    * reject.
    */
-  confirm(): Promise<unknown> | undefined {
+  confirm(mark?: string): Promise<unknown> | undefined {
+    if (mark !== undefined && mark === this.#checkedMark) return undefined;
     this.#nextWrite = undefined; // or this check could fail a later call whose write is stored
     if (!this.isSettled) return this.after(() => this.#check());
-    const checked = this.#check();
+    const checked = this.#check(mark);
     return checked && this.#add(checked);
   }
 
@@ -284,7 +289,7 @@ export class RecordWriter {
     return await revisionOf(storage, key) === 0 ? 0 : undefined;
   }
 
-  #check(): Promise<void> | undefined {
+  #check(mark?: string): Promise<void> | undefined {
     const { storage, key, label, clock, staleReadMs } = this.#access;
     const began = staleReadMs === 0 ? Infinity : clock.now();
     if (began < this.#trustedUntil) return undefined;
@@ -296,6 +301,7 @@ export class RecordWriter {
     }
     if (typeof revision === "number") {
       this.#compare(revision, began);
+      this.#checkedMark = mark;
       return undefined;
     }
     return Promise.resolve(revision).then(

@@ -313,3 +313,12 @@ export interface InternalOpening extends EntityOpening {
  * @category Storage backends
  */
 export type EntityBackend = (opening: EntityOpening) => EntityStorage | Promise<EntityStorage>;
+
+/** A built-in storage that notices other writers. This is no part of the contract of backends. */
+export interface MarkingStorage extends EntityStorage {
+  /**
+   * Returns a text that stays the same only while nobody else writes to the storage, or `undefined`
+   * if it cannot tell. It never throws.
+   */
+  writeMark?(): string | undefined;
+}

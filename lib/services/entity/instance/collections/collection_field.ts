@@ -15,7 +15,7 @@
  */
 
 import type { Envelope } from "../../../../actors/actor/calls/envelope.ts";
-import { currentEnvelope } from "../../../../actors/actor/current_call.ts";
+import { currentEnvelope, runInEnvelope } from "../../../../actors/actor/current_call.ts";
 import { PulsingRuntimeError } from "../../../../base/errors.ts";
 import { randomId } from "../../../../base/platform/random.ts";
 import { itemsMissing, moved } from "../../errors.ts";
@@ -180,17 +180,22 @@ export class CollectionField {
    * Resolves with the items of the next write that changes the head or the state, or without any
    * when {@link checkFollowing} fails. It ignores other writes, since waking for them would cost a
    * workflow a tenth of its speed.
+   *
+   * @param isAwaited A further condition for the write. It runs as part of the waiting stream, and
+   * so sees what is stored.
    */
-  async nextWrite(): Promise<PendingItems> {
+  async nextWrite(isAwaited?: () => boolean): Promise<PendingItems> {
     const { promise, resolve } = Promise.withResolvers<ChangeSet | void>();
-    const unbind = currentEnvelope()?.whenCancelled(() => resolve());
+    const envelope = currentEnvelope();
+    const unbind = envelope?.whenCancelled(() => resolve());
     const state = this.#state;
     const before = state.stored;
     const follower = (changes?: ChangeSet) => {
       const { stored } = state;
       const isSame = stored.state === before.state &&
         this.#headIn(stored.collections) === this.#headIn(before.collections);
-      if (changes === undefined || !isSame) resolve(changes);
+      if (changes === undefined) return resolve();
+      if (!isSame && (!isAwaited || runInEnvelope(envelope, isAwaited))) resolve(changes);
     };
     const unsubscribe = this.#cell.collections.addFollower(follower);
     const changes = await promise ?? NO_CHANGES;

@@ -133,6 +133,10 @@ export class ListField<T> implements StoredList<T> {
     for (;;) {
       if (next >= this.length && isComplete()) return;
       this.#field.checkFollowing();
+      if (next === Infinity) {
+        await this.#field.nextWrite(isComplete);
+        continue;
+      }
       const { first = 0, length = 0 } = this.#field.head ?? {};
       next = Math.max(next, first);
       const { from, items } = await (next < length ? this.#missed(next) : this.#new(next));

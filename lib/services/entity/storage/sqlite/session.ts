@@ -106,6 +106,16 @@ export class Session {
     });
   }
 
+  /** See {@link Connection.writeMark}. */
+  writeMark(): string | undefined {
+    try {
+      this.#check();
+      return this.#file.writeMark?.();
+    } catch {
+      return undefined; // the caller reads instead, and so gets the error
+    }
+  }
+
   /** Resolves when the write is durable. */
   write<R>(write: () => R): Promise<R> {
     const { promise, resolve, reject } = Promise.withResolvers<R>();

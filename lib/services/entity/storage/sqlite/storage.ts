@@ -24,6 +24,7 @@ import type {
   InternalOpening,
   ItemChange,
   ItemQuery,
+  MarkingStorage,
   StoragePlace,
   StoredEntity,
   StoredItem,
@@ -65,7 +66,7 @@ export const openSqliteStorage: EntityBackend = async (opening) => {
   });
 };
 
-class SqliteStorage implements IndexingStorage {
+class SqliteStorage implements IndexingStorage, MarkingStorage {
   readonly id: string;
   readonly place: StoragePlace | undefined;
   readonly maxItemBytes = MAX_ITEM_BYTES;
@@ -107,6 +108,10 @@ class SqliteStorage implements IndexingStorage {
    */
   revision(key: string): number | Promise<number> {
     return this.#session.read(() => this.#revisionOf(key), (revision) => revision > 0);
+  }
+
+  writeMark(): string | undefined {
+    return this.#session.writeMark();
   }
 
   store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
