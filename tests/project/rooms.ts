@@ -83,6 +83,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/system",
   ],
   "lib/services/queue": [
+    "lib/actors/actor/stray_rejections.ts",
     "lib/actors/system",
     "lib/services/hosting",
     "lib/databases/nats",

@@ -21,7 +21,8 @@ const Trip = pul.workflow("trip", async (run) => {
   return [await hotel, await flight];
 }, { storagePath });
 
-// While a top-level await is pending, Bun reports an unhandled rejection but goes on.
+// Without this handler, the rejection would only be logged.
+process.on("unhandledRejection", () => process.exit(1));
 void main();
 
 async function main() {

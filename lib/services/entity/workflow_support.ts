@@ -349,6 +349,7 @@ class CellInstance implements EntityInstance {
 
   #own<E extends Envelope>(envelope: E, user: string | undefined): E {
     envelope.cell = this.#cell;
+    envelope.owner = this.#cell.runner;
     if (user !== undefined) envelope.chain = new TraceChain(undefined, user);
     return envelope;
   }

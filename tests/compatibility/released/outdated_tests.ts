@@ -23,6 +23,11 @@ const URL_IS_A_VALUE: OutdatedTests = {
   ],
 };
 
+const STRAY_IS_LOGGED: OutdatedTests = {
+  reason: "a rejection that a workflow awaits too late is logged, and does not end the process",
+  tests: ["a promise that rejects before it is awaited kills a real process only a few times"],
+};
+
 const FIRST: readonly OutdatedTests[] = [
   URL_IS_A_VALUE,
   {
@@ -165,6 +170,7 @@ const FORCE_KEEPS_STEPS: OutdatedTests = {
 };
 
 const V0_3_0: readonly OutdatedTests[] = [
+  STRAY_IS_LOGGED,
   ANY_BUCKET,
   URL_IS_A_VALUE,
   FORCE_KEEPS_STEPS,
@@ -188,6 +194,7 @@ const V0_3_0: readonly OutdatedTests[] = [
 ];
 
 const V0_4_0: readonly OutdatedTests[] = [
+  STRAY_IS_LOGGED,
   ANY_BUCKET,
   URL_IS_A_VALUE,
   FORCE_KEEPS_STEPS,
@@ -206,6 +213,7 @@ const V0_4_0: readonly OutdatedTests[] = [
 ];
 
 const V0_5_0: readonly OutdatedTests[] = [
+  STRAY_IS_LOGGED,
   ANY_BUCKET,
   URL_IS_A_VALUE,
   {
@@ -234,5 +242,5 @@ export const OUTDATED: Readonly<
   "0.3.0": V0_3_0,
   "0.4.0": V0_4_0,
   "0.5.0": V0_5_0,
-  "0.6.0": [URL_IS_A_VALUE],
+  "0.6.0": [URL_IS_A_VALUE, STRAY_IS_LOGGED],
 };

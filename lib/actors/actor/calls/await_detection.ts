@@ -75,6 +75,7 @@ export function isAwaited({ promise }: Wait): boolean {
 export function unawaited(from: Envelope): Envelope {
   const message = new Envelope(undefined, undefined);
   message.cell = from.cell;
+  message.owner = from.owner;
   message.sentDuring(from);
   if (from.isCancellable) {
     message.allowCancel();

@@ -8,6 +8,8 @@
  * @module
  */
 
+import { captureValues, runWithValues } from "../../../base/platform/async_scope.ts";
+import { hasTaker } from "../../../base/platform/fatal_rejections.ts";
 import { rejectSoon } from "../../../base/platform/microtask.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
 import { whenAborted } from "../../../base/platform/when_aborted.ts";
@@ -135,10 +137,11 @@ export function withCallOptions(
     const inheritedMs = inherited === 0 ? Infinity : Math.max(0, inherited - now) + GRACE_MS;
     const waitMs = Math.min(timeoutMs ?? Infinity, inheritedMs);
     const call = send(earlier(timeoutMs === undefined ? 0 : now + timeoutMs, inherited));
+    const values = hasTaker ? captureValues() : undefined;
     const giveUp = (reason: unknown) => {
       finish();
       call.cancel(reason);
-      reject(reason);
+      runWithValues(values, () => reject(reason)); // as the caller, not as whoever has aborted
     };
     const unbind = outer?.whenCancelled(giveUp);
     const unlisten = signal && whenAborted(signal, () => giveUp(signal.reason));

@@ -12,6 +12,7 @@ import type { ActorId, NodeId } from "../../../base/address.ts";
 import type { Random } from "../../../base/platform/random.ts";
 import type { ActorRef } from "../actor_ref.ts";
 import type { EntityScope } from "../entity_context.ts";
+import type { RejectionOwner } from "../stray_rejections.ts";
 import type { WaitingActor } from "./ask_cycle.ts";
 import type { Wait } from "./await_detection.ts";
 import { TraceChain, type TracePoint } from "./trace_chain.ts";
@@ -103,6 +104,8 @@ export class Envelope {
   payload: unknown;
   /** The actor that handles the message; set when it begins. */
   cell: HandlingActor | undefined = undefined;
+  /** Gets the handler's stray rejections. Unlike `cell`, it is another one after a restart. */
+  owner: RejectionOwner | undefined = undefined;
   /** The message whose handler sent this one. Cleared when this message is done. */
   from: Envelope | undefined = undefined;
   /**

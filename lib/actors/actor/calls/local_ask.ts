@@ -6,6 +6,7 @@
  * @module
  */
 
+import { runWithValues } from "../../../base/platform/async_scope.ts";
 import { inMicrotask } from "../../../base/platform/microtask.ts";
 import { GATEWAY_HEADER } from "./call_user.ts";
 import { Envelope } from "./envelope.ts";
@@ -56,8 +57,9 @@ export class LocalAsk extends Envelope {
     this.#resolve?.(value);
   }
 
+  /** Rejects as the sender, whose stray rejection it is if nobody handles it. */
   override fail(error: unknown): void {
-    this.#reject?.(error);
+    runWithValues(this.values, () => this.#reject?.(error));
   }
 
   override get hasFallback(): boolean {
@@ -70,7 +72,9 @@ export class LocalAsk extends Envelope {
    * are very slow on Deno (see `rejectSoon`).
    */
   override refuse(error: Error): void {
-    if (this.hasFallback) this.succeed(this.#onRefused?.(error));
-    else inMicrotask(() => this.fail(error));
+    const { values } = this; // `done` clears them
+    const reject = (reason: unknown) => runWithValues(values, () => this.#reject?.(reason));
+    if (this.hasFallback) Promise.resolve(this.#onRefused?.(error)).then(this.#resolve, reject);
+    else inMicrotask(() => reject(error));
   }
 }

@@ -27,6 +27,7 @@ import { Mailbox, mailboxFull } from "../mailbox.ts";
 import { type Metadata, metadataOf } from "../metadata.ts";
 import { FLUSH } from "../classes/methods.ts";
 import type { EndMode } from "../stop_options.ts";
+import { runOwned } from "../stray_rejections.ts";
 import type { ActorBody } from "./actor_body.ts";
 import { ActorLifecycle, type CellState } from "./actor_lifecycle.ts";
 import { ActorRunner } from "./actor_runner.ts";
@@ -458,7 +459,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
   instantiate(): void {
     const makeBody = this.#makeBody as () => ActorBody; // only a restart calls this a second time
     if (this.#lifecycle?.canRestart !== true) this.#makeBody = undefined;
-    this.#runner.begin(makeBody());
+    this.#runner.begin(runOwned(this.#runner, makeBody));
   }
 
   /** Begins to handle messages. */

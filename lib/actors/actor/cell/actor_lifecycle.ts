@@ -191,6 +191,15 @@ export class ActorLifecycle {
     this.#restart("failure", asActorError(thrown, this.#cell.label));
   }
 
+  /** Handles a stray rejection of the current object, which may still be starting. */
+  rejected(reason: unknown, cause: RestartCause): void {
+    const { state, label } = this.#cell;
+    const isAlive = state === "running" || this.#start !== undefined;
+    if (!isAlive || this.#restarts?.isFailure(reason) !== true) return;
+    if (this.#start !== undefined) this.#start.fail(reason);
+    else this.#restart(cause, asActorError(reason, label));
+  }
+
   /**
    * Handles the end of the user's object when it lives in a worker or in another process.
    *

@@ -9,6 +9,7 @@
 
 import { asActorError } from "../../../base/errors.ts";
 import { discardPromise } from "../classes/methods.ts";
+import { expectStrays } from "../stray_rejections.ts";
 import { decideRestart, type RestartCause, type Supervision } from "../supervision.ts";
 import type { ActorCell } from "./actor_cell.ts";
 
@@ -44,6 +45,7 @@ export class ActorRestarts {
   constructor(cell: ActorCell, policy: Supervision) {
     this.#cell = cell;
     this.policy = policy;
+    expectStrays();
   }
 
   /** Asks `restartOn` whether an error of the user's code is a failure of the actor. */

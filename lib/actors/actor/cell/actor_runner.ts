@@ -12,7 +12,7 @@
  */
 
 import { isCollectionIterator } from "../../../base/platform/is_collection_iterator.ts";
-import type { Timer } from "../../../base/platform/clock.ts";
+import type { Clock, Timer } from "../../../base/platform/clock.ts";
 import type { ActorHooks } from "../actor_interfaces.ts";
 import { Envelope } from "../calls/envelope.ts";
 import { incomingCall } from "../calls/intercepted_call.ts";
@@ -31,6 +31,7 @@ import type { Terminated } from "../termination_notice.ts";
 import { DelayedTimers } from "../delayed_calls.ts";
 import { Mailbox } from "../mailbox.ts";
 import { isStream, iteratorOf, ReplyStream } from "../reply_stream.ts";
+import { type RejectionOwner, STRAY_REJECTION } from "../stray_rejections.ts";
 import type { ActorBody, ActorProcess } from "./actor_body.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import { AnswerHold } from "./answer_hold.ts";
@@ -47,7 +48,7 @@ import { callInterrupted, type Interruption } from "./stopped_target.ts";
 import { captureValues } from "../../../base/platform/async_scope.ts";
 
 /** Runs one object of the user, from its constructor to its end. */
-export class ActorRunner {
+export class ActorRunner implements RejectionOwner {
   readonly cell: ActorCell;
   /**
    * The adapter through which the user's object is called; `undefined` until the object's
@@ -75,6 +76,10 @@ export class ActorRunner {
   /** Sets the user's object. */
   begin(body: ActorBody): void {
     this.#body = body;
+  }
+
+  get clock(): Clock {
+    return this.cell.node.clock;
   }
 
   /** The hooks of the user's object; `undefined` while there is none. */
@@ -158,6 +163,7 @@ export class ActorRunner {
     if (this.#hookEnvelope === undefined) {
       this.#hookEnvelope = new Envelope(undefined, undefined);
       this.#hookEnvelope.cell = this.cell;
+      this.#hookEnvelope.owner = this;
     }
     return this.#hookEnvelope;
   }
@@ -203,6 +209,7 @@ export class ActorRunner {
   addSignal(notice: Terminated): void {
     const signal = new Envelope(undefined, notice);
     signal.cell = this.cell;
+    signal.owner = this;
     this.#signals ??= new Mailbox(Infinity, 0);
     this.#signals.push(signal); // at most one for each watch
   }
@@ -260,6 +267,7 @@ export class ActorRunner {
   handle(envelope: Envelope): void {
     const body = this.#body as ActorBody; // a running actor has one
     envelope.cell = this.cell;
+    envelope.owner = this;
     const previous = enterEnvelope(envelope);
     try {
       const method = body.lookup(envelope);
@@ -297,6 +305,22 @@ export class ActorRunner {
     } finally {
       leaveEnvelope(previous);
     }
+  }
+
+  /**
+   * Logs a stray rejection of an entity, or of an actor with a restart policy. The latter also
+   * fails, unless this object has been replaced.
+   */
+  takeRejection(error: unknown, envelope?: Envelope): boolean {
+    const { cell } = this;
+    if (cell.entity === undefined && !cell.lifecycle.canRestart) return false;
+    const method = envelope?.method;
+    cell.node.logger.error(STRAY_REJECTION, { actor: cell.label, ...method && { method }, error });
+    if (cell.runner !== this || envelope && isCallersError(envelope, error)) return true;
+    // What each start leaves behind must count as a failed start, or the restarts would never end.
+    const isOfStart = envelope === undefined || this.isOfHooks(envelope);
+    cell.lifecycle.rejected(error, isOfStart ? "failed-start" : "failure");
+    return true;
   }
 
   /** See {@link ActorBody.drain}. */

@@ -56,6 +56,11 @@ export class ActorStart {
     if (this.#hasHook) this.#outcome.reject(actorStopped(label, nodeId));
   }
 
+  /** Fails the start without waiting for `onStart`, which may be waiting for what has failed. */
+  fail(error: unknown): void {
+    this.#outcome.reject(error);
+  }
+
   /** Resolves when the start has ended. Aborts it if it takes longer than a stop may wait. */
   async finish(): Promise<void> {
     const { clock, stopTime } = this.#cell.node;

@@ -192,6 +192,7 @@ export class BatchBody implements ActorBody {
   async #call({ cell, method, further }: Batch, parts: readonly Part[]): Promise<unknown> {
     const joined = new LocalAsk(method.name, [parts.flatMap(({ items }) => items), ...further]);
     joined.cell = cell;
+    joined.owner = parts[0]?.envelope.owner;
     joined.allowCancel();
     let waiting = parts.length;
     const unbinds = parts.map(({ envelope }) =>

@@ -11,6 +11,8 @@
  * @module
  */
 
+import { captureValues } from "../../../base/platform/async_scope.ts";
+import { hasTaker } from "../../../base/platform/fatal_rejections.ts";
 import { rejectSoon } from "../../../base/platform/microtask.ts";
 import {
   type CallOptions,
@@ -40,7 +42,7 @@ import {
   relayedCall,
   type RemoteMessage,
 } from "./outbound_call_data.ts";
-import { type PendingCall, PendingCalls, refuse, tooManyCalls } from "./pending_calls.ts";
+import { fail, type PendingCall, PendingCalls, refuse, tooManyCalls } from "./pending_calls.ts";
 import { askWaiting, isWaiting } from "./ask_cycle_retries.ts";
 import { InboundCall } from "./inbound_call.ts";
 
@@ -185,7 +187,7 @@ export class CallSender {
       }
       call?.resolve(value);
     } catch (error) {
-      call?.reject(error);
+      if (call !== undefined) fail(call, error);
     }
   }
 
@@ -196,9 +198,9 @@ export class CallSender {
     try {
       const error = this.#parts.bodies.error(head);
       if (kind === FrameKind.refusal) refuse(call, error);
-      else call.reject(error);
+      else fail(call, error);
     } catch (error) {
-      call.reject(error);
+      fail(call, error);
     }
   }
 
@@ -261,7 +263,18 @@ export class CallSender {
         resolve(rejectSoon(tooManyCalls()));
       } else {
         const { path, method } = call;
-        const pending = { resolve, reject, path, className, method, from, sent: UNSENT, onRefused };
+        const values = hasTaker ? captureValues() : undefined;
+        const pending = {
+          resolve,
+          reject,
+          path,
+          className,
+          method,
+          from,
+          values,
+          sent: UNSENT,
+          onRefused,
+        };
         this.#send(callId, call, mayHurry, pending);
       }
     } catch (error) {

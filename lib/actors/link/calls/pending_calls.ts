@@ -13,6 +13,7 @@ import type { Envelope } from "../../actor/calls/envelope.ts";
 import { actorStopped } from "../../actor/cell/stopped_target.ts";
 import { type ActorPath, isId } from "../../../base/address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { type AsyncValues, runWithValues } from "../../../base/platform/async_scope.ts";
 import type { Sent } from "../body_writer.ts";
 import { CallTable } from "./call_table.ts";
 
@@ -27,6 +28,8 @@ export interface PendingCall {
   readonly method: string | undefined;
   /** The message whose handler asks. */
   readonly from: Envelope | undefined;
+  /** The caller's async values, with which the call is rejected; see `stray_rejections.ts`. */
+  readonly values?: AsyncValues | undefined;
   /**
    * Set when its frame has been written. For an ask that is large or waits for room on the link,
    * its `transfer` is the unsent rest, which `isWithheld` while nothing of it has left.
@@ -62,9 +65,17 @@ export class PendingCalls extends CallTable<PendingCall> {
     for (const call of this.takeAll()) {
       // Later, so that the node knows of the loss when it looks for another actor.
       if (call.sent.transfer?.isWithheld) queueMicrotask(() => refuse(call, refusal()));
-      else call.reject(error);
+      else fail(call, error);
     }
   }
+}
+
+/** Rejects a call as its caller. */
+export function fail(
+  { reject, values }: Pick<PendingCall, "reject" | "values">,
+  error: unknown,
+): void {
+  runWithValues(values, () => reject(error));
 }
 
 /** Settles a call that no actor has handled: it is sent elsewhere if its sender can do that. */
@@ -72,12 +83,12 @@ export function refuse(
   call: Omit<PendingCall, "className" | "from">,
   refusal: Error,
 ): void {
-  const { resolve, reject, path, sent, onRefused } = call;
+  const { resolve, path, sent, onRefused } = call;
   const error = path === undefined ? refusal : withPath(path, refusal);
   // A call cannot be resent if its streams have begun, or its transferred buffers are gone.
   const canBeResent = sent.streams === undefined && sent.hasTransferredBuffers !== true;
-  if (onRefused === undefined || !canBeResent) reject(error);
-  else resolve(onRefused(error));
+  if (onRefused === undefined || !canBeResent) fail(call, error);
+  else Promise.resolve(onRefused(error)).then(resolve, (reason) => fail(call, reason));
 }
 
 /** Names the actor by its path: the peer may know only the id of an actor that has stopped. */

@@ -14,6 +14,7 @@ import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { ActorCell } from "../../../actors/actor/cell/actor_cell.ts";
 import type { CellOptions } from "../../../actors/actor/cell/cell_node.ts";
 import { enableGates, outsideCalls, runInEnvelope } from "../../../actors/actor/current_call.ts";
+import { expectStrays } from "../../../actors/actor/stray_rejections.ts";
 import type { ActorId } from "../../../base/address.ts";
 import type { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
@@ -126,6 +127,7 @@ export class EntityCell extends ActorCell {
     const { storage, services: { node }, definition: { name, staleReadMs, readOnly } } = host;
     super(node, actorId, makeBody, options);
     enableGates();
+    expectStrays();
     this.#activator = activator;
     this.host = host;
     this.key = key;

@@ -9,6 +9,7 @@
  * @module
  */
 
+import { expectStrays, runOwned } from "../../../actors/actor/stray_rejections.ts";
 import type { Job, JobHandler } from "../../../base/contracts/jobs.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";
 import { retryDelay } from "../../hosting/retry_policy.ts";
@@ -53,8 +54,10 @@ export async function attempt<T>(
   });
   const { running, node: { loop } } = options.host;
   const listed = new RunningJob(options, held);
-  const handle = () => loop.run(listed, () => options.handler(valueOf(held.leased), job));
+  const call = () => options.handler(valueOf(held.leased), job);
+  const handle = () => loop.run(listed, () => runOwned(listed, call));
   const run = work === undefined ? handle : () => work.run(handle);
+  expectStrays();
   running.add(listed);
   try {
     await (options.terms.timeoutMs === Infinity ? run() : inTime(options, held, run));

@@ -1,0 +1,98 @@
+/**
+ * Offers an unhandled rejection to the package just before it would end the process.
+ *
+ * A rejection that nobody takes goes its usual way, with the same output and exit code. Nothing is
+ * offered if the program has a handler or the flag `--unhandled-rejections`, under a test runner,
+ * or in a worker thread, where a rejection ends only the thread.
+ *
+ * @module
+ */
+
+import { propertiesOf } from "../properties.ts";
+import { isBefore } from "../version.ts";
+import { outsideScopes } from "./async_scope.ts";
+import { isBunHot, sharedByCopies } from "./package_copies.ts";
+
+/**
+ * Runs with the async values of the code that has rejected, as far as the runtime knows them.
+ *
+ * @returns Whether it has dealt with the rejection, so that the process goes on.
+ */
+type Taker = (reason: unknown) => boolean;
+
+const REJECTION = "unhandledRejection";
+const EXCEPTION = "uncaughtException";
+
+/** One copy of the package listens for all, or each would take the other for the program. */
+const takers = /* @__PURE__ */ sharedByCopies("fatal-rejections", () => new Set<Taker>());
+
+/** On Bun: the reasons of this turn that nobody has taken. */
+const untaken: unknown[] = [];
+
+/** Whether this copy has a taker. Without one, a call need not note who has made it. */
+export let hasTaker = false;
+
+/** Adds a taker for good, since code can reject long after its system has shut down. */
+export function onFatalRejection(taker: Taker): void {
+  hasTaker = true;
+  takers.add(taker);
+  if (takers.size > 1 || isDenoTest()) return;
+  // Deno takes 10 ms to load `process`, so that waits for the first rejection.
+  if ("Deno" in globalThis) addEventListener("unhandledrejection", listen, { once: true });
+  else listen();
+}
+
+/** Outside of `deno test`, `Deno.test` is an empty function without parameters. */
+function isDenoTest(): boolean {
+  const { test } = propertiesOf(propertiesOf(globalThis)["Deno"]);
+  return typeof test === "function" && test.length > 0;
+}
+
+function listen(): void {
+  const { process } = globalThis;
+  if (!process.getBuiltinModule("node:worker_threads").isMainThread) return;
+  const flags = "Deno" in globalThis ? "" : `${process.execArgv} ${process.env["NODE_OPTIONS"]}`;
+  if (/--unhandled[-_]rejections/.test(flags)) return;
+  const bun = process.versions["bun"];
+  if (bun === undefined) process.on("uncaughtExceptionMonitor", onFatal);
+  // Bun 1.4 tells no async values, and with `--hot` no rejection ends the process.
+  else if (!isBefore(bun, "1.5") && !isBunHot()) listenOnBun();
+}
+
+function isTaken(reason: unknown): boolean {
+  const { process } = globalThis;
+  const hasHandler = process.listenerCount(EXCEPTION) > 0 ||
+    process.hasUncaughtExceptionCaptureCallback();
+  return !hasHandler && takers.values().some((taker) => taker(reason));
+}
+
+/** A monitor changes nothing, unless it adds a handler for this one error. */
+function onFatal(reason: unknown, origin: string): void {
+  if (origin === REJECTION && isTaken(reason)) globalThis.process.once(EXCEPTION, () => {});
+}
+
+/** Bun shows no rejection to a monitor, so it needs a listener, which counts as a handler. */
+function listenOnBun(): void {
+  globalThis.process.prependListener(REJECTION, onRejection);
+}
+
+/**
+ * Rejects again what nobody takes, without the listener. To keep the order of several rejections,
+ * that waits until Bun has reported them all, which a rejection with the list itself shows.
+ */
+function onRejection(reason: unknown): void {
+  if (globalThis.process.listenerCount(REJECTION) > 1) return stepAside();
+  if (reason === untaken) {
+    stepAside();
+    for (const one of untaken.splice(0)) void Promise.reject(one);
+  } else if (!isTaken(reason)) {
+    if (untaken.length === 0) void Promise.reject(untaken);
+    untaken.push(reason);
+  }
+}
+
+/** Stops listening for this turn, so that neither Bun nor the program's handler counts on it. */
+function stepAside(): void {
+  globalThis.process.off(REJECTION, onRejection);
+  outsideScopes(() => setImmediate(listenOnBun));
+}
