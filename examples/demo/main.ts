@@ -85,8 +85,12 @@ async function killBusiest(cluster: ProcessCluster, witness: Witness): Promise<F
     return { index, pid, users: served.map(({ user }) => user) };
   }).reduce((one, other) => other.users.length > one.users.length ? other : one);
   tell("red", `kill -9 ${pid}: process ${index + 1} was answering ${users.join(", ")}`);
+  const killedAt = performance.now();
   await cluster.kill(index);
   witness.note({ event: "killed" });
+  await Promise.all(users.map((user) => persist(cluster, () => runOf(cluster, user).status())));
+  const seconds = ((performance.now() - killedAt) / 1_000).toFixed(1);
+  tell("yellow", `after ${seconds} s, other processes answer calls to those runs`);
   return finished.flat();
 }
 

@@ -10,6 +10,7 @@ mixedTest("demo: a process is killed in mid-answer, and every answer is complete
   const { code, output, stdout } = await runProgram("examples/demo/main.ts");
   assert.equal(code, 0, output);
   assert.match(output, /kill -9 \d+: process \d was answering (\w+)[^]*\1's answer begins again/);
+  assert.match(output, /after \d+\.\d s, other processes answer calls to those runs/);
   assert.match(output, /✓ every run finished \(6 of 6\)/);
   assert.match(output, /✓ no finished step ran again \(12 steps had finished before the kill\)/);
   assert.match(output, /✓ no token was lost or doubled/);
