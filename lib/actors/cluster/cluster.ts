@@ -402,6 +402,7 @@ export class Cluster {
   /** Called when a link is up. */
   linkUp(link: Link): void {
     this.#reach.linked(link.nodeId);
+    this.#polling?.linkUp(link);
     const peer = peerOf(link);
     if (peer !== undefined) {
       this.#driver.handle((view, now) => view.linkUp(peer, link.isDialler, now));

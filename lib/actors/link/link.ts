@@ -140,6 +140,11 @@ export class Link implements StreamLink, KeptLink {
     return this.peer.nodeId;
   }
 
+  /** The other end of the connection; for a link that this node has dialled, the dialled address. */
+  get remoteAddress(): string {
+    return this.#connection.remoteAddress;
+  }
+
   get clock(): LinkHost["clock"] {
     return this.#host.clock;
   }

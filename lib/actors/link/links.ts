@@ -263,13 +263,14 @@ export class Links {
    * Links to whichever node listens at an address, or returns the link to it that is up.
    *
    * @param signal Ends the dial and its handshake; a link that is up is not closed.
+   * @param expects The only node that may answer.
    * @throws As {@link Links.open}, and the signal's reason.
    */
-  async dial(address: string, signal?: AbortSignal): Promise<Link> {
-    const link = this.at(address);
+  async dial(address: string, signal?: AbortSignal, expects?: NodeId): Promise<Link> {
+    const link = expects === undefined ? this.at(address) : this.get(expects);
     // A node that has dialled this one may only share the address with the node that listens there.
     if (link?.isDialler) return link;
-    const dial = { address, ...(signal !== undefined && { signal }) };
+    const dial = { address, ...(signal && { signal }), ...(expects !== undefined && { expects }) };
     return await startOutsideCalls(() => this.#dialler.dial(dial));
   }
 

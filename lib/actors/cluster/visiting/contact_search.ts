@@ -6,10 +6,15 @@
  * `discovery` lists. The attempts overlap, and the first member that answers completely becomes the
  * contact. `visitor_polling.ts` runs a search at the start, and whenever the contact fails.
  *
+ * The address that a member has for itself may lead elsewhere from the visitor's machine, for example
+ * to a development node on the same port. So an unknown node is accepted only at a seed, at a listed
+ * address, or where the visitor has reached a member before.
+ *
  * @module
  */
 
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
+import { isWildcardAddress, type NodeId } from "../../../base/address.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import { lastingRefusal } from "../../link/dialling/refusal_log.ts";
 import { isRejected } from "../../link/handshake/handshake_messages.ts";
@@ -49,13 +54,24 @@ export interface SearchOptions extends Entrances {
   readonly signal: AbortSignal;
   /** The members that the visitor has known so far. */
   members(): readonly Member[];
+  /** The address at which the visitor has last reached each node. */
+  readonly reachedAt: ReadonlyMap<NodeId, string>;
   /** Makes the visitor introduce itself as a follower from now on. */
   becomeFollower(): void;
   /** Asks a member for all members and names, and returns whether it has answered in time. */
   ask(link: Link, signal: AbortSignal): Promise<boolean>;
 }
 
-/** One search, which tries each address once. */
+/** What a search tries. */
+interface Target {
+  readonly address: string;
+  /** The member that is thought to be there. Its link is used, if it has one. */
+  readonly nodeId?: NodeId;
+  /** The only node that may answer. Any may if this is absent. */
+  readonly expects?: NodeId;
+}
+
+/** One search, which tries each target once. */
 export class ContactSearch {
   readonly #options: SearchOptions;
   readonly #tried = new Set<string>();
@@ -79,7 +95,7 @@ export class ContactSearch {
     const { node: { clock }, signal: ended } = this.#options;
     using limit = abortAfter(clock, timeoutMs, [ended, this.#found.signal], silent);
     const { signal } = limit;
-    const known = this.#tryAll(this.#knownAddresses(), signal);
+    const known = this.#tryAll(this.#knownTargets(), signal);
     await endsWithin(clock, known, HEAD_START_MS);
     if (!signal.aborted) await Promise.all([this.#trySeeds(signal), this.#tryListed(signal)]);
     await known;
@@ -89,10 +105,10 @@ export class ContactSearch {
   }
 
   /**
-   * The addresses of the known members, the linked ones first. Dead members are included, since it
+   * The targets for the known members, the linked ones first. Dead members are included, since it
    * may be the visitor that was cut off.
    */
-  #knownAddresses(): readonly string[] {
+  #knownTargets(): readonly Target[] {
     const { links, random, members } = this.#options;
     const rank = (member: Member) => {
       const link = links.get(member.nodeId);
@@ -101,13 +117,23 @@ export class ContactSearch {
     };
     return shuffled(random, members().filter(({ status }) => status !== "left"))
       .sort((one, other) => rank(one) - rank(other))
-      .map(({ addr }) => addr);
+      .flatMap((member) => this.#targetsOf(member));
+  }
+
+  /** Where a member was reached, and its own address. A wildcard would lead to this machine. */
+  #targetsOf({ nodeId, addr }: Member): readonly Target[] {
+    const { links, reachedAt } = this.#options;
+    const reached = reachedAt.get(nodeId);
+    const targets: Target[] = reached === undefined ? [] : [{ address: reached, nodeId }];
+    if (links.get(nodeId) !== undefined) return targets;
+    if (addr !== reached) targets.push({ address: addr, nodeId, expects: nodeId });
+    return targets.filter(({ address }) => !isWildcardAddress(address));
   }
 
   async #trySeeds(signal: AbortSignal): Promise<void> {
     const found = await lookUpSeeds({ ...this.#options, own: undefined, signal });
     for (const [seed, error] of found.failures) this.#failures.set(seed, error);
-    await this.#tryAll(found.candidates.map(({ target }) => target), signal);
+    await this.#tryAll(found.candidates.map(({ target }) => ({ address: target })), signal);
   }
 
   async #tryListed(signal: AbortSignal): Promise<void> {
@@ -116,33 +142,34 @@ export class ContactSearch {
     try {
       const listed = await discover(signal);
       if (listed.length === 0) throw notListed();
-      await this.#tryAll(shuffled(random, listed), signal);
+      await this.#tryAll(shuffled(random, listed).map((address) => ({ address })), signal);
     } catch (error) {
       this.#failures.set("discovery", asError(error));
     }
   }
 
-  /** Tries each new address, with overlapping attempts. Records failures, and never rejects. */
-  async #tryAll(addresses: readonly string[], signal: AbortSignal): Promise<void> {
+  /** Tries each new target, with overlapping attempts. Records failures, and never rejects. */
+  async #tryAll(targets: readonly Target[], signal: AbortSignal): Promise<void> {
     const tries: Promise<unknown>[] = [];
-    for (const address of addresses) {
+    for (const target of targets) {
       if (signal.aborted) break;
-      if (this.#tried.has(address)) continue;
-      this.#tried.add(address);
-      const attempt = this.#try(address, signal)
-        .catch((error) => this.#failures.set(address, asError(error)));
+      const key = `${target.address} ${target.expects ?? "any"}`;
+      if (this.#tried.has(key)) continue;
+      this.#tried.add(key);
+      const attempt = this.#try(target, signal)
+        .catch((error) => this.#failures.set(target.address, asError(error)));
       tries.push(attempt);
       await endsWithin(this.#options.node.clock, attempt, HEAD_START_MS);
     }
     await Promise.all(tries);
   }
 
-  async #try(address: string, signal: AbortSignal): Promise<void> {
+  async #try(target: Target, signal: AbortSignal): Promise<void> {
     const { membersOf, ask } = this.#options;
-    const link = await this.#dial(address, signal);
+    const link = await this.#dial(target, signal);
     if (link.peer.role === "follower") {
       const members = (await membersOf(link, signal)).filter(isReachable);
-      await this.#tryAll(members.map(({ addr }) => addr), signal);
+      await this.#tryAll(members.flatMap((member) => this.#targetsOf(member)), signal);
       throw unanswered("it is a follower, and its head does not answer");
     }
     while (!await ask(link, signal)) {
@@ -153,17 +180,18 @@ export class ContactSearch {
   }
 
   /**
-   * Dials an address. If the cluster turns out to have a head, it accepts only followers, so the
+   * Links to a target. If the cluster turns out to have a head, it accepts only followers, so the
    * visitor dials again as one.
    */
-  async #dial(address: string, signal: AbortSignal): Promise<Link> {
+  async #dial({ address, nodeId, expects }: Target, signal: AbortSignal): Promise<Link> {
     const { links, becomeFollower } = this.#options;
+    const open = nodeId === undefined ? undefined : links.get(nodeId);
     try {
-      return await links.dial(address, signal);
+      return await (open ?? links.dial(address, signal, expects));
     } catch (error) {
       if (!wantsFollower(error)) throw error;
       becomeFollower();
-      return await links.dial(address, signal);
+      return await links.dial(address, signal, expects);
     }
   }
 }

@@ -9,6 +9,7 @@
  * @module
  */
 
+import type { NodeId } from "../../../base/address.ts";
 import { asError, isPulsingError } from "../../../base/errors.ts";
 import type { Link } from "../../link/link.ts";
 import { Backoff } from "../../../base/platform/backoff.ts";
@@ -42,7 +43,8 @@ const LOST_AFTER_MS = 5_000;
 const LAST_SEARCH_MS = 1_000;
 
 /** What {@link VisitorPolling} depends on. */
-export interface VisitorPollingOptions extends Omit<SearchOptions, "ask" | "members"> {
+export interface VisitorPollingOptions
+  extends Omit<SearchOptions, "ask" | "members" | "reachedAt"> {
   readonly changes: ChangeNotifier;
   readonly view: VisitorView;
   /** Runs a change of the view, then sends the view's messages and reports what has changed. */
@@ -53,6 +55,8 @@ export interface VisitorPollingOptions extends Omit<SearchOptions, "ask" | "memb
 export class VisitorPolling {
   readonly #options: VisitorPollingOptions & SearchOptions;
   readonly #memberLinks: MemberLinks;
+  /** The address at which each known or linked node was last reached. */
+  readonly #reachedAt = new Map<NodeId, string>();
   /** The link to the member that has answered last. */
   #contact: Link | undefined = undefined;
   #searching: Promise<void> | undefined = undefined;
@@ -66,6 +70,7 @@ export class VisitorPolling {
     this.#options = {
       ...options,
       members: () => options.view.members,
+      reachedAt: this.#reachedAt,
       ask: (link, signal) => this.#ask(link, signal),
     };
     this.#memberLinks = new MemberLinks(this.#options);
@@ -74,6 +79,15 @@ export class VisitorPolling {
   /** Why no member answers; `undefined` while one does. */
   get failure(): Error | undefined {
     return this.#failure;
+  }
+
+  /** Notes the address of a new link, and forgets those of nodes that are no longer listed. */
+  linkUp(link: Link): void {
+    const { view, links } = this.#options;
+    for (const nodeId of this.#reachedAt.keys()) {
+      if ((view.member(nodeId) ?? links.get(nodeId)) === undefined) this.#reachedAt.delete(nodeId);
+    }
+    this.#reachedAt.set(link.nodeId, link.remoteAddress);
   }
 
   /**

@@ -31,6 +31,7 @@ export interface NodeDiallerParts {
     readonly clock: Clock;
     readonly limits: Limits;
     readonly logger: Logger;
+    readonly isVisitor?: boolean;
     /** Whether a node is a member of the cluster, is `"gone"` (dead or left), or is unknown. */
     standing(nodeId: NodeId): NodeStanding;
     addressOf(nodeId: NodeId): string | undefined;
@@ -162,9 +163,9 @@ export class NodeDialler {
       host.onDialFailed(nodeId, error);
       // A node that starts on a member's port belongs to the cluster, and the new link shows that
       // the old member is dead. At any other address, a node of an unrelated job may have the port
-      // by now.
-      const wasMember = host.standing(nodeId) === "member";
-      if (wasMember && isRejected(error, "other-node")) this.#linkToSuccessor(address);
+      // by now. On the machine of a visitor, even a member's address may lead to such a node.
+      const isSuccessor = host.standing(nodeId) === "member" && isRejected(error, "other-node");
+      if (isSuccessor && !host.isVisitor) this.#linkToSuccessor(address);
       throw error;
     }
   }
