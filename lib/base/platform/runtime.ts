@@ -140,6 +140,22 @@ export function isOutOfFiles(thrown: unknown, folder: string = "."): boolean {
   }
 }
 
+/**
+ * How many descriptors the process may have; `undefined` if it cannot tell. Only Linux says so, and
+ * Deno needs `--allow-all` for that.
+ */
+export function openFileLimit(): number | undefined {
+  if (!isGranted({ name: "read", path: "/proc" })) return undefined;
+  try {
+    const { readFileSync } = globalThis.process.getBuiltinModule("node:fs");
+    const [, limit] = /^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8")) ??
+      [];
+    return Number(limit) || undefined;
+  } catch {
+    return undefined; // there is no such file, or it may not be read
+  }
+}
+
 /** The message of an error of the operating system, with advice if no descriptor is left. */
 export function reasonOf(error: Error): string {
   return isOutOfFiles(error) ? `${error.message}; ${OUT_OF_FILES}` : error.message;

@@ -54,11 +54,11 @@ export class StrayCopies {
     if (dueAt < this.#dueAt) this.#plan(dueAt);
   }
 
-  /** Tries a last rebuild, if anything was written. */
-  close(): void {
+  /** Tries a last rebuild, if anything was written; `false` if the file is in use. */
+  close(): boolean {
     this.#timer?.cancel();
     this.#dueAt = -Infinity; // no write plans another rebuild
-    if (this.#hasWritten) this.#erase();
+    return !this.#hasWritten || this.#erase();
   }
 
   #plan(dueAt: number): void {

@@ -8,6 +8,9 @@
  * Records are stored in batches. Beside them, the log stores numbers under names (`commit`): how
  * far each consumer group has read, and metadata of the bucket.
  *
+ * The files of an unused log may be closed; see `open_files.ts`. `use` opens them again, so
+ * whatever reads the storage or its state table outside of it must check `areFilesClosed` first.
+ *
  * A log in memory ends with its node. So this file also hands its records over to the next owner,
  * and adopts those of a former one.
  *
@@ -22,6 +25,7 @@ import type { BucketName } from "./bucket_name.ts";
 import { committedByAll, committedOffsets, type GroupOffsets } from "./group_offsets.ts";
 import type { LockedStorage } from "./lone_owner.ts";
 import { Notifier } from "./notifier.ts";
+import type { OpenFiles } from "./open_files.ts";
 import { notOwner } from "./ownership_error.ts";
 import type {
   BucketStorage,
@@ -56,6 +60,16 @@ export interface BucketLogOptions {
   /** The largest message that the links of this node take, in bytes. */
   readonly maxMessageBytes: number;
   readonly report?: StorageReport;
+  /** Closes the files of the storage when others need the room. */
+  readonly openFiles?: OpenFiles | undefined;
+}
+
+/** The groups and jobs that are served from a log. */
+export interface LogUser {
+  /** Whether the files of the log may be closed. */
+  isUnused(): boolean;
+  /** Called while the files can still be read. */
+  beforeFilesClose(): void;
 }
 
 /**
@@ -89,11 +103,13 @@ export class BucketLog {
   readonly newRecords: Notifier = new Notifier();
   /** Notified when a group commits, since that may free space, and when the log is closed. */
   readonly newCommits: Notifier = new Notifier();
+  user: LogUser | undefined = undefined;
   readonly #name: BucketName;
   readonly #nodeId: NodeId;
   readonly #storage: LockedStorage;
   readonly #partBytes: number;
   readonly #report: StorageReport | undefined;
+  readonly #openFiles: OpenFiles | undefined;
   readonly #ended = new AbortController();
   readonly #mutex = new Mutex();
   /** The commits since the log was opened, if the storage cannot list all. */
@@ -105,7 +121,8 @@ export class BucketLog {
   /** The offset up to which the new owner has received the records. */
   #handedOver = 0;
 
-  constructor({ id, name, nodeId, storage, state, maxMessageBytes, report }: BucketLogOptions) {
+  constructor(options: BucketLogOptions) {
+    const { id, name, nodeId, storage, state, maxMessageBytes, report, openFiles } = options;
     this.id = id;
     this.openedEnd = storage.end;
     this.state = state ?? new BucketState(storage);
@@ -114,6 +131,8 @@ export class BucketLog {
     this.#storage = storage;
     this.#partBytes = maxMessageBytes / 2;
     this.#report = report;
+    this.#openFiles = openFiles;
+    openFiles?.noteUse(this);
   }
 
   /** Aborts when the log is closed. */
@@ -124,6 +143,16 @@ export class BucketLog {
   /** Whether the log takes calls: it is neither closed nor handed over. */
   get isOpen(): boolean {
     return this.#refusal === undefined;
+  }
+
+  /** Whether the files are closed until the next {@link BucketLog.use}. */
+  get areFilesClosed(): boolean {
+    return this.#storage.files?.areClosed() === true;
+  }
+
+  /** See {@link LogUser.isUnused}. */
+  get isUnused(): boolean {
+    return this.user?.isUnused() ?? true;
   }
 
   /** The offset of the oldest record; 0 if the storage does not report it. */
@@ -210,7 +239,7 @@ export class BucketLog {
     offset: number,
     limits: ReadLimits,
   ): readonly StoredBatch[] | Promise<readonly StoredBatch[]> {
-    return offset >= this.end
+    return offset >= this.end && !this.areFilesClosed
       ? []
       : this.use(() => this.#storage.read(offset, this.#fitting(limits)));
   }
@@ -312,11 +341,31 @@ export class BucketLog {
     return this.use(() => this.#storage.committed(group));
   }
 
+  /** Opens the files if they are closed, and so notices what another process has done to them. */
+  async openFiles(): Promise<void> {
+    while (this.areFilesClosed) await this.use(() => {});
+  }
+
+  /** Closes the files after all running calls, if the log is still unused then. */
+  async closeFiles(): Promise<void> {
+    await this.use(async (storage) => {
+      await storage.flush();
+      if (!this.isUnused) return;
+      this.user?.beforeFilesClose();
+      try {
+        this.#storage.files?.close();
+      } finally {
+        if (this.areFilesClosed) this.#openFiles?.noteClosed(this);
+      }
+    });
+  }
+
   /** Closes the log after all running calls. Later calls fail with `"not-owner"`. */
   async close(): Promise<void> {
     this.#ended.abort();
     await this.#mutex.run(async () => {
       this.#refuse(this.#nodeId);
+      this.#openFiles?.noteClosed(this);
       await this.state.closeStorages();
     });
   }
@@ -392,15 +441,24 @@ export class BucketLog {
    * Calls the storage once all earlier calls have ended. Detects a takeover by another node.
    */
   use<R>(work: (storage: BucketStorage) => R | Promise<R>): R | Promise<R> {
+    const run = () => {
+      this.#openFiles?.noteUse(this);
+      return work(this.#storage);
+    };
     return this.#mutex.run(() => {
       if (this.#refusal !== undefined) throw this.#refusal;
       try {
-        const result = work(this.#storage);
+        const result = this.areFilesClosed ? this.#reopen().then(run) : run();
         return result instanceof Promise ? result.catch((error) => this.#failed(error)) : result;
       } catch (error) {
         return this.#failed(error);
       }
     });
+  }
+
+  async #reopen(): Promise<void> {
+    await this.#openFiles?.makeRoom();
+    await this.#storage.files?.open();
   }
 
   /** Refuses all further calls. Those that wait are woken, to look for the bucket elsewhere. */

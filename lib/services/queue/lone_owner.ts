@@ -11,6 +11,7 @@
  */
 
 import type { NodeId } from "../../base/address.ts";
+import type { ClosableFiles } from "./open_files.ts";
 import type { BucketOpening, BucketStorage } from "./storage.ts";
 
 /** The opening of a bucket by a node that may have no address. */
@@ -24,4 +25,6 @@ export interface LockedStorage extends BucketStorage {
   readonly loneOwner?: NodeId | undefined;
   /** The owner before this one, if it had no address and has certainly ended. */
   readonly endedOwner?: NodeId | undefined;
+  /** The files that hold its lock, if they can be closed while the bucket is unused. */
+  readonly files?: ClosableFiles | undefined;
 }

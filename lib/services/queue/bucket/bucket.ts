@@ -296,7 +296,8 @@ class Bucket {
       if (Math.max(offset, log.start) < log.end || signal.aborted) {
         return await log.read(offset, limits);
       }
-      await log.newRecords.wait(signal);
+      // The lock of the open files keeps other processes from adding records unnoticed.
+      await (log.areFilesClosed ? log.openFiles() : log.newRecords.wait(signal));
     }
   }
 

@@ -22,6 +22,7 @@ export interface StatsReply extends Omit<BucketStats, "groups"> {
 
 /** The answer to `stats()`. */
 export async function statsOf(bucket: ServedBucket, nodeId: NodeId): Promise<StatsReply> {
+  if (bucket.log.areFilesClosed) await bucket.log.openFiles();
   const { log: { start, end, waiting, newCommits }, retention } = bucket;
   return {
     nodeId,
@@ -53,7 +54,7 @@ async function groupStatsOf(bucket: ServedBucket): Promise<(readonly [string, Gr
       putAt = batch && putTimeOf(batch.bytes);
     };
     await endsWithin(clock, readAge().catch(() => {}), AGE_MS); // the group's readers get the error
-    const { firstWaiting: _, dueSince, ...counts } = backlog;
+    const { firstWaiting: _, delayedUntil: _until, dueSince, ...counts } = backlog;
     const since = Math.min(dueSince, putAt ?? Infinity);
     const oldestAgeMs = since === Infinity
       ? undefined

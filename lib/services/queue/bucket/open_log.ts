@@ -17,6 +17,8 @@ import { BucketLog, isVolatile, LASTING } from "../bucket_log.ts";
 import { type BucketName, STATE_SUFFIX } from "../bucket_name.ts";
 import { type FullDefinition, NUM_BUCKETS, type QueueDefinition } from "../definition.ts";
 import { withPlainOptions } from "../../../base/contracts/storage_options.ts";
+import type { LockedStorage } from "../lone_owner.ts";
+import { openFilesOf } from "../open_files.ts";
 import { OwnOptions } from "../own_options.ts";
 import type { ServerOpening } from "../server_backend.ts";
 import { BucketState } from "../state/bucket_state.ts";
@@ -56,9 +58,12 @@ export async function openLog(
   const opening = { ...await openingOf(host, name, given), onUnreachable, isLone };
   const { areOptionsBorrowed = false, backendOptions } = opening;
   const definition = areOptionsBorrowed ? given : withPlainOptions(given, backendOptions);
-  const storage = await open(opening);
+  const files = openFilesOf(host, given.backend);
+  if (files !== undefined) await files.makeRoom();
+  const storage: LockedStorage = await open(opening);
+  const openFiles = storage.files && files;
   const report = host.service(StorageReports).of(name.queue);
-  const options = { name, nodeId: host.nodeId, storage, maxMessageBytes, report };
+  const options = { name, nodeId: host.nodeId, storage, maxMessageBytes, report, openFiles };
   // A volatile storage, such as one in memory, loses its records with its node.
   if (!isVolatile(storage)) {
     if (name.queue.endsWith(STATE_SUFFIX)) await expectOwnLog(storage, opening);

@@ -50,6 +50,9 @@ const TIDY_MS = 1_000;
  */
 const ERASE_MS = 15_000;
 
+/** The shortest time after which closed files are opened only to count the delayed jobs again. */
+const RECOUNT_MS = 60_000;
+
 /** Above this size of the state in memory, traces are not stored: they must never fill it. */
 const MAX_TRACED_BYTES = MAX_JOB_STATE_BYTES / 16;
 
@@ -71,7 +74,9 @@ export class BucketJobs implements Disposable {
   readonly #host: ServiceHost;
   readonly #groups = new Map<string, GroupJobs>();
   readonly #dropped: DropCount;
+  readonly #lastCounts = new Map<string, GroupJobCounts>();
   #store: JobStore | undefined = undefined;
+  #recounting: Timer | undefined = undefined;
   #tidying: Timer | undefined = undefined;
   #erasing: Timer | undefined = undefined;
   #isEnded = false;
@@ -105,6 +110,9 @@ export class BucketJobs implements Disposable {
   ): number | Promise<number | number[]> {
     const { bytes, count } = batch;
     if (from !== undefined && this.#store !== undefined && labels?.[0]?.jobId === undefined) {
+      if (this.#log.areFilesClosed) {
+        return this.#log.openFiles().then(() => this.put(batch, labels, from));
+      }
       const offset = deletedOffsetOf(this.#store.table, bytes);
       if (offset !== undefined) return offset;
     }
@@ -163,6 +171,11 @@ export class BucketJobs implements Disposable {
     });
   }
 
+  /** Whether a job of any group is running. */
+  get hasLeases(): boolean {
+    return this.#groups.values().some(({ states }) => states.leases.size > 0);
+  }
+
   /** The groups that have dead letters. */
   get groupsWithDead(): string[] {
     return [...this.#groups].flatMap(([group, { states }]) =>
@@ -198,9 +211,32 @@ export class BucketJobs implements Disposable {
     return [...this.#groups.values()].some((jobs) => jobs.keep(holder));
   }
 
+  /** Counts the jobs of a group. While the files are closed, these are the last counts. */
   backlog(group: string, committed: number): GroupJobCounts {
+    const kept = this.#log.areFilesClosed ? this.#lastCounts.get(group) : undefined;
+    if (kept !== undefined) return kept;
     const jobs = this.#groups.get(group);
     return backlogOf(this.#log, committed, this.#store && jobs && [this.#store, jobs.states]);
+  }
+
+  /**
+   * Keeps the counts for the metrics, before the files are closed. Only a delayed job that gets due
+   * outdates them, and the files are opened again for that.
+   */
+  keepCounts(): void {
+    const { clock } = this.#host;
+    let until = Infinity;
+    this.#lastCounts.clear();
+    for (const [group, committed] of groupsIn(this.#log.commits)) {
+      const counts = this.backlog(group, committed);
+      this.#lastCounts.set(group, counts);
+      until = Math.min(until, counts.delayedUntil);
+    }
+    this.#recounting?.cancel();
+    if (until === Infinity || this.#isEnded) return;
+    this.#recounting = clock.setTimer(() => {
+      this.#log.openFiles().catch(() => {}); // the log reports a storage that fails
+    }, Math.max(RECOUNT_MS, until - clock.wallTime()));
   }
 
   /** Deletes the rows of a group in one write. Runs within `BucketLog.use`. */
@@ -234,6 +270,7 @@ export class BucketJobs implements Disposable {
     this.#dropped[Symbol.dispose]();
     this.#tidying?.cancel();
     this.#erasing?.cancel();
+    this.#recounting?.cancel();
     for (const jobs of this.#groups.values()) jobs[Symbol.dispose]();
   }
 

@@ -33,6 +33,8 @@ export interface GroupJobCounts extends Omit<GroupStats, "oldestAgeMs" | "isActi
   readonly firstWaiting: number;
   /** The earliest due time of the due jobs that were delayed or given back; else `Infinity`. */
   readonly dueSince: number;
+  /** No delayed job is due before this time; `Infinity` if there is none. */
+  readonly delayedUntil: number;
 }
 
 /**
@@ -55,6 +57,7 @@ export function backlogOf(
       dead: 0,
       firstWaiting: from,
       dueSince: Infinity,
+      delayedUntil: Infinity,
     };
   }
   const [store, states] = jobs;
@@ -63,6 +66,7 @@ export function backlogOf(
   const now = store.now();
   const due = states.due(now, MAX_COUNTED);
   let delayed = due.length < MAX_COUNTED ? pending - due.length : 0;
+  let delayedUntil = delayed > 0 ? states.dueAt : Infinity;
   let removed = 0;
   let firstWaiting = from;
   let dueSince = due[0]?.dueAt ?? Infinity;
@@ -70,8 +74,11 @@ export function backlogOf(
     if (dueAt === undefined) continue;
     if (offset <= firstWaiting) firstWaiting = offset + count;
     if (dueAt === NEVER) removed++;
-    else if (dueAt > now) delayed += offset + count - Math.max(offset, from);
-    else dueSince = Math.min(dueSince, dueAt);
+    else if (dueAt <= now) dueSince = Math.min(dueSince, dueAt);
+    else {
+      delayed += offset + count - Math.max(offset, from);
+      delayedUntil = Math.min(delayedUntil, dueAt);
+    }
   }
   const waiting = unread + pending - delayed - removed;
   return {
@@ -82,6 +89,7 @@ export function backlogOf(
     dead,
     firstWaiting,
     dueSince,
+    delayedUntil,
   };
 }
 

@@ -17,6 +17,7 @@ import { isPulsingError } from "../../../base/errors.ts";
 import { committedByAll, type GroupOffsets } from "../group_offsets.ts";
 import type { CommittingTable } from "../committing_table.ts";
 import type { LockedStorage, LoneOpening } from "../lone_owner.ts";
+import type { ClosableFiles } from "../open_files.ts";
 import type {
   BucketOpening,
   ReadLimits,
@@ -26,10 +27,10 @@ import type {
 } from "../storage.ts";
 import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
 import { isIntact, type SqliteBatches } from "./batches.ts";
-import type { ClaimedBucket } from "./claim.ts";
+import { type ClaimedBucket, reclaimBucket } from "./claim.ts";
 import { isBusy, isFull, sqliteFailure } from "../../../databases/sqlite/errors.ts";
 import { StrayCopies } from "../../../databases/sqlite/stray_copies.ts";
-import type { BucketFiles, Statement } from "./files.ts";
+import type { BucketFiles } from "./files.ts";
 import { SqliteGroups } from "./groups.ts";
 import { SqliteTable } from "./table.ts";
 
@@ -54,6 +55,14 @@ interface Outline {
   commits?: GroupOffsets;
 }
 
+/** How the files of a bucket are used. */
+export interface FileTerms {
+  /** The size limit of the file, if it has one. */
+  readonly maxPages: number | undefined;
+  /** Opens the files again, after they were closed to make room for others. */
+  reopen(): BucketFiles;
+}
+
 /** One bucket in its open file. */
 export class SqliteStorage implements LockedStorage {
   /**
@@ -66,7 +75,8 @@ export class SqliteStorage implements LockedStorage {
   readonly upkeep: StorageUpkeep = {
     start: () => this.#beforeSync?.start ?? this.#batches.start,
     commits: () =>
-      this.#beforeSync?.commits ?? this.#read("list the groups of", () => this.#groups.all()),
+      this.#closedCommits ?? this.#beforeSync?.commits ??
+        this.#read("list the groups of", () => this.#groups.all()),
     forget: (name) =>
       this.#delete("remove a group of", () => {
         this.#hideCommits();
@@ -84,13 +94,29 @@ export class SqliteStorage implements LockedStorage {
         this.#files.destroy();
       }),
   };
+  readonly files: ClosableFiles = {
+    areClosed: () => this.#closedCommits !== undefined,
+    close: () => {
+      const isErased = this.#strays?.close() ?? true;
+      this.#strays = undefined;
+      if (!isErased) return this.#eraseAfter("delete");
+      this.#closedCommits = this.upkeep.commits();
+      this.#closeFiles();
+    },
+    open: () =>
+      afterOthers(this.#opening.clock, () => this.#reopen())
+        .catch((error) => Promise.reject(this.#explained("open", error))),
+  };
   readonly #opening: BucketOpening;
-  readonly #files: BucketFiles;
-  readonly #batches: SqliteBatches;
-  readonly #groups: SqliteGroups;
-  readonly #countFlush: Statement;
-  readonly #selectEpoch: Statement;
+  readonly #terms: FileTerms;
   readonly #epoch: number;
+  #files: BucketFiles;
+  #batches: SqliteBatches;
+  #groups: SqliteGroups;
+  /** The state of jobs. It is prepared when it is first needed after the files were opened. */
+  #table: SqliteTable | undefined = undefined;
+  /** Set while the files are closed and the storage is not: what was committed. */
+  #closedCommits: GroupOffsets | undefined = undefined;
   #end: number;
   /** The size limit of the batches, if the file as a whole has none. */
   #maxBatchBytes: number | undefined = undefined;
@@ -107,20 +133,18 @@ export class SqliteStorage implements LockedStorage {
   #hasSyncFailed = false;
   #trustedUntil = -Infinity;
 
-  constructor(opening: LoneOpening, files: BucketFiles, claimed: ClaimedBucket) {
+  constructor(opening: LoneOpening, files: BucketFiles, claimed: ClaimedBucket, terms: FileTerms) {
     const { batches, epoch, end } = claimed;
     this.loneOwner = opening.isLone ? opening.nodeId : undefined;
     this.endedOwner = claimed.endedOwner;
     this.#opening = opening;
+    this.#terms = terms;
     this.#files = files;
     this.#batches = batches;
     this.#groups = new SqliteGroups(files.database, epoch);
-    this.#countFlush = files.database.prepare(
-      "UPDATE bucket SET flushes = flushes + 1 WHERE epoch = ?",
-    );
-    this.#selectEpoch = files.database.prepare("SELECT 1 FROM bucket WHERE epoch = ?");
     this.#epoch = epoch;
     this.#end = end;
+    this.#configure(files);
     this.#markDurable();
     this.#markLoneOwner(opening.nodeId);
     if (batches.start > 0) this.#eraseAfter("change"); // the last owner may have been killed
@@ -179,27 +203,27 @@ export class SqliteStorage implements LockedStorage {
   }
 
   async openStateTable(): Promise<CommittingTable> {
-    const { database } = this.#files;
     const { clock, backendOptions: { maxBytes } } = this.#opening;
     const verb = "keep the jobs of";
     // Finishing jobs is what frees a full bucket, so their state must always fit.
     if (maxBytes !== undefined) this.#maxBatchBytes = Number(maxBytes);
-    const table = await afterOthers(clock, () => {
-      database.exec(`PRAGMA max_page_count = ${MAX_PAGES}`);
-      return new SqliteTable(database, this.#epoch);
+    const table = () => this.#table ??= new SqliteTable(this.#files.database, this.#epoch);
+    await afterOthers(clock, () => {
+      this.#files.database.exec(`PRAGMA max_page_count = ${MAX_PAGES}`);
+      table();
     }).catch((error) => Promise.reject(this.#explained(verb, error)));
     return {
-      get: (key) => this.#read(verb, () => table.get(key)),
-      range: (from, to, limit) => this.#read(verb, () => table.range(from, to, limit)),
+      get: (key) => this.#read(verb, () => table().get(key)),
+      range: (from, to, limit) => this.#read(verb, () => table().range(from, to, limit)),
       write: (changes) =>
         this.#change(verb, () => {
-          if (!table.write(changes)) throw this.#notOwner(verb);
+          if (!table().write(changes)) throw this.#notOwner(verb);
         }),
       writeAndCommit: (changes, { group, offset }) =>
         this.#change(verb, () => {
           this.#hideCommits();
           const commit = () => this.#groups.commit(group, offset);
-          if (!table.write(changes, commit)) throw this.#notOwner(verb);
+          if (!table().write(changes, commit)) throw this.#notOwner(verb);
         }),
       eraseDeleted: () => this.#eraseAfter("delete"),
     };
@@ -211,11 +235,41 @@ export class SqliteStorage implements LockedStorage {
     try {
       if (!this.#hasSyncFailed) await this.flush();
     } finally {
-      // The workers of a node that lives on keep their jobs, although the lock is free.
-      if (!this.#opening.signal?.aborted) this.#markLoneOwner("");
       this.#strays?.close();
-      this.#files[Symbol.dispose]();
+      if (this.#closedCommits === undefined) this.#closeFiles();
     }
+  }
+
+  #closeFiles(): void {
+    // The workers of a node that lives on keep their jobs, although the lock is free.
+    if (!this.#opening.signal?.aborted) this.#markLoneOwner("");
+    this.#files[Symbol.dispose]();
+  }
+
+  #reopen(): void {
+    using opened = new DisposableStack();
+    const files = opened.use(this.#terms.reopen());
+    const batches = reclaimBucket(files, this.#opening, { epoch: this.#epoch, end: this.#end });
+    if (batches === undefined) throw this.#notOwner("open");
+    this.#configure(files);
+    this.#groups = new SqliteGroups(files.database, this.#epoch);
+    opened.move();
+    this.#files = files;
+    this.#batches = batches;
+    this.#table = undefined;
+    this.#closedCommits = undefined;
+    this.#markLoneOwner(this.#opening.nodeId);
+  }
+
+  #configure({ database, canSync }: BucketFiles): void {
+    const { maxPages } = this.#terms;
+    if (maxPages !== undefined && this.#maxBatchBytes === undefined) {
+      database.exec(`PRAGMA max_page_count = ${maxPages}`);
+    }
+    // SQLite need not wait for the disk in each commit if only `flush` must be durable, or if the
+    // storage can sync the "-wal" file itself (`canSync`).
+    const syncsLater = this.#opening.durability === "flush" || canSync;
+    if (syncsLater) database.exec("PRAGMA synchronous = NORMAL");
   }
 
   /**
@@ -296,7 +350,7 @@ export class SqliteStorage implements LockedStorage {
   /** Refuses a former owner, even if there is nothing to delete. */
   #delete(verb: string, work: () => void): void | Promise<void> {
     return this.#change(verb, () => {
-      if (this.#countFlush.run(this.#epoch).changes === 0) throw this.#notOwner(verb);
+      if (!this.#countFlush()) throw this.#notOwner(verb);
       work();
     });
   }
@@ -365,7 +419,7 @@ export class SqliteStorage implements LockedStorage {
     const { database } = this.#files;
     database.exec("PRAGMA synchronous = FULL");
     try {
-      if (this.#countFlush.run(this.#epoch).changes !== 0) this.#markDurable();
+      if (this.#countFlush()) this.#markDurable();
     } finally {
       database.exec("PRAGMA synchronous = NORMAL");
     }
@@ -411,7 +465,14 @@ export class SqliteStorage implements LockedStorage {
   }
 
   #isOwner(): boolean {
-    return this.#selectEpoch.get(this.#epoch) !== undefined;
+    const query = "SELECT 1 FROM bucket WHERE epoch = ?";
+    return this.#files.database.prepare(query).get(this.#epoch) !== undefined;
+  }
+
+  /** Makes a write that changes nothing of value; `false` if the bucket was opened again. */
+  #countFlush(): boolean {
+    const update = "UPDATE bucket SET flushes = flushes + 1 WHERE epoch = ?";
+    return this.#files.database.prepare(update).run(this.#epoch).changes !== 0;
   }
 
   /**

@@ -46,6 +46,10 @@ ${GROUPS_SCHEMA};
 ${BATCHES_SCHEMA};
 `;
 
+/** What each connection begins with. */
+const SETTINGS = `
+PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON; ${ERASE_DELETED}`;
+
 /** The last opening of a bucket. */
 interface Holder {
   readonly epoch: number;
@@ -74,8 +78,7 @@ export interface ClaimedBucket {
 export function claimBucket(files: BucketFiles, opening: BucketOpening): ClaimedBucket {
   const { database } = files;
   checkFormat(files, opening);
-  database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
-  database.exec(ERASE_DELETED);
+  database.exec(SETTINGS);
   return inTransaction(database, () => {
     database.exec(SCHEMA);
     const holder = holderOf(database);
@@ -95,6 +98,30 @@ export function claimBucket(files: BucketFiles, opening: BucketOpening): Claimed
   });
 }
 
+/**
+ * Locks a bucket again whose files this node has closed for a while. It writes nothing, so a node
+ * that has lost the bucket meanwhile does not disturb its owner.
+ *
+ * @param last The epoch and the end that the bucket had then.
+ * @returns `undefined` if the bucket was opened, deleted or replaced since.
+ */
+export function reclaimBucket(
+  files: BucketFiles,
+  opening: BucketOpening,
+  { epoch, end }: Pick<ClaimedBucket, "epoch" | "end">,
+): SqliteBatches | undefined {
+  const { database } = files;
+  if (checkFormat(files, opening) === "new" || !files.lock()) return undefined;
+  const holder = holderOf(database);
+  if (holder?.epoch !== epoch || holder.node !== opening.nodeId) return undefined;
+  database.exec(SETTINGS);
+  const batches = new SqliteBatches(database, epoch);
+  const last = batches.find(Number.MAX_SAFE_INTEGER);
+  return (last === undefined ? batches.start : last.offset + last.count) === end
+    ? batches
+    : undefined;
+}
+
 /** The last opening of a bucket; `undefined` if there is none. */
 function holderOf(database: Database): Holder | undefined {
   const query = "SELECT epoch, node, process FROM bucket";
@@ -105,11 +132,11 @@ function holderOf(database: Database): Holder | undefined {
 export function checkFormat(
   { path, database }: Pick<BucketFiles, "path" | "database">,
   opening: BucketName,
-): void {
+): "new" | "ours" {
   const numberOf = (query: string) => Object.values(database.prepare(query).get() ?? {})[0];
-  if (numberOf("SELECT count(*) FROM sqlite_schema") === 0) return;
+  if (numberOf("SELECT count(*) FROM sqlite_schema") === 0) return "new";
   const isOurs = numberOf("PRAGMA application_id") === APPLICATION_ID;
-  if (isOurs && numberOf("PRAGMA user_version") === VERSION) return;
+  if (isOurs && numberOf("PRAGMA user_version") === VERSION) return "ours";
   const what = isOurs ? "of another version of this package" : "no file of a queue";
   throw storageError("open", opening, {
     kind: "storage-failed",

@@ -77,17 +77,14 @@ async function open(
 ): Promise<SqliteStorage> {
   const simulated = machineOf(opening.clock)?.storage;
   const files = simulated === undefined ? new SqliteFiles(stem) : simulatedFiles(stem, simulated);
-  const { database } = files;
   try {
     const claimed = claimBucket(files, opening);
-    if (maxPages !== undefined) database.exec(`PRAGMA max_page_count = ${maxPages}`);
     // The last owner may have left commits that have not reached the disk. This syncs them.
     await files.inherit(opening.clock);
-    // SQLite need not wait for the disk in each commit if only `flush` must be durable, or if the
-    // storage can sync the "-wal" file itself (`canSync`).
-    const syncsLater = opening.durability === "flush" || files.canSync;
-    if (syncsLater) database.exec("PRAGMA synchronous = NORMAL");
-    return new SqliteStorage(opening, files, claimed);
+    return new SqliteStorage(opening, files, claimed, {
+      maxPages,
+      reopen: () => new SqliteFiles(stem),
+    });
   } catch (error) {
     // A normal close would merge the "-wal" file into the damaged one. `abandon` changes neither.
     if (isPulsingError(error, "storage-corrupt")) files.abandon();

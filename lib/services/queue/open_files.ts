@@ -1,0 +1,117 @@
+/**
+ * Bounds the files that the SQLite buckets (partitions) of a node keep open, so that a node can
+ * have more queues than its process has descriptors.
+ *
+ * Before a bucket opens its files, those of the least recently used buckets are closed. Only the
+ * files are: the bucket's actor, log, groups, jobs and sweeper go on, and the next call to its
+ * storage opens the files again; see `BucketLog.use`. Meanwhile the bucket is not locked. If
+ * another process has opened it by then, that counts as a takeover.
+ *
+ * @module
+ */
+
+import { runningNodes, type ServiceHost } from "../../actors/system/services/service_host.ts";
+import { machineOf } from "../../base/platform/clock.ts";
+import { Mutex } from "../../base/platform/mutex.ts";
+import { openFileLimit } from "../../base/platform/runtime.ts";
+import { TimeSlice, TurnQuota } from "../../base/platform/time_slice.ts";
+
+/** A bucket has up to six files, and half of the descriptors are left for sockets and the rest. */
+const DESCRIPTORS_PER_BUCKET = 12;
+/** The limit of a process that cannot tell its own. */
+const ASSUMED_LIMIT = 1_024;
+/** The bound under a high limit. Each open bucket also has a page cache and a memory mapping. */
+const MAX_OPEN = 4_096;
+/**
+ * This share of the bound stays open even if buckets in use fill all of it. Otherwise two queues
+ * that are written in turn would close each other at each put.
+ */
+const SPARED_SHARE = 1 / 8;
+
+/** How many queues may begin to open in one turn of the event loop. */
+const QUEUES_PER_TURN = 16;
+
+/** The files of a storage that can close them between two calls. */
+export interface ClosableFiles {
+  /** While they are, the storage knows only its start, its end and its commits. */
+  areClosed(): boolean;
+  /** Call it right after a flush. They stay open if deleted records cannot be erased yet. */
+  close(): void;
+  /** @throws {PulsingRuntimeError} kind `"not-owner"`: the bucket was opened or replaced since. */
+  open(): Promise<void>;
+}
+
+/** The log of a bucket whose files are open. */
+export interface FileHolder {
+  readonly isUnused: boolean;
+  /** Closes the files after the running calls, if the bucket is still unused then. */
+  closeFiles(): Promise<void>;
+}
+
+/** What bounds the files of a backend; `undefined` if it has none, or they are simulated. */
+export function openFilesOf(host: ServiceHost, backend: string | undefined): OpenFiles | undefined {
+  const hasFiles = backend === "sqlite" && machineOf(host.clock) === undefined;
+  return hasFiles ? host.service(OpenFiles) : undefined;
+}
+
+/** The buckets of one node that have their files open. */
+export class OpenFiles {
+  /** For how many buckets the process has room. Its nodes share that. Tests lower it. */
+  maxBuckets: number = Math.min(
+    MAX_OPEN,
+    (openFileLimit() ?? ASSUMED_LIMIT) / DESCRIPTORS_PER_BUCKET,
+  );
+  /** The least recently used first. */
+  readonly #holders = new Set<FileHolder>();
+  readonly #turns = new Mutex();
+  readonly #slice: TimeSlice;
+  readonly #admissions = new Mutex();
+  readonly #quota: TurnQuota;
+
+  constructor({ clock }: ServiceHost) {
+    this.#slice = new TimeSlice(clock);
+    this.#quota = new TurnQuota(clock, QUEUES_PER_TURN);
+  }
+
+  /**
+   * Resolves when a writer, reader or worker may open its queue: after the buckets that wait for
+   * their files. Each takes milliseconds, so the puts of thousands of queues that were opened at
+   * once would otherwise time out behind each other.
+   */
+  async admit(): Promise<void> {
+    await this.#admissions.run(async () => {
+      await this.#quota.step();
+      await this.#turns.run(() => {});
+    });
+  }
+
+  noteUse(holder: FileHolder): void {
+    this.#holders.delete(holder);
+    this.#holders.add(holder);
+  }
+
+  noteClosed(holder: FileHolder): void {
+    this.#holders.delete(holder);
+  }
+
+  /**
+   * Resolves when one more bucket may open its files, which it must do at once. That is above the
+   * bound if the others are in use.
+   *
+   * Callers take turns. So thousands of them do not open their files together, and do not hold up
+   * the event loop while they replace each other.
+   */
+  makeRoom(): void | Promise<void> {
+    return this.#turns.run(async () => {
+      const max = Math.floor(this.maxBuckets / Math.max(1, runningNodes().length));
+      const excess = () => this.#holders.size + 1 - max;
+      if (excess() <= 0) return;
+      await this.#slice.pause();
+      const unused = [...this.#holders].filter(({ isUnused }) => isUnused);
+      const count = Math.min(excess(), unused.length - Math.floor(max * SPARED_SHARE));
+      for (const holder of unused.slice(0, Math.max(0, count))) {
+        await holder.closeFiles().catch(() => {}); // the log reports a storage that fails
+      }
+    });
+  }
+}
