@@ -45,7 +45,7 @@ export interface NodeBucket extends BucketName {
 /** Lists the buckets of one node. */
 export class NodeBuckets {
   readonly #host: ServiceHost;
-  readonly #buckets = new Set<NodeBucket>();
+  readonly #byQueue = new Map<string, Set<NodeBucket>>();
   /**
    * Nodes that announced to this one that they leave. They are still members, but own no buckets.
    */
@@ -61,10 +61,12 @@ export class NodeBuckets {
 
   /** Adds a bucket, until the result is disposed. */
   add(bucket: NodeBucket): Disposable {
-    this.#buckets.add(bucket);
+    const { queue } = bucket;
+    const buckets = this.#byQueue.get(queue) ?? new Set();
+    this.#byQueue.set(queue, buckets.add(bucket));
     return {
       [Symbol.dispose]: () => {
-        this.#buckets.delete(bucket);
+        if (buckets.delete(bucket) && buckets.size === 0) this.#byQueue.delete(queue);
       },
     };
   }
@@ -72,8 +74,8 @@ export class NodeBuckets {
   /** Collects what the open buckets of this node know of a queue; empty if there are none. */
   definitionOf(queue: string): QueueDefinition {
     let known: QueueDefinition = {};
-    for (const bucket of this.#buckets) {
-      if (bucket.queue !== queue || bucket.open === undefined) continue;
+    for (const bucket of this.#of(queue)) {
+      if (bucket.open === undefined) continue;
       known = withMissing(known, bucket.open.definition);
       if (isComplete(known)) break;
     }
@@ -82,19 +84,18 @@ export class NodeBuckets {
 
   /** The queues that have an open bucket here. */
   get queues(): string[] {
-    return [...new Set([...this.#buckets].flatMap(({ queue, open }) => open ? [queue] : []))];
+    return [...new Set(this.#buckets.flatMap(({ queue, open }) => open ? [queue] : []))];
   }
 
   /** Returns a bucket if it is open on this node. */
   find({ queue, bucketId }: BucketName): OwnedBucket | undefined {
-    return [...this.#buckets].find((one) => one.queue === queue && one.bucketId === bucketId)?.open;
+    return [...this.#of(queue)].find((one) => one.bucketId === bucketId)?.open;
   }
 
   /** Renews all job leases of a worker or reader (their holder), and returns their buckets. */
   keepLeases(queue: string, holder: string): number[] {
-    return [...this.#buckets].filter((one) =>
-      one.queue === queue && one.open?.served.jobs.keep(holder)
-    ).map(({ bucketId }) => bucketId);
+    return [...this.#of(queue)].filter(({ open }) => open?.served.jobs.keep(holder))
+      .map(({ bucketId }) => bucketId);
   }
 
   /** The node that owns a bucket, as far as this node knows. */
@@ -110,8 +111,7 @@ export class NodeBuckets {
 
   /** Makes the buckets of a queue use the options with which this node has just opened it. */
   useOwnOptions(queue: string): void {
-    for (const bucket of this.#buckets) {
-      if (bucket.queue !== queue) continue;
+    for (const bucket of this.#of(queue)) {
       // The next call opens the bucket again, and gets the error.
       runInBackground(() => bucket.useOwnOptions()).catch(() => {});
     }
@@ -119,7 +119,7 @@ export class NodeBuckets {
 
   /** Ends the buckets of a queue at once. Their callers look for them again. */
   abandon(queue: string): void {
-    for (const bucket of this.#buckets) if (bucket.queue === queue) bucket.abandon();
+    for (const bucket of this.#of(queue)) bucket.abandon();
   }
 
   /**
@@ -150,6 +150,14 @@ export class NodeBuckets {
     this.#leaving.add(nodeId);
   }
 
+  get #buckets(): NodeBucket[] {
+    return [...this.#byQueue.values()].flatMap((buckets) => [...buckets]);
+  }
+
+  #of(queue: string): Iterable<NodeBucket> {
+    return this.#byQueue.get(queue) ?? [];
+  }
+
   /** The nodes that cannot reach the server of a queue; see `queue_outages.ts`. */
   #inOutage(queue: string): ReadonlySet<NodeId> {
     const announced = this.#host.cluster.names.instances(outageActorName(queue));
@@ -171,7 +179,7 @@ export class NodeBuckets {
     if (this.#host.node.address === undefined) return; // no other node could take them
     const { clock, logger } = this.#host;
     this.markLeaving(this.#host.nodeId);
-    const given = Promise.all([...this.#buckets].map((bucket) => bucket.handOver()));
+    const given = Promise.all(this.#buckets.map((bucket) => bucket.handOver()));
     await endsWithin(clock, given, timeoutMs);
     const lost = this.#unreadRecords();
     if (lost.size === 0) return;
