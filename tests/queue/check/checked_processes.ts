@@ -34,6 +34,8 @@ export interface QueueCheckOptions extends StorageChoice {
   readonly hasStorageLinks?: boolean;
   /** Whether the servers of the storage get no faults. */
   readonly isCalm?: boolean;
+  /** Whether buckets close their files whenever they may. It needs the backend "sqlite". */
+  readonly closesFiles?: boolean;
   /** Called with the history so far, every few seconds. */
   readonly onProgress?: (history: readonly QueueEntry[]) => void;
   /** Called when a stage of the run begins. */
@@ -126,6 +128,7 @@ class CheckRun implements AsyncDisposable {
       name: "checked",
       options: { ...stored, numBuckets: NUM_BUCKETS },
       pauseMs: PAUSE_MS,
+      closesFiles: options.closesFiles,
       leaseMs: Math.min(LEASE_MS, options.durationMs / 5), // a short run should also end soon
     };
     const storage = options.hasStorageLinks ? String(stored.backendOptions?.url) : undefined;
@@ -200,12 +203,11 @@ class CheckRun implements AsyncDisposable {
   async #expectWork(): Promise<void> {
     this.#journals.read();
     const { entries, entries: { length } } = this.#journals;
-    for (const work of WORK) {
+    const closes = this.#options.closesFiles ? ["closed records", "closed jobs"] : [];
+    for (const work of [...WORK, ...closes]) {
       await this.#cluster.until(() => {
         this.#journals.read();
-        return entries.slice(length).some((entry) =>
-          work === (entry.kind === "job" ? `job ${entry.step}` : entry.kind)
-        );
+        return entries.slice(length).some((entry) => workOf(entry) === work);
       }, { withinMs: FINISH_TIMEOUT_MS, what: `"${work}" after the last fault` });
     }
   }
@@ -264,4 +266,9 @@ class CheckRun implements AsyncDisposable {
     const ref = await this.#cluster.system.resolve(name, { timeoutMs: START_TIMEOUT_MS });
     return ref.asType(QueueHost);
   }
+}
+
+function workOf(entry: QueueEntry): string {
+  if (entry.kind === "job") return `job ${entry.step}`;
+  return entry.kind === "closed" ? `closed ${entry.what}` : entry.kind;
 }

@@ -5,6 +5,7 @@ import { systemClock } from "../../../lib/base/platform/clock.ts";
 import { systemRandom } from "../../../lib/base/platform/random.ts";
 import { joinTestCluster } from "../../../lib/testing/mod.ts";
 import { SoakTransport } from "../../robustness/soak/soak_transport.ts";
+import { closeFiles } from "./file_closing.ts";
 import { Journal } from "./journal.ts";
 import { nodeOptions, type NodeSettings } from "./node_settings.ts";
 import { hostName, QueueHost } from "./queue_host.ts";
@@ -19,4 +20,5 @@ const parts: UserParts = {
   ...{ name, system, queue, clock: systemClock, random: systemRandom },
   note: (event) => journal.add({ ...event, atMs: systemClock.wallTime() - beganAt }),
 };
+if (queue.closesFiles) void closeFiles(system, parts);
 await system.spawnClass(QueueHost, { name: hostName(system.nodeId), args: [transport, parts] });

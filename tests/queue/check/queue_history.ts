@@ -41,6 +41,8 @@ export type QueueEvent =
     readonly what: FailedWork;
     readonly error: string;
   }
+  /** A bucket has closed its files, to make room for others. */
+  | { readonly kind: "closed"; readonly what: "records" | "jobs" }
   /** A fault was caused. */
   | { readonly kind: "fault"; readonly text: string }
   /** The final content of a bucket, and the offset that its next record would get. */
@@ -88,6 +90,8 @@ function textOf(entry: QueueEntry, which: ReadonlySet<RecordName>): string {
       return `${entry.who}: job ${entry.jobId} ${entry.step} (${
         entry.place ?? `attempt ${entry.attempt}`
       })`;
+    case "closed":
+      return `a bucket of ${entry.what} has closed its files`;
     case "fault":
       return entry.text;
     case "log":

@@ -5,10 +5,9 @@
  */
 
 import type { SoakTransport } from "../../robustness/soak/soak_transport.ts";
+import { type User, withBreaks } from "./file_closing.ts";
 import { putJobs, takeJobs, workOnJobs } from "./job_users.ts";
 import { readAlone, readInGroup, type UserParts, write } from "./queue_users.ts";
-
-type User = (parts: UserParts, signal: AbortSignal) => Promise<void>;
 
 /** Writers stop first: the final logs are taken when nobody writes. */
 export type Role = "writers" | "readers";
@@ -53,7 +52,8 @@ export class QueueHost {
 
   #start(role: Role, parts: UserParts): Promise<unknown> {
     const { signal } = this.#over[role];
-    return Promise.all(USERS[role].map((run, index) => {
+    return Promise.all(USERS[role].map((user, index) => {
+      const run = role === "readers" && parts.queue.closesFiles ? withBreaks(user) : user;
       return run({ ...parts, name: `${parts.name}-${role}-${index}` }, signal);
     }));
   }

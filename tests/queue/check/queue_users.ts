@@ -35,6 +35,8 @@ export interface CheckedQueue {
   readonly pauseMs: number;
   /** The lease of jobs. Some jobs run for longer. */
   readonly leaseMs: number;
+  /** Whether its buckets close their files whenever they may; see `file_closing.ts`. */
+  readonly closesFiles?: boolean | undefined;
 }
 
 /** The group of all readers that commit. */

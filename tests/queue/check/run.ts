@@ -31,6 +31,7 @@ const HELP = `Checks a queue whose writers, readers and owners are real processe
   --storage-links  the processes have addr: "storage", so none is parted; needs postgres
   --calm           the servers do not fail
   --durability D   flush or always, of sqlite; flush when absent
+  --close-files    buckets close their files whenever they may, and must have; needs sqlite
   -h, --help       this text
 
 Processes are killed, asked to end, started again, frozen, and parted from the others; with
@@ -63,6 +64,7 @@ const OPTIONS = {
   "storage-links": { type: "boolean", default: false },
   calm: { type: "boolean", default: false },
   durability: { type: "string", default: "flush" },
+  "close-files": { type: "boolean", default: false },
   help: { type: "boolean", short: "h" },
 } as const;
 
@@ -82,6 +84,7 @@ await runTool(async (args) => {
     failsOver: values.failover,
     hasStorageLinks: values["storage-links"],
     isCalm: values.calm,
+    closesFiles: values["close-files"],
     durability: oneOf("durability", values.durability, ["flush", "always"]),
     onProgress: (history) => console.log(progressLine(history)),
     onStage: (name, atMs) => console.log(`${timeText(atMs)}, ${name}`),
@@ -89,6 +92,9 @@ await runTool(async (args) => {
   const flag = (["pgbouncer", "storage-links"] as const).find((name) => values[name]);
   if (flag !== undefined && options.backend !== "postgres") {
     throw new UsageError(`Cannot use --${flag}: it needs --backend postgres`);
+  }
+  if (options.closesFiles && options.backend !== "sqlite") {
+    throw new UsageError("Cannot use --close-files: it needs --backend sqlite");
   }
   const whyNot = values.pgbouncer ? whyNoPgBouncer : whyNoPostgres;
   if (options.backend === "postgres" && whyNot !== undefined) {

@@ -25,7 +25,7 @@ export function timeText(atMs: number): string {
 
 /** A table with the counts of a run. */
 export function summary({ history, faults, violations }: QueueCheckResult): string {
-  const { puts, flushes, deliveries, commits, failures, stored, jobs } = countsOf(history);
+  const { puts, flushes, deliveries, commits, failures, stored, jobs, closes } = countsOf(history);
   const rows: readonly (readonly [string, number])[] = [
     ["records put", puts],
     ["flushes", flushes],
@@ -34,6 +34,8 @@ export function summary({ history, faults, violations }: QueueCheckResult): stri
     ["commits", commits],
     ["steps of jobs", sum(jobs)],
     ...indented(jobs),
+    ["closes of files", sum(closes)],
+    ...indented(closes),
     ["failures", sum(failures)],
     ...indented(failures),
     ["faults", sum(faults)],
@@ -59,6 +61,7 @@ function countsOf(history: readonly QueueEntry[]) {
   const counts = { puts: 0, flushes: 0, deliveries: 0, commits: 0, faults: 0, stored: 0 };
   const failures = new Map<string, number>();
   const jobs = new Map<string, number>();
+  const closes = new Map<string, number>();
   for (const entry of history) {
     if (entry.kind === "put") counts.puts++;
     else if (entry.kind === "flushed") counts.flushes++;
@@ -67,12 +70,13 @@ function countsOf(history: readonly QueueEntry[]) {
     else if (entry.kind === "fault") counts.faults++;
     else if (entry.kind === "log") counts.stored += entry.records.length;
     else if (entry.kind === "job") jobs.set(entry.step, (jobs.get(entry.step) ?? 0) + 1);
+    else if (entry.kind === "closed") closes.set(entry.what, (closes.get(entry.what) ?? 0) + 1);
     else {
       const what = `${entry.what}: ${entry.error}`;
       failures.set(what, (failures.get(what) ?? 0) + 1);
     }
   }
-  return { ...counts, failures, jobs };
+  return { ...counts, failures, jobs, closes };
 }
 
 function sum(counts: ReadonlyMap<string, number>): number {
