@@ -1,17 +1,18 @@
 /**
- * The rows of the gateway and the router. Their clients run in the same process, and count too.
+ * The rows of the gateway and the router.
  *
  * @module
  */
 
 import assert from "node:assert/strict";
-import { connect } from "../../lib/client/mod.ts";
 import { gateway } from "../../lib/gateway/mod.ts";
 import { openai, serveUpstream } from "../../lib/openai/mod.ts";
 import * as pul from "../../mod.ts";
-import { nextOf, type Row, things } from "./row.ts";
+import { Peer } from "../processes.ts";
+import { type Row, things } from "./row.ts";
 
-class Greeter {
+/** What the pages call. */
+export class Greeter {
   greet(): unknown {
     return pul.context().user;
   }
@@ -26,7 +27,8 @@ class Greeter {
 /** The rows, by name. */
 export const HTTP_ROWS: Readonly<Record<string, Row>> = {
   pages: {
-    about: "pages at a gateway, each with a user, a WebSocket and an open stream; a call",
+    about:
+      "a gateway's pages in another process, each with a user, a WebSocket and a stream; a call",
     size: 200,
     async open(stage) {
       const app = gateway({
@@ -35,15 +37,18 @@ export const HTTP_ROWS: Readonly<Record<string, Row>> = {
       });
       const system = await stage.node({ addr: "127.0.0.1:0", http: app.fetch });
       await system.spawnClass(Greeter, { name: "greeter" });
+      const { peer } = await Peer.start("growth/browser.ts", [`http://${system.addr}`]);
+      stage.own(peer);
+      let last: Promise<unknown> = Promise.resolve();
+      /** A peer answers one message at a time. */
+      const ask = (message: string) => {
+        last = last.then(() => peer.ask(message));
+        return last;
+      };
       return things({
-        async add(token) {
-          const page = await connect(`http://${system.addr}`, { token });
-          const greeter = await page.resolve<typeof Greeter>("greeter");
-          assert.equal(await nextOf(greeter.stay()[Symbol.asyncIterator]()), "welcome");
-          return { token, page, greeter };
-        },
-        use: async ({ token, greeter }) => assert.equal(await greeter.greet(), `Bearer ${token}`),
-        remove: ({ page }) => page.close(),
+        add: (token) => ask(`open ${token}`).then(() => token),
+        use: (token) => ask(`call ${token}`),
+        remove: (token) => ask(`close ${token}`),
       });
     },
   },

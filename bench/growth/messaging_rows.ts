@@ -23,14 +23,15 @@ export const MESSAGING_ROWS: Readonly<Record<string, Row>> = {
     },
   },
   "topic-readers": {
-    about: "readers of one topic; each one's share of a publish on another node",
+    about: "readers of one topic on two nodes; each one's share of a publish",
     size: 1_000,
     async open(stage) {
-      const [writing, reading] = await stage.twoNodes();
-      const writer = await writing.topic.write("news");
+      const [one, other] = await stage.twoNodes();
+      const writer = await one.topic.write("news");
       let readers = 0;
       return things({
-        add: () => startReader(reading, "news").finally(() => readers++),
+        // Either node may get the broker, and the result must not depend on which.
+        add: () => startReader(readers++ % 2 === 0 ? one : other, "news"),
         useAll: () => publish(writer, readers),
         remove: (reader) => reader.stop().finally(() => readers--),
       });

@@ -5,7 +5,7 @@
  */
 
 import process from "node:process";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import type { Things } from "./row.ts";
 
 /** What is done with one more thing, in this order. */
@@ -22,6 +22,9 @@ export type Costs = Record<typeof PHASES[number], number>;
 const PER_TURN = 10;
 /** Things that are added at once when no time is taken, so that they share their commits. */
 const AT_ONCE = 50;
+
+/** The time for work that follows an action on all things, such as their acknowledgements. */
+const AFTERMATH_MS = 20;
 
 /** Holds the things of a row. */
 export class Population {
@@ -56,10 +59,10 @@ export class Population {
       const added: unknown[] = [];
       costs.add += await cpuOfEach(size, async () => added.push(await add(this.#nextId())));
       if (use) costs.use += await cpuOfEach(size, (index) => use(added[index]));
-      if (useAll) costs.use += await cpuOfEach(1, useAll) / (this.#handles.length + size);
       costs.remove += await cpuOfEach(size, (index) => remove(added[index]));
     }
     for (const phase of PHASES) costs[phase] /= batches;
+    if (useAll) costs.use = await cpuOfAll(useAll) / this.#handles.length;
     return costs;
   }
 
@@ -77,6 +80,13 @@ export class Population {
 export function cpuTime(): number {
   const { user, system } = process.cpuUsage();
   return user + system;
+}
+
+function cpuOfAll(action: () => unknown): Promise<number> {
+  return cpuOfEach(1, async () => {
+    await action();
+    await sleep(AFTERMATH_MS);
+  });
 }
 
 async function cpuOfEach(

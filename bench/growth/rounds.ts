@@ -50,7 +50,7 @@ export type Outcome = Growth | { readonly failure: string };
 const BATCH_SHARE = 0.02;
 const LEAST_BATCH = 10;
 /** A round repeats its batch until it lasts about this long. */
-const ROUND_MS = 60;
+const ROUND_MS = 40;
 const WARM_UP_MS = 500;
 /** The time for the work that is left over from the rounds, before the process counts as idle. */
 const SETTLING_MS = 500;

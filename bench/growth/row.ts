@@ -31,7 +31,7 @@ export interface Row {
 /** Starts the nodes of a row. Disposing it shuts them down. */
 export class Stage implements AsyncDisposable {
   readonly #folder: string;
-  readonly #systems: pul.ActorSystem[] = [];
+  readonly #owned = new AsyncDisposableStack();
 
   /** @param folder An empty folder for the storage. */
   constructor(folder: string) {
@@ -42,9 +42,7 @@ export class Stage implements AsyncDisposable {
   async node(options: pul.InitOptions = {}): Promise<pul.ActorSystem> {
     // deno-lint-ignore no-console -- part of a command-line tool
     const logger = { ...pul.silentLogger, error: console.error };
-    const system = await pul.actorSystem({ logger, ...options });
-    this.#systems.push(system);
-    return system;
+    return this.own(await pul.actorSystem({ logger, ...options }));
   }
 
   /** Starts a node that stores in SQLite. */
@@ -58,8 +56,13 @@ export class Stage implements AsyncDisposable {
     return [first, await this.node({ addr: "127.0.0.1:0", seeds: [`${first.addr}`] })];
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    for (const system of this.#systems.toReversed()) await system.shutdown();
+  /** Disposes of something together with the stage. */
+  own<T extends AsyncDisposable>(resource: T): T {
+    return this.#owned.use(resource);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#owned.disposeAsync();
   }
 }
 

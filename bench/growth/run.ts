@@ -28,7 +28,7 @@ const HELP = `deno task bench growth [options]
   --runtime deno|bun  only this runtime; both when absent
   --against COMMIT    measures the library of this commit too; may be repeated
   --size N            another N for all rows; the default limits may refuse more
-  --rounds N          turns of each size after the warm-up; 11 when absent
+  --rounds N          turns of each size after the warm-up; 21 when absent
   --idle SECONDS      for how long the idle CPU time is measured; 2 when absent
 
 The rows, each with its things and with what using one means:
@@ -49,7 +49,7 @@ const OPTIONS = {
   runtime: { type: "string" },
   against: { type: "string", multiple: true },
   size: { type: "string" },
-  rounds: { type: "string", default: "11" },
+  rounds: { type: "string", default: "21" },
   idle: { type: "string", default: "2" },
   help: { type: "boolean", short: "h" },
 } as const;

@@ -12,7 +12,8 @@ for (const [name, row] of Object.entries(ROWS)) {
     await using folder = await temporaryFolder();
     await using stage = new Stage(folder.path);
     const population = new Population(await row.open(stage));
-    await population.churn(3);
+    await population.grow(1);
+    await population.churn(2);
     const costs = await population.measure(2, 2); // the row checks each operation
     assert.ok(Object.values(costs).every(Number.isFinite));
   });
