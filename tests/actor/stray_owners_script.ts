@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import process from "node:process";
 import * as pul from "../../mod.ts";
 import { STRAY_REJECTION } from "../../lib/actors/actor/stray_rejections.ts";
+import { checkReplay } from "../../lib/testing/check_replay.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 type Code = () => unknown;
@@ -321,6 +322,10 @@ export const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> =
     }, { version: 1 });
     await Order.at("cy").start();
     assert.match(`${(await nextLogged())["actor"]}`, /order.*cy/);
+    // The check of such a run goes on too.
+    const bytes = await new Response(Order.export()).bytes();
+    assert.deepEqual(await checkReplay(Order, bytes), { checked: 1, mismatches: [] });
+    await turn();
     reservation.resolve();
     await assert.rejects(Order.at("cy").result(), { code: 402 });
   },

@@ -13,6 +13,7 @@
 
 import { Envelope } from "../../actors/actor/calls/envelope.ts";
 import type { EntityKey } from "../../actors/actor/entity_context.ts";
+import { expectStrays, type RejectionOwner } from "../../actors/actor/stray_rejections.ts";
 import type { ImportOptions } from "../entity/export/entity_management.ts";
 import { WORKFLOW_PREFIX } from "../entity/key.ts";
 import { exportedEntities, type ExportedEntity } from "../entity/export/exported_entities.ts";
@@ -43,6 +44,9 @@ const INERT = {
   wakeStep: beyondGate,
   onReplayed: beyondGate,
 } satisfies Partial<ReplayableRun>;
+
+/** A promise that rejects before it is awaited does not stop a run, so it is no mismatch. */
+const LENIENT: RejectionOwner = { clock: systemClock, takeRejection: () => true };
 
 /**
  * Yields each open run of an export. `message` is set if the run would pause or fail, and says why.
@@ -111,7 +115,8 @@ function environmentOf(
   { key, codec }: ExportedEntity,
   definition: WorkflowDefinition,
 ): ExecutionEnvironment {
-  const envelope = () => new Envelope(undefined, undefined);
+  expectStrays();
+  const envelope = () => Object.assign(new Envelope(undefined, undefined), { owner: LENIENT });
   return {
     services: { clock: systemClock, service: beyondGate },
     entity: { key, envelope, hosts: { allHave: () => true }, warn: () => {} },

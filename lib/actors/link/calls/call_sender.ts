@@ -264,17 +264,8 @@ export class CallSender {
       } else {
         const { path, method } = call;
         const values = hasTaker ? captureValues() : undefined;
-        const pending = {
-          resolve,
-          reject,
-          path,
-          className,
-          method,
-          from,
-          values,
-          sent: UNSENT,
-          onRefused,
-        };
+        const sent = UNSENT;
+        const pending = { resolve, reject, path, className, method, from, values, sent, onRefused };
         this.#send(callId, call, mayHurry, pending);
       }
     } catch (error) {
