@@ -407,6 +407,7 @@ export type {
 export type { ByteCounters } from "./lib/actors/link/sent_byte_counters.ts";
 export type { ActorProcess } from "./lib/actors/actor/cell/actor_body.ts";
 export type { CellState } from "./lib/actors/actor/cell/actor_lifecycle.ts";
+export type { Failure } from "./lib/actors/actor/failure_listeners.ts";
 export type { Interceptor, NextCall } from "./lib/actors/actor/calls/interceptors.ts";
 export type { CallChanges, InterceptedCall } from "./lib/actors/actor/calls/intercepted_call.ts";
 export type { CallHeaders } from "./lib/actors/actor/calls/envelope.ts";

@@ -109,7 +109,7 @@ const CHECKS: NamedCommands = {
       : { without: "tests/postgres/versions_check.ts" },
   ),
   networks: checks("e2e/networks/", "NAT, cuts and proxies; needs Linux and root"),
-  operations: checks("e2e/operations/", "OTLP, a real Prometheus, and a rolling update"),
+  operations: checks("e2e/operations/", "OTLP, Prometheus, Sentry and a rolling update"),
   python: checks("python/", "ruff, mypy, the oldest and newest Python, pip, uv and a real model"),
   browser: checks("e2e/browser/", "the client, rooms, the live page and the timeline in Chromium"),
   chat: checks("e2e/chat/", "the manual's chat pages in Chromium, behind nginx and under faults"),

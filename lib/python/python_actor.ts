@@ -20,7 +20,7 @@ import { mistakeInBatch } from "../actors/actor/classes/remote_class.ts";
 import { runInEnvelope } from "../actors/actor/current_call.ts";
 import { cellOptionsOf } from "../actors/actor/spawn_options.ts";
 import type { TerminationReason } from "../actors/actor/termination_notice.ts";
-import { isPulsingError, PulsingRuntimeError } from "../base/errors.ts";
+import { asError, isPulsingError, PulsingRuntimeError } from "../base/errors.ts";
 import type { Link } from "../actors/link/link.ts";
 import { check, checkOption, isObject, isText } from "../base/options.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
@@ -138,6 +138,7 @@ class Instance {
       const isFinal = actor.review !== undefined || isPulsingError(error, "spawn-failed");
       if (cell.state === "starting" && isFinal) {
         actor.spawnFailure = error;
+        cell.node.failureListeners.reportActor(cell, asError(error));
         cell.kill(); // also with a restart policy
       }
       throw error;

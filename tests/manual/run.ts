@@ -22,6 +22,7 @@ import process from "node:process";
 import config from "../../deno.json" with { type: "json" };
 import frameworks from "../../examples/frameworks/package.json" with { type: "json" };
 import chatPages from "../e2e/chat/pages/package.json" with { type: "json" };
+import { SENTRY_VERSION } from "../e2e/operations/sentry_server.ts";
 import { runTool } from "../tools/command_line.ts";
 import { ROOT } from "../tools/source_file.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
@@ -39,6 +40,7 @@ const DEPENDENCIES = {
   "@langchain/core": frameworks.dependencies["@langchain/core"],
   "@langchain/langgraph": frameworks.dependencies["@langchain/langgraph"],
   "@opentelemetry/resources": config.imports["@opentelemetry/sdk-trace-node"].split("@").at(-1),
+  "@sentry/node": SENTRY_VERSION,
 };
 
 /** Blocks see the package as its users do, through declaration files. Emitting them checks nothing. */

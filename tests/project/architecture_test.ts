@@ -421,7 +421,7 @@ test("architecture: a node with a port loads a bounded number of modules", () =>
   );
   // Each module adds to the start. The bound was set 5 % above the count. Before raising it, see
   // whether a module can be loaded late.
-  assert.ok(loaded.size <= 362, `${loaded.size} modules`);
+  assert.ok(loaded.size <= 363, `${loaded.size} modules`);
 });
 
 test("architecture: only one file imports the values of each npm module", () => {

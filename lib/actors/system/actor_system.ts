@@ -14,6 +14,7 @@ import type { CellContext } from "../actor/context.ts";
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";
+import type { Failure } from "../actor/failure_listeners.ts";
 import type { Interceptor } from "../actor/calls/interceptors.ts";
 import { type ActorClass, type ActorProxy, owning } from "../actor/classes/proxy.ts";
 import { definitionOf } from "../actor/classes/remote_class.ts";
@@ -541,6 +542,37 @@ export class ActorSystem implements AsyncDisposable {
    */
   use(interceptor: Interceptor): Disposable {
     return this.#node.intercept(interceptor);
+  }
+
+  /**
+   * Adds a listener for what fails for good: a run, a job that becomes a dead letter, and an actor
+   * that ends by a failure, also in a worker thread.
+   *
+   * A failure is reported at most once, on the node that has stored it or has run the actor. So add
+   * the listener on every node. Business errors and children count. Retried attempts, restarts,
+   * cancels, kills, entities and the runtime's own actors do not.
+   *
+   * @param listener Runs outside of any call, and is not awaited. Its errors are only logged.
+   * @returns Removes the listener when it is disposed.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"` in a worker thread.
+   *
+   * @example Learn of a failed run
+   * ```ts
+   * import * as pul from "@pulsing/core";
+   * import assert from "node:assert/strict";
+   *
+   * await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
+   * const reported = Promise.withResolvers<pul.Failure>();
+   * using _ = system.onFailure(reported.resolve);
+   * const Refund = pul.workflow("refund", () => Promise.reject(new Error("declined")), { system });
+   * await Refund.at("order-7").start();
+   * const { kind, name, id, error } = await reported.promise;
+   * assert.deepEqual([kind, name, id, error.message], ["run", "refund", "order-7", "declined"]);
+   * ```
+   */
+  onFailure(listener: (failure: Failure) => unknown): Disposable {
+    this.#threads.refuseInWorker("listen for failures");
+    return this.#node.failureListeners.add(listener);
   }
 
   /**

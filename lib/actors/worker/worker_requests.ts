@@ -14,6 +14,7 @@ import type { ClassOptions } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions } from "../actor/spawn_options.ts";
 import type { EndMode } from "../actor/stop_options.ts";
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
+import type { JobFailure } from "../../base/contracts/jobs.ts";
 import type { LogEntry } from "../../base/platform/logger.ts";
 
 /** The target of the requests on a link; no actor id looks like it. */
@@ -96,6 +97,8 @@ export interface NodeRequests {
   restarted(actorId: ActorId): void;
   /** Says that an actor runs again after a restart within its worker. */
   recovered(actorId: ActorId): void;
+  /** Says that an actor has ended by a failure, before the node learns of that end otherwise. */
+  failed(actorId: ActorId, name: string, error: JobFailure): void;
   /** Writes to the log of the node. */
   log(entry: LogEntry): void;
   /** Hands over the measurements of finished calls. */

@@ -31,13 +31,16 @@ export function runEnvironment(
   entity: EntityInstance,
   definition: WorkflowDefinition,
 ): RunEnvironment {
+  const { failureListeners } = entity.services.node;
+  // The listeners of `onFailure` need the line of a step's business error too.
+  const keepsAllStacks = () => !failureListeners.isEmpty;
   return {
     services: entity.services,
     entity,
     definition,
     workflow: definition.name,
     label: labelOfRun(entity.key, definition.name),
-    values: new Values(entity.codec, entity.maxItemBytes),
+    values: new Values(entity.codec, entity.maxItemBytes, keepsAllStacks),
   };
 }
 

@@ -383,9 +383,11 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     if (this.#lifecycle !== undefined) return this.#lifecycle.start(signal);
     try {
       this.instantiate();
-    } catch (error) {
+    } catch (thrown) {
+      const error = asActorError(thrown, this.path);
+      this.node.failureListeners.reportActor(this, error);
       this.end();
-      throw asActorError(error, this.path);
+      throw error;
     }
     if (this.#state === "stopped") { // by the constructor that has just returned
       this.#runner.end();

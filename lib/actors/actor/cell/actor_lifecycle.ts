@@ -67,6 +67,11 @@ export class ActorLifecycle {
   /** Set by {@link ActorLifecycle.drain}. From then on the actor refuses new messages. */
   draining: ActorDrain | undefined = undefined;
   /**
+   * Whether the worker thread with the user's object has dealt with the listeners of `onFailure`,
+   * so that this cell must not report the actor's end again.
+   */
+  isReportedByWorker = false;
+  /**
    * Has the actor's id, mailbox and state. Its `runner` holds the user's object and its running
    * calls, and a restart replaces it.
    */
@@ -489,6 +494,9 @@ export class ActorLifecycle {
     this.#notice = notice;
     this.#watches?.unwatchAll();
     this.#waits = undefined;
+    if (failure !== undefined && !this.isReportedByWorker) {
+      node.failureListeners.reportActor(this.#cell, failure);
+    }
     this.#cell.end(failure);
     node.ended(notice);
     const watchers = this.#watches?.takeWatchers();

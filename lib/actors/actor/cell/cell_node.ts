@@ -16,6 +16,7 @@ import type { ActorTarget } from "../actor_ref.ts";
 import type { CallOptions } from "../calls/call_options.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { DeadLetters } from "../dead_letters.ts";
+import type { FailureListeners } from "../failure_listeners.ts";
 import type { Terminated } from "../termination_notice.ts";
 import type { Dispatcher } from "./dispatcher.ts";
 import type { FailureLog } from "./failure_log.ts";
@@ -74,6 +75,8 @@ export interface CellNode {
   readonly deadLetters: DeadLetters;
   /** Logs the errors that methods throw, without repeating them. */
   readonly failures: FailureLog;
+  /** The listeners of `system.onFailure`. */
+  readonly failureListeners: FailureListeners;
   /** The interceptors; `undefined` when there are none. */
   readonly interceptors: Interceptors | undefined;
   /** Measures and traces calls; absent while nothing asks for that. */

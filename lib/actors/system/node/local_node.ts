@@ -21,6 +21,7 @@ import type { ActorBody } from "../../actor/cell/actor_body.ts";
 import { withCallOptions } from "../../actor/calls/call_options.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import { type DeadLetter, DeadLetters } from "../../actor/dead_letters.ts";
+import { FailureListeners } from "../../actor/failure_listeners.ts";
 import { RELOAD_ADVICE } from "../../../base/platform/package_copies.ts";
 import type { Terminated } from "../../actor/termination_notice.ts";
 import { Dispatcher } from "../../actor/cell/dispatcher.ts";
@@ -36,7 +37,7 @@ import {
   SYSTEM_ACTOR_PATH,
 } from "../../../base/address.ts";
 import { backgroundClock, type Clock, systemClock } from "../../../base/platform/clock.ts";
-import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { asError, PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Limits } from "../../../base/limits.ts";
 import { cpuTimeMs } from "../../../base/platform/runtime.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
@@ -127,6 +128,7 @@ export class LocalNode implements CellNode {
   readonly system: unknown;
   readonly deadLetters: DeadLetters;
   readonly failures: FailureLog;
+  readonly failureListeners: FailureListeners;
   readonly counters: NodeCounters = { messages: 0, spawned: 0, ended: 0, restarts: 0 };
   /** How many bytes of messages were sent in which way. */
   readonly bytes: ByteCounters = {
@@ -164,6 +166,7 @@ export class LocalNode implements CellNode {
     this.system = options.system;
     this.deadLetters = new DeadLetters(options.limits.deadLetters, options.onDeadLetter);
     this.failures = new FailureLog(options.clock, options.logger);
+    this.failureListeners = new FailureListeners(options.logger);
     this.spawnChild = options.spawnChild;
     this.terminate = options.terminate;
     this.zeroCopy = options.zeroCopy ?? "auto";
@@ -459,7 +462,7 @@ export class LocalNode implements CellNode {
       const known = this.#options.onNamed(cell, metadata);
       if (known instanceof Promise) return known.then(() => cell);
     } catch (error) {
-      cell.abandonStart(); // else it would keep its name, and nobody could find it
+      this.#endUnannounced(cell, error);
       throw error;
     }
     return cell;
@@ -470,10 +473,16 @@ export class LocalNode implements CellNode {
       const known = await metadata;
       if (isServed(cell)) await this.#options.onNamed(cell, known);
     } catch (error) {
-      cell.abandonStart();
+      this.#endUnannounced(cell, error);
       throw error;
     }
     return cell;
+  }
+
+  /** Ends an actor that would otherwise keep its name, although nobody could find it. */
+  #endUnannounced(cell: ActorCell, error: unknown): void {
+    if (isServed(cell)) this.failureListeners.reportActor(cell, asError(error));
+    cell.abandonStart();
   }
 }
 

@@ -36,7 +36,11 @@ export function isRuntimeClass(className: string): boolean {
   return isDeclaredRuntimeActor(definitionNamed(className)?.cls);
 }
 
-/** Whether an actor belongs to the runtime. Its `hooks` are the object that was spawned. */
-export function isRuntimeActor({ hooks }: ActorCell): boolean {
-  return isDeclaredRuntimeActor(hooks) || isDeclaredRuntimeActor(hooks?.constructor);
+/**
+ * Whether an actor belongs to the runtime. Its `hooks` are the object that was spawned. There is
+ * none if the constructor has thrown.
+ */
+export function isRuntimeActor({ hooks, className }: ActorCell): boolean {
+  if (hooks === undefined) return className !== undefined && isRuntimeClass(className);
+  return isDeclaredRuntimeActor(hooks) || isDeclaredRuntimeActor(hooks.constructor);
 }

@@ -51,6 +51,7 @@ import type {
   WorkerSettings,
 } from "../../../base/contracts/worker_thread.ts";
 import { type AnyClassSpawnOptions, batchCode } from "../spawning.ts";
+import { failureOf } from "../services/error_description.ts";
 import { ThreadShutdown } from "../thread_shutdown.ts";
 import { threadHost } from "./thread_link_host.ts";
 import type { OtherThreads, ThreadParts, WorkerCounts } from "./other_threads.ts";
@@ -94,6 +95,10 @@ export class ParentNode implements OtherThreads {
     parts.node.address = this.#settings.address;
     parts.node.onRestart = ({ actorId }) => this.#tell("restarted", [actorId]);
     parts.node.onRecovery = ({ actorId }) => this.#tell("recovered", [actorId]);
+    // Only actors fail here. As a description, every error can be sent, and keeps its stack.
+    parts.node.failureListeners.add(({ id, name, error }) =>
+      this.#tell("failed", [String(id), name, failureOf(error)])
+    );
     parts.node.dispatcher.onRun = (one) =>
       one instanceof ActorCell
         ? this.#current.set(one.actorId)

@@ -12,10 +12,12 @@
 
 import type { Metadata } from "../../actor/metadata.ts";
 import type { ActorId } from "../../../base/address.ts";
+import type { JobFailure } from "../../../base/contracts/jobs.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { PoolWorker, RelayedActor } from "../../worker/pool_worker.ts";
 import { RelayBody, type StartedInstance } from "../../worker/relay_body.ts";
 import type { ForwardedOrder, NodeRequests, Reservation } from "../../worker/worker_requests.ts";
+import { errorOf } from "../services/error_description.ts";
 import type { ThreadParts } from "./other_threads.ts";
 import type { Workers } from "./workers.ts";
 import type { WorkerPool } from "../../worker/worker_pool.ts";
@@ -48,7 +50,7 @@ export class WorkerRequestHandler {
     this.methods = {
       reserve: (reservation) => this.#reserve(reservation),
       started: (actorId, metadata) => this.#started(actorId, metadata),
-      release: (actorId) => this.#starting.get(actorId)?.instance.reject(notStarted()),
+      release: (actorId) => this.#release(actorId),
       spawnInWorker: (order) => this.#spawnInWorker(order),
       locate: (actorId) => this.#locate(actorId),
       connect: (workerId) => this.#pool.connect(this.#worker, workerId),
@@ -58,6 +60,7 @@ export class WorkerRequestHandler {
       endActor: (name, mode) => ending.endNamed(name, mode),
       restarted: (actorId) => this.#restarted(actorId),
       recovered: (actorId) => workers.unmarkRestart(actorId),
+      failed: (actorId, name, error) => this.#failed(actorId, name, error),
       log: (entry) =>
         writeEntry(logger, { ...entry, fields: { ...entry.fields, worker: worker.id } }),
       measured: (batch: readonly Measurement[]) => batch.forEach((one) => workers.record?.(one)),
@@ -101,6 +104,24 @@ export class WorkerRequestHandler {
     const starting = this.#starting.get(actorId);
     starting?.instance.resolve({ worker: this.#worker, metadata });
     await starting?.registered;
+  }
+
+  /** Ends the cell that has reserved a name. The worker knows whether the start was a failure. */
+  #release(actorId: ActorId): void {
+    const cell = this.#parts.node.cellWithId(actorId);
+    if (cell !== undefined) cell.lifecycle.isReportedByWorker = true;
+    this.#starting.get(actorId)?.instance.reject(notStarted());
+  }
+
+  #failed(id: ActorId, name: string, error: JobFailure): void {
+    const { node } = this.#parts;
+    const cell = node.cellWithId(id);
+    if (cell !== undefined) {
+      // The cell here may repeat a failed start. If it gives up, it reports that itself.
+      if (cell.state !== "running" && cell.lifecycle.canRestart) return;
+      cell.lifecycle.isReportedByWorker = true;
+    }
+    node.failureListeners.report({ kind: "actor", name, id, error: errorOf(error) });
   }
 
   #restarted(actorId: ActorId): void {

@@ -16,6 +16,7 @@
 import { isPulsingError } from "../../../base/errors.ts";
 import { MAX_FETCHED_BYTES, MAX_JOB_STATE_BYTES } from "../../../base/fixed_limits.ts";
 import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
+import { errorOf } from "../../../actors/system/services/error_description.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { Timer } from "../../../base/platform/clock.ts";
 import type { BucketLog } from "../bucket_log.ts";
@@ -284,7 +285,7 @@ export class BucketJobs implements Disposable {
   }
 
   async #openStore(storage: BucketStorage): Promise<JobStore> {
-    const { clock, limits } = this.#host;
+    const { clock, limits, node: { failureListeners } } = this.#host;
     const table = await this.#log.state.open();
     const store: JobStore = {
       name: this.#name,
@@ -295,6 +296,8 @@ export class BucketJobs implements Disposable {
       replyBytes: Math.min(MAX_FETCHED_BYTES, limits.maxMessageBytes / 4),
       now: () => Math.floor(clock.wallTime()),
       onDropped: (group, count) => this.#dropped.add(group, count),
+      onDead: ({ jobId: id, error }) =>
+        failureListeners.report({ kind: "job", name: this.#name.queue, id, error: errorOf(error) }),
     };
     await undoUnfinishedPut(store).catch(ignoreDamage);
     return store;

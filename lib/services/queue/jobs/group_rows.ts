@@ -98,6 +98,8 @@ export interface Step {
   /** The jobs that become pending, and those that no longer are. */
   readonly postponed: PendingJob[];
   readonly resumed: PendingJob[];
+  /** The dead letters that it adds. */
+  readonly dead: DeadRow[];
   /** Whether it deletes the copy of a record. */
   isErasing?: true;
 }
@@ -162,12 +164,13 @@ export class GroupRows {
     progress.pending--;
   }
 
-  addDead({ changes, progress }: Step, row: DeadRow, record: Uint8Array): void {
+  addDead({ changes, progress, dead }: Step, row: DeadRow, record: Uint8Array): void {
     this.dead.set(changes, `${textKey(row.jobId)}/${numberKey(row.offset)}`, row);
     for (let at = 0; at < record.length; at += COPY_PART_BYTES) {
       const part = toHex(record.subarray(at, at + COPY_PART_BYTES));
       this.#copies.set(changes, `${numberKey(row.offset)}/${numberKey(at)}`, part);
     }
+    dead.push(row);
     progress.dead++;
   }
 

@@ -177,7 +177,8 @@ export class JobStates {
     const committed = Math.min(await storage.committed(this.#progress.group), log.end);
     const next = Math.max(this.#progress.next, committed, log.start);
     const progress = { ...this.#progress, next };
-    return { changes: new Map(), progress, begun: [], ended: [], postponed: [], resumed: [] };
+    const changes: Changes = new Map();
+    return { changes, progress, begun: [], ended: [], postponed: [], resumed: [], dead: [] };
   }
 
   /**
@@ -234,6 +235,7 @@ export class JobStates {
     if (isAllDone) await this.#writeAndCommit(changes, progress);
     else await writeState(this.#store, changes);
     this.#storing = undefined;
+    for (const letter of step.dead) this.#store.onDead(letter);
     if (isErasing) this.#store.table.eraseDeleted?.();
     for (const lease of begun) this.#leases.set(lease.offset, lease);
     for (const { offset } of ended) this.#leases.delete(offset);

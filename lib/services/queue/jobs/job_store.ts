@@ -9,6 +9,7 @@
 import type { BucketLog } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { canCommit, type GroupCommit } from "../committing_table.ts";
+import type { DeadRow } from "../job_messages.ts";
 import type { LockedStorage } from "../lone_owner.ts";
 import type { StateTable, TableChanges } from "../storage.ts";
 import type { Labels } from "./labels.ts";
@@ -30,6 +31,8 @@ export interface JobStore {
   now(): number;
   /** Reports unfinished jobs whose records retention has deleted. */
   onDropped(group: string | undefined, count: number): void;
+  /** Reports a dead letter that has just been stored. */
+  onDead(letter: DeadRow): void;
 }
 
 /**

@@ -21,7 +21,8 @@ import { usefulFrames } from "../../../base/platform/thrown_place.ts";
 import type { JobOutcome } from "../job_messages.ts";
 import type { WorkTerms } from "../job_options.ts";
 import type { HeldJob } from "./held_leases.ts";
-import { failureOf, jobOf, postponement, valueOf } from "./job_conversion.ts";
+import { failureOf } from "../../../actors/system/services/error_description.ts";
+import { jobOf, postponement, valueOf } from "./job_conversion.ts";
 import { RunningJob } from "./running_job.ts";
 
 const DONE: JobOutcome = { kind: "done" };

@@ -22,7 +22,8 @@ import { DELAY, SHUTDOWN_SHARE } from "../../hosting/retry_policy.ts";
 import { checkDelay, type LeaseTerms } from "../job_options.ts";
 import { type HeldJob, leaseEnded } from "./held_leases.ts";
 import { JobSource } from "./job_source.ts";
-import { failureOf, jobOf, postponement, valueOf } from "./job_conversion.ts";
+import { failureOf } from "../../../actors/system/services/error_description.ts";
+import { jobOf, postponement, valueOf } from "./job_conversion.ts";
 
 const RETRIED = { name: "Retried", message: "the job was given back in its last attempt" };
 

@@ -8,7 +8,7 @@
  * @module
  */
 
-import { isPulsingError } from "../../../base/errors.ts";
+import { asError, isPulsingError } from "../../../base/errors.ts";
 import { shortText } from "../../../actors/system/node_log.ts";
 import { cancelled, idleRetryAdvice } from "../errors.ts";
 import type { ErrorFields } from "../journal/error_fields.ts";
@@ -51,8 +51,12 @@ export interface Ending {
   readonly isForced?: true;
 }
 
-/** Adds the last record of a run to its journal, and counts the run in the metrics. */
-export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): void {
+/**
+ * Adds the last record of a run to its journal, and counts the run in the metrics.
+ *
+ * @returns The error, if the run has failed.
+ */
+export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): Error | undefined {
   const { services, workflow, entity } = env;
   const { inbox, inboxSize, start } = journal.history;
   const record = lastRecord(env, journal, ending);
@@ -61,6 +65,10 @@ export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): v
   if (inboxSize > 0) entity.warn(WARNINGS.untaken, { events: inboxSize, names: [...inbox.keys()] });
   const durationMs = services.clock.wallTime() - (start?.at ?? 0);
   services.observer()?.countRun({ kind: "run", workflow, state: record.state, durationMs });
+  if (record.state !== "failed" || record.error === undefined) return undefined;
+  // A run that has returned can fail too, if its result cannot be stored.
+  const { outcome } = ending;
+  return asError("error" in outcome ? outcome.error : env.values.decodeError(record.error));
 }
 
 function lastRecord(

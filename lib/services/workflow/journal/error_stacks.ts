@@ -6,7 +6,6 @@
  * @module
  */
 
-import { hasOwnStack } from "../../../actors/wire/wire_error.ts";
 import { usefulFrames } from "../../../base/platform/thrown_place.ts";
 import { causeChain } from "./error_fields.ts";
 
@@ -21,11 +20,18 @@ export type ErrorStacks = readonly string[];
  * Returns the stacks to store for an error; `undefined` if they have no useful frames. If the
  * runtime has lost the frames, the bare headings are returned all the same; see
  * {@link hasLostFrames}. Never throws.
+ *
+ * @param keepsFrames Chooses the errors whose frames are read, which is slow.
  */
-export function stacksOf(error: Error): ErrorStacks | undefined {
+export function stacksOf(
+  error: Error,
+  keepsFrames: (error: Error) => boolean,
+): ErrorStacks | undefined {
   try {
     const chain = causeChain(error);
-    const stacks = chain.map((one) => shortStack(one, MAX_LENGTH / chain.length));
+    const stacks = chain.map((one) =>
+      shortStack(one, keepsFrames(one) ? usefulFrames(one) : [], MAX_LENGTH / chain.length)
+    );
     const hasFrames = stacks.some((stack) => stack.includes("\n"));
     return hasFrames || chain.some(hasLostFrames) ? stacks : undefined;
   } catch {
@@ -55,9 +61,8 @@ function hasLostFrames({ name, stack }: Error): boolean {
   return stack === name;
 }
 
-function shortStack(error: Error, maxLength: number): string {
+function shortStack(error: Error, frames: readonly string[], maxLength: number): string {
   const heading = `${error.name}: ${error.message}`.slice(0, MAX_HEADING).replace(/\s+/g, " ");
-  const frames = hasOwnStack(error) ? usefulFrames(error) : [];
   const stack = [heading, ...frames].join("\n    at ").toWellFormed();
   return stack.length <= maxLength ? stack : stack.slice(0, stack.lastIndexOf("\n", maxLength));
 }

@@ -11,7 +11,7 @@
 
 import type { ValueCodec } from "../../entity/workflow_support.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
-import { fromErrorValue, toErrorRecord } from "../../../actors/wire/wire_error.ts";
+import { fromErrorValue, hasOwnStack, toErrorRecord } from "../../../actors/wire/wire_error.ts";
 import { fieldsOf, withFields } from "./error_fields.ts";
 import { maxBytesOf, stacksOf, withStacks } from "./error_stacks.ts";
 import type { StoredError } from "./journal_records.ts";
@@ -29,11 +29,14 @@ const RECORD_BYTES = 32_768;
 export class Values {
   readonly #codec: ValueCodec;
   readonly #maxBytes: number;
+  readonly #keepsAllStacks: () => boolean;
 
   /**
    * @param maxItemBytes The size of the largest record that the storage accepts, if it is known.
+   * @param keepsAllStacks Whether business errors and the runtime's errors keep their stacks too.
    */
-  constructor(codec: ValueCodec, maxItemBytes: number | undefined) {
+  constructor(codec: ValueCodec, maxItemBytes: number | undefined, keepsAllStacks = () => false) {
+    this.#keepsAllStacks = keepsAllStacks;
     this.#codec = codec;
     this.#maxBytes = maxItemBytes === undefined ? SAFE_VALUE_BYTES : maxValueBytes(maxItemBytes);
   }
@@ -80,7 +83,7 @@ export class Values {
     const error = asError(thrown);
     const message = error.message.slice(0, MAX_MESSAGE);
     const fields = fieldsOf(error);
-    const stacks = stacksOf(error);
+    const stacks = stacksOf(error, this.#keepsAllStacks() ? () => true : hasOwnStack);
     const facts = { message, ...(fields && { fields }), ...(stacks && { stacks }) };
     try {
       return this.fit({ bytes: this.encode(error, "the error"), ...facts });

@@ -1,0 +1,125 @@
+/**
+ * The listeners of `system.onFailure`, and what they are told. Each node has one set of them.
+ *
+ * Three places report to it: `ActorLifecycle` when an actor ends, `LoadedRun` when the failure of a
+ * workflow run is stored, and `JobStates` when a dead letter is stored. A worker thread passes its
+ * reports on to the node's main thread.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../base/errors.ts";
+import { callback, checkArgument } from "../../base/options.ts";
+import type { Logger } from "../../base/platform/logger.ts";
+import { inMicrotask } from "../../base/platform/microtask.ts";
+import type { ActorCell } from "./cell/actor_cell.ts";
+import { outsideCalls } from "./current_call.ts";
+import type { EntityKey } from "./entity_context.ts";
+
+/**
+ * A run, a job or an actor that has failed for good, as `system.onFailure` reports it.
+ *
+ * @category Monitoring
+ *
+ * @example Learn of a dead letter
+ * ```ts
+ * import * as pul from "@pulsing/core";
+ * import assert from "node:assert/strict";
+ *
+ * await using system = await pul.actorSystem({ logger: pul.silentLogger });
+ * const reported = Promise.withResolvers<pul.Failure>();
+ * using _ = system.onFailure(reported.resolve);
+ * await system.queue.work("emails", () => Promise.reject(new Error("bounced")), { attempts: 1 });
+ * await (await system.queue.write("emails")).put({ id: 1 }, { jobId: "welcome-ann" });
+ * const { kind, name, id, error } = await reported.promise;
+ * assert.deepEqual([kind, name, id, error.message], ["job", "emails", "welcome-ann", "bounced"]);
+ * ```
+ */
+export type Failure =
+  & {
+    /**
+     * The name of the workflow, chat, queue or actor. An actor without a name has that of its
+     * class, and `"Actor"` if it has no class either.
+     */
+    readonly name: string;
+    /** What it has failed with. It has the stack of the user's code, if that code has thrown it. */
+    readonly error: Error;
+  }
+  & (
+    | {
+      /** A run of a workflow has ended as `"failed"`. */
+      readonly kind: "run";
+      /** The id of the run. */
+      readonly id: EntityKey;
+    }
+    | {
+      /** A job has become a dead letter, or an actor has ended by a failure. */
+      readonly kind: "job" | "actor";
+      /** The `jobId`, or the id of the actor. */
+      readonly id: string;
+    }
+  );
+
+type Listener = (failure: Failure) => unknown;
+
+/** Tells each listener of a node what has failed there. */
+export class FailureListeners {
+  /** Each one is wrapped, so that a function can be added twice. */
+  readonly #entries = new Set<{ readonly listener: Listener }>();
+  readonly #logger: Logger;
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  get isEmpty(): boolean {
+    return this.#entries.size === 0;
+  }
+
+  /** Adds a listener, until the result is disposed. */
+  add(listener: Listener): Disposable {
+    const entry = { listener: checkArgument("listener", listener, callback) };
+    this.#entries.add(entry);
+    return {
+      [Symbol.dispose]: () => {
+        this.#entries.delete(entry);
+      },
+    };
+  }
+
+  /** Calls the listeners in microtasks, so that none of them runs in the middle of a change. */
+  report(failure: Failure): void {
+    for (const entry of this.#entries) {
+      inMicrotask(() => {
+        if (this.#entries.has(entry)) void outsideCalls(() => this.#call(entry.listener, failure));
+      });
+    }
+  }
+
+  /** Reports an actor that an error ends, if that is a failure of a user's actor. */
+  reportActor(cell: ActorCell, ending: Error): void {
+    // An entity has not ended for good: its next call starts it again.
+    if (cell.entity !== undefined || cell.node.isRuntimeActor(cell)) return;
+    if (isInterruptedStart(cell, ending)) return;
+    const name = cell.path?.replace(/^actors\/(?=[^/]+$)/, "") ?? cell.className ?? "Actor";
+    const cause = isPulsingError(ending, "actor-error") ? ending.cause : undefined;
+    const error = cause instanceof Error ? cause : ending;
+    this.report({ kind: "actor", name, id: cell.actorId, error });
+  }
+
+  async #call(listener: Listener, failure: Failure): Promise<void> {
+    try {
+      await listener({ ...failure });
+    } catch (error) {
+      const { kind, name, id } = failure;
+      this.#logger.error("a listener of onFailure has failed", { kind, name, id, error });
+    }
+  }
+}
+
+/** Whether a start has only failed because its actor was stopped, or its node shuts down. */
+function isInterruptedStart({ state, label }: ActorCell, error: Error): boolean {
+  if (state !== "starting") return false;
+  return isPulsingError(error, "shutdown") ||
+    isPulsingError(error, "actor-stopped") && error.actor === label;
+}
