@@ -318,7 +318,8 @@ export interface InitOptions {
    * How nodes detect failures and spread updates: a preset, or settings to change.
    *
    * `"local"` is for nodes of one machine, `"lan"` for one network, `"wan"` for several sites. Give
-   * all nodes of a cluster the same value. See {@link ClusterSettings} for the settings.
+   * all nodes of a cluster the same value. See {@link ClusterSettings} for the settings, and
+   * {@link GossipOptions} for `trustRefusals`, whose default any value here turns off.
    *
    * @default "lan"; with `addr: "storage"`, its probes get 250 ms more
    */
