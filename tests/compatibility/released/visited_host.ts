@@ -8,6 +8,8 @@ export interface VisitedHost {
   readonly system: ActorSystem;
   /** Creates a queue with one record. */
   fill(queue: string): Promise<void>;
+  /** The status of the member at an address. */
+  statusAt(addr: string): string | undefined;
 }
 
 /** An actor that calls the proxies which it is given. */
@@ -37,6 +39,7 @@ export async function start(options: InitOptions): Promise<VisitedHost> {
   await pul.remote(Porter).spawn({ name: "porter", system });
   return {
     system,
+    statusAt: (addr) => system.members().find((member) => member.addr === addr)?.status,
     async fill(queue) {
       await using writer = await system.queue.write(queue, { numBuckets: 1 });
       await writer.put({ id: 1 });
