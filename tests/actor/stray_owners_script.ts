@@ -149,7 +149,7 @@ async function resolvedCallee(system: pul.ActorSystem) {
 }
 
 /** The scenes by their rules. Each gets a second node. */
-export const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
+const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
   async "a method restarts its actor"() {
     const actor = await supervised();
     await actor.run(stray);
@@ -360,7 +360,7 @@ async function main(): Promise<void> {
     assert.deepEqual(logged, []);
     process.stdout.write(`${name}\n`);
   }
-  process.exit(0);
+  process.stdout.write("all scenes have passed\n", () => process.exit(0));
 }
 
 // While a top-level await is pending, Bun reports an unhandled rejection but goes on.

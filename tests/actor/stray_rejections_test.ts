@@ -7,7 +7,6 @@ import { fileURLToPath } from "node:url";
 import { type Runtime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import { STRAY_REJECTION } from "../../lib/actors/actor/stray_rejections.ts";
 import { mixedTest } from "../harness.ts";
-import { SCENES } from "./stray_owners_script.ts";
 
 interface Ending {
   readonly code: unknown;
@@ -88,7 +87,7 @@ for (const runtime of ALL) {
   mixedTest(`a stray rejection goes to its owner, on ${runtime}`, async () => {
     const { code, stdout, stderr } = await run(runtime, "./stray_owners_script.ts");
     assert.equal(code, 0, stdout + stderr);
-    assert.deepEqual(stdout.trim().split("\n"), Object.keys(SCENES));
+    assert.match(stdout, /\nall scenes have passed\n$/);
   }, { tier: "slow" });
 
   mixedTest(`other rejections keep their output and exit code, on ${runtime}`, async () => {
