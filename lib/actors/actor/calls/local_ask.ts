@@ -73,8 +73,12 @@ export class LocalAsk extends Envelope {
    */
   override refuse(error: Error): void {
     const { values } = this; // `done` clears them
-    const reject = (reason: unknown) => runWithValues(values, () => this.#reject?.(reason));
-    if (this.hasFallback) Promise.resolve(this.#onRefused?.(error)).then(this.#resolve, reject);
-    else inMicrotask(() => reject(error));
+    const reject = this.#reject;
+    const fail = (reason: unknown) => runWithValues(values, () => reject?.(reason));
+    if (!this.hasFallback) return inMicrotask(() => fail(error));
+    Promise.resolve(this.#onRefused?.(error)).then(this.#resolve, fail);
+    // Only the fallback answers from now on, whatever becomes of the actor that has refused.
+    this.#resolve = undefined;
+    this.#reject = undefined;
   }
 }
