@@ -8,7 +8,6 @@
  */
 
 import { shown } from "./options.ts";
-import type { Logger } from "./platform/logger.ts";
 
 /** A right call of each function. */
 const EXAMPLES = {
@@ -55,7 +54,10 @@ export function unlessIndex<Options>(given: Options, list: unknown): Options | u
  * Warns of arguments behind the options, as in `spawn({ name }, 10)`. Released programs run with
  * them, so they are not refused.
  */
-export function warnOfDropped(logger: Logger, rest: readonly unknown[]): void {
+export function warnOfDropped(
+  logger: { warn(text: string): void },
+  rest: readonly unknown[],
+): void {
   if (unlessIndex(rest[0], rest[1]) === undefined) return;
   logger.warn('arguments behind the options are ignored: give the constructor its own in "args"');
 }
