@@ -261,6 +261,9 @@ export interface Limits {
    * the handshake. One more closes the oldest connection of the address that has the most. A flood
    * from one address therefore does not keep out others, and nodes at that address can still join.
    *
+   * On a node with an `http` handler, up to `maxHttpConnections` further ones get about 2 s for
+   * their request first, since a busy node accepts many connections before it reads one.
+   *
    * @default 1_024
    */
   readonly maxHandshakes: number;

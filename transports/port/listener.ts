@@ -21,7 +21,8 @@
 import { createServer, type Server } from "node:net";
 import { formatHostPort, parseHostPort } from "../../lib/base/address.ts";
 import { asError, PulsingRuntimeError } from "../../lib/base/errors.ts";
-import { PendingConnections } from "../../lib/base/platform/pending_connections.ts";
+import { BurstLimit } from "../../lib/base/platform/burst_limit.ts";
+import { backgroundClock } from "../../lib/base/platform/clock.ts";
 import type { Listener, ListenOptions } from "../../lib/base/contracts/transport.ts";
 import { checkPermission, isOutOfFiles, reasonOf } from "../../lib/base/platform/runtime.ts";
 import { checkHandOver } from "./hand_over.ts";
@@ -38,7 +39,12 @@ interface PortOptions extends ListenOptions {
 export async function listenOnSharedPort(options: PortOptions): Promise<Listener> {
   if (options.credentials !== undefined) checkHandOver("node:tls");
   if (options.application !== undefined) checkHandOver("node:http");
-  const pending = new PendingConnections(options.maxPending ?? Infinity);
+  const pending = new BurstLimit({
+    clock: backgroundClock,
+    capacity: options.maxPending ?? Infinity,
+    burst: options.application?.maxConnections ?? 0,
+    onFull: () => options.onCrowded?.("maxHandshakes"),
+  });
   const httpSockets = new HttpSockets(options);
   const incomingSockets = new IncomingSockets(options, httpSockets);
   const server = createServer({ pauseOnConnect: false }, (socket) => {

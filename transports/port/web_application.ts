@@ -46,9 +46,10 @@ export class WebApplication {
   #upgrades: Promise<UpgradeServer> | undefined = undefined;
   #isClosed = false;
 
-  constructor(application: HttpApplication) {
+  /** @param onFull Called each time a connection is closed for a new one. */
+  constructor(application: HttpApplication, onFull: () => void) {
     this.#application = application;
-    this.#bound = new PendingConnections(application.maxConnections);
+    this.#bound = new PendingConnections(application.maxConnections, onFull);
   }
 
   /** Whether a request is for the application. */

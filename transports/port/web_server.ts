@@ -45,7 +45,8 @@ export function serveWeb(
     }
   });
   const nodes = acceptUpgrades(options, known);
-  const application = given.application && new WebApplication(given.application);
+  const onFull = () => given.onCrowded?.("maxHttpConnections");
+  const application = given.application && new WebApplication(given.application, onFull);
   const applicationFor = (request: IncomingMessage) => {
     const socket = known(request.socket);
     socket?.onIdentified();

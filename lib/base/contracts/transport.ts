@@ -162,9 +162,12 @@ export interface ListenOptions {
    * Connections at the same time that were not accepted yet, HTTP connections included.
    *
    * One more closes the oldest connection of the address that has the most. Absent: there is no
-   * bound, as in transports that only this process can reach.
+   * bound, as in transports that only this process can reach. With an `application`, up to its
+   * `maxConnections` further ones are closed only after a moment.
    */
   readonly maxPending?: number;
+  /** A connection was closed to make room, at `maxPending` or at the bound of `application`. */
+  readonly onCrowded?: (limit: "maxHandshakes" | "maxHttpConnections") => void;
 }
 
 /**

@@ -12,26 +12,35 @@ import { badRequest, notFound } from "../../http/http_error.ts";
 import { keepOpen, STREAM_HEADERS } from "../../http/long_response_settings.ts";
 import { inTime, readBytes } from "../../http/request_body.ts";
 import type { AcceptedSocket } from "../../base/contracts/http_handler.ts";
-import { PendingConnections } from "../../base/platform/pending_connections.ts";
+import { BurstLimit } from "../../base/platform/burst_limit.ts";
 import { randomId } from "../../base/platform/random.ts";
+import { RateLimitedWarnings } from "../../base/platform/rate_limited_warnings.ts";
 import type { GatewayState } from "../calls/gateway_state.ts";
 import { acceptWebSocket, remoteAddressOf } from "../server_differences.ts";
 import { ClientConnection } from "./client_connection.ts";
 import { ResponseSocket } from "./response_socket.ts";
 import { captureValues } from "../../base/platform/async_scope.ts";
 
-/** Connections whose user is not known yet. One more closes the oldest of the busiest address. */
+/** Connections whose user is not known yet. Further ones get only a moment to change that. */
 const MAX_UNIDENTIFIED = 1_024;
 
 /** The endpoint `/connect` for one system. */
 export class Connections {
   readonly #gatewayState: GatewayState;
-  readonly #unidentified = new PendingConnections(MAX_UNIDENTIFIED);
+  readonly #unidentified: BurstLimit;
   /** The connections without a WebSocket. The random id is the proof of having opened one. */
   readonly #byId = new Map<string, ClientConnection>();
 
   constructor(gatewayState: GatewayState) {
     this.#gatewayState = gatewayState;
+    const { clock, logger, limits } = gatewayState.resources;
+    const warnings = new RateLimitedWarnings(clock, logger);
+    this.#unidentified = new BurstLimit({
+      clock,
+      capacity: MAX_UNIDENTIFIED,
+      burst: limits.maxHttpConnections,
+      onFull: () => warnings.warn("crowded", "a client was closed: too many are unidentified", {}),
+    });
   }
 
   /** Opens a WebSocket. */

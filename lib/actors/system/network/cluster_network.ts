@@ -88,7 +88,7 @@ export class ClusterNetwork implements Network {
   async listen(readiness: () => Readiness): Promise<void> {
     const { addr, advertise, limits, http, environment, logger } = this.#options;
     if (addr === undefined) return;
-    const { node, links, cluster, host: { transport, certificates } } = this;
+    const { node, links, cluster, host: { transport, certificates, warnings } } = this;
     // Create the certificate now, so that a failure fails the start and not the first link.
     if (certificates !== undefined) await certificates.current();
     const listener = await transport.listen({
@@ -102,6 +102,8 @@ export class ClusterNetwork implements Network {
       onUnserved: (error) => links.unserved(error),
       ...(certificates && { credentials: () => certificates.current() }),
       maxPending: limits.maxHandshakes,
+      onCrowded: (limit) =>
+        warnings.warn(limit, "a connection was closed to make room", { [limit]: limits[limit] }),
     });
     this.#listener = listener;
     if (VARIABLES.some((name) => isHidden(environment, `PULSING_${name}`))) {
