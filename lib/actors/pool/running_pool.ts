@@ -81,6 +81,9 @@ export class RunningPool {
     if (mode === "drain") {
       this.#drained ??= this.queue.whenIdle();
       await this.#drained;
+      // A replacement whose start was answered in this turn becomes a member first, so that its end
+      // is awaited too.
+      await new Promise<void>((resolve) => this.parts.node.clock.defer(resolve));
     }
     await this.#close(mode === "kill" ? "kill" : "stop", error);
   }
