@@ -28,7 +28,6 @@ import { Placement } from "./placement/placement.ts";
 import { Resolver } from "./resolving/resolver.ts";
 import { Spawning } from "./spawning.ts";
 import { observe, type ObservedNode, SystemActor } from "./system_actor.ts";
-import { DuplicateWatch } from "./unique/duplicate_watch.ts";
 import { UniqueNameResponder } from "./unique/unique_name_responder.ts";
 import type { OtherThreads } from "./workers/other_threads.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
@@ -39,6 +38,11 @@ import type { NodeMonitor } from "./telemetry/node_monitor.ts";
 /** The code of reports, metrics and traces. */
 const monitorCode = new LateModule(
   () => import("./telemetry/node_monitor.ts"),
+  "in simulations too",
+);
+
+const duplicateCode = new LateModule(
+  () => import("./unique/duplicate_watch.ts"),
   "in simulations too",
 );
 
@@ -101,7 +105,10 @@ export class NodeParts<N extends Network = Network> {
     const members = () => this.cluster.members();
     const end: ObservedNode["end"] = (actorId, mode) => this.ending.endOwn(actorId, mode);
     const names = new UniqueNameResponder(node, () => this.cluster, (path, actorId) => {
-      this.services.service(DuplicateWatch).add(path, actorId);
+      duplicateCode.load().then(
+        ({ DuplicateWatch }) => this.services.service(DuplicateWatch).add(path, actorId),
+        (error) => node.logger.warn("a unique actor is not watched for duplicates", { error }),
+      );
     });
     const changeHolds: ObservedNode["changeHolds"] = async (change) =>
       await (await holdCode.load()).changeOwnHolds(this.services, change);
@@ -159,7 +166,10 @@ export class NodeParts<N extends Network = Network> {
         telemetry,
         observed: this.#observed,
         links: () => this.links.all,
-        duplicates: () => this.services.service(DuplicateWatch).duplicates,
+        duplicates: () => {
+          const watch = duplicateCode.loaded?.DuplicateWatch;
+          return watch === undefined ? [] : this.services.service(watch).duplicates;
+        },
         measureWorkers: (record) => threads.measure?.(record),
       })
     );
