@@ -15,6 +15,7 @@ import type {
   Heartbeat,
   KeeperAccess,
   KeeperThread,
+  KeptHolder,
 } from "../../lib/base/contracts/lease_keeper.ts";
 import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
 import { endThread } from "./end_thread.ts";
@@ -63,7 +64,8 @@ export async function launchKeeper(onError: (error: unknown) => void): Promise<K
 
 /** Watches the heartbeats, in the lease keeper's thread. */
 class Keeper {
-  #last: Heartbeat = { intervalMs: 0, access: undefined, holders: [] };
+  #last: Heartbeat = { intervalMs: 0, access: undefined, changes: new Map() };
+  readonly #holders = new Map<string, KeptHolder>();
   #silence: ReturnType<typeof setTimeout> | undefined = undefined;
   #blockedAt = 0;
   /**
@@ -75,6 +77,10 @@ class Keeper {
 
   beat(heartbeat: Heartbeat): void {
     this.#last = heartbeat;
+    for (const [id, change] of heartbeat.changes) {
+      if (change === "ended") this.#holders.delete(id);
+      else this.#holders.set(id, change);
+    }
     if (performance.now() - this.#blockedAt > LINGER_MS + heartbeat.intervalMs) {
       this.#relieved.abort();
     }
@@ -108,7 +114,7 @@ class Keeper {
       import("../../lib/services/queue/workers/keeper_renewals.ts")
     );
     await loadOutsideCalls(() => import("../wiring.ts"));
-    await standIn(access, () => this.#last, signal);
+    await standIn(access, this.#holders, () => this.#last.intervalMs, signal);
   }
 }
 

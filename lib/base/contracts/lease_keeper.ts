@@ -28,17 +28,17 @@ export interface KeeperAccess {
   readonly headAddr?: string;
 }
 
+/** A holder, with shared memory for the wall time of its last lease renewal in each bucket. */
+export type KeptHolder = readonly [holder: LeaseHolder, keptAt: SharedArrayBuffer];
+
 /** Tells the lease keeper that the node's thread runs, and what to do when it stops running. */
 export interface Heartbeat {
   /** The time until the next heartbeat, in milliseconds. */
   readonly intervalMs: number;
   /** `undefined` while there is no other node to connect to. */
   readonly access: KeeperAccess | undefined;
-  /**
-   * Each holder, with shared memory that holds the wall time of its last lease renewal in each
-   * bucket.
-   */
-  readonly holders: readonly (readonly [holder: LeaseHolder, keptAt: SharedArrayBuffer])[];
+  /** The holders that are new since the last heartbeat by their ids, and those that have ended. */
+  readonly changes: ReadonlyMap<string, KeptHolder | "ended">;
 }
 
 /** A running lease keeper. It does not keep the process alive. */

@@ -5,14 +5,14 @@
  *
  * The thread connects to the cluster without being a member, so it never owns a bucket of a queue.
  *
- * Each heartbeat lists the node's workers and readers that lease jobs. For each of them it has
+ * The heartbeats name the node's workers and readers that lease jobs. For each of them there is
  * shared memory, into which this thread writes the time of its last renewal at each bucket
  * (partition). From that, a worker knows after the block that its leases are still valid.
  *
  * @module
  */
 
-import type { Heartbeat, KeeperAccess } from "../../../base/contracts/lease_keeper.ts";
+import type { KeeperAccess, KeptHolder } from "../../../base/contracts/lease_keeper.ts";
 import { visit } from "../../../actors/system/visitor.ts";
 import { sleep } from "../../../base/platform/clock.ts";
 import { silentLogger } from "../../../base/platform/logger.ts";
@@ -20,13 +20,16 @@ import { keepAtOwners } from "../bucket/node_query_actor.ts";
 import { hostOf } from "../../../actors/system/services/service_host.ts";
 
 /**
- * Renews the leases of the workers and readers in the last heartbeat, until the signal aborts.
+ * Renews the leases of the workers and readers, until the signal aborts.
  *
+ * @param holders The caller keeps them up to date.
+ * @param intervalMs Returns the time between two heartbeats.
  * @throws {PulsingRuntimeError} It cannot reach the cluster.
  */
 export async function standIn(
   access: KeeperAccess,
-  last: () => Heartbeat,
+  holders: ReadonlyMap<string, KeptHolder>,
+  intervalMs: () => number,
   signal: AbortSignal,
 ): Promise<void> {
   const options = { ...access, logger: silentLogger, environment: new Map() };
@@ -34,12 +37,11 @@ export async function standIn(
   const host = hostOf(visitor.system).inRoom("queue");
   const { clock } = host;
   while (!signal.aborted) {
-    const { holders, intervalMs } = last();
     const sentAt = BigInt(clock.wallTime());
-    for (const [holder, keptAt] of holders) {
+    for (const [holder, keptAt] of holders.values()) {
       const times = new BigInt64Array(keptAt);
       keepAtOwners(host, holder, (bucketId) => Atomics.store(times, bucketId, sentAt));
     }
-    await sleep(clock, 2 * intervalMs, signal).catch(() => {}); // the node runs again
+    await sleep(clock, 2 * intervalMs(), signal).catch(() => {}); // the node runs again
   }
 }

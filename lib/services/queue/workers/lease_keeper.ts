@@ -18,6 +18,7 @@
 import type {
   KeeperAccess,
   KeeperThread,
+  KeptHolder,
   LeaseHolder,
 } from "../../../base/contracts/lease_keeper.ts";
 import { isTransportName } from "../../../actors/system/options/named_transports.ts";
@@ -59,7 +60,11 @@ const NOT_KEPT = "leases cannot be renewed while a job blocks the event loop";
 class LeaseKeeper {
   readonly #host: ServiceHost;
   readonly #options: SystemOptions;
-  readonly #holders = new Map<LeaseHolder, SharedArrayBuffer>();
+  readonly #holders = new Set<LeaseHolder>();
+  /** What the thread has not been told yet. */
+  #changes = new Map<string, KeptHolder | "ended">();
+  /** The shortest lease of the holders. One that has ended counts until the timer fires. */
+  #leaseMs = Infinity;
   #thread: Promise<KeeperThread | undefined> | undefined = undefined;
   #timer: Timer | undefined = undefined;
 
@@ -71,7 +76,9 @@ class LeaseKeeper {
   async add(holder: LeaseHolder): Promise<KeptLeases> {
     const bytes = holder.numBuckets * BigInt64Array.BYTES_PER_ELEMENT;
     const keptAt = new BigInt64Array(new SharedArrayBuffer(bytes));
-    this.#holders.set(holder, keptAt.buffer);
+    this.#holders.add(holder);
+    this.#changes.set(holder.id, [holder, keptAt.buffer]);
+    this.#leaseMs = Math.min(this.#leaseMs, holder.leaseMs);
     await this.#beat();
     return {
       msAgo: (bucketId) =>
@@ -81,26 +88,32 @@ class LeaseKeeper {
   }
 
   async #remove(holder: LeaseHolder): Promise<void> {
-    this.#holders.delete(holder);
+    if (!this.#holders.delete(holder)) return;
+    if (!this.#changes.delete(holder.id)) this.#changes.set(holder.id, "ended");
     if (this.#holders.size > 0) return await this.#beat();
+    this.#changes.clear();
+    this.#leaseMs = Infinity;
     const thread = this.#thread;
     this.#thread = undefined;
     this.#timer?.cancel();
     await (await thread)?.stop();
   }
 
-  /** Sends a heartbeat with the current holders to the keeper thread, and schedules the next. */
+  /** Sends a heartbeat to the keeper thread, and schedules the next. */
   async #beat(): Promise<void> {
-    const holders = [...this.#holders];
-    const intervalMs = Math.min(...holders.map(([{ leaseMs }]) => leaseMs)) / BEATS_PER_LEASE;
+    const intervalMs = this.#leaseMs / BEATS_PER_LEASE;
     this.#timer?.cancel();
     if (this.#host.ended.aborted) return;
     this.#timer = this.#options.clock.setTimer(() => {
+      this.#leaseMs = Math.min(...[...this.#holders].map(({ leaseMs }) => leaseMs));
       void this.#beat();
     }, intervalMs);
     const access = this.#access();
     if (access !== undefined) this.#thread ??= this.#launch();
-    (await this.#thread)?.beat({ intervalMs, access, holders });
+    if (this.#thread === undefined) return;
+    const changes = this.#changes;
+    this.#changes = new Map();
+    (await this.#thread)?.beat({ intervalMs, access, changes });
   }
 
   async #launch(): Promise<KeeperThread | undefined> {
