@@ -11,11 +11,15 @@ import { MAX_BUCKET_WAITERS } from "../../base/fixed_limits.ts";
 /** Wakes all waiting calls at once. */
 export class Notifier {
   readonly #waiting = new Set<() => void>();
+  /** Each listener, with the number of calls that wait through it. */
+  readonly #listeners = new Map<() => void, number>();
   #count = 0;
 
   /** How many calls are waiting. */
   get waiting(): number {
-    return this.#waiting.size;
+    let waiting = this.#waiting.size;
+    for (const calls of this.#listeners.values()) waiting += calls;
+    return waiting;
   }
 
   /** How many notifications there were; a higher number than before means a missed one. */
@@ -26,6 +30,7 @@ export class Notifier {
   /** Wakes all waiting calls. */
   notify(): void {
     this.#count++;
+    for (const listener of this.#listeners.keys()) listener();
     if (this.#waiting.size === 0) return;
     const woken = [...this.#waiting];
     this.#waiting.clear();
@@ -40,7 +45,7 @@ export class Notifier {
    */
   async wait(signal: AbortSignal): Promise<void> {
     if (signal.aborted) return;
-    if (this.#waiting.size >= MAX_BUCKET_WAITERS) throw tooMany();
+    if (this.waiting >= MAX_BUCKET_WAITERS) throw tooMany();
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#waiting.add(resolve);
     const wake = () => resolve();
@@ -51,6 +56,23 @@ export class Notifier {
       this.#waiting.delete(resolve);
       signal.removeEventListener("abort", wake);
     }
+  }
+
+  /**
+   * Counts a call as waiting until the result is disposed, and leaves waking it to a listener. Calls
+   * may share a listener, which then runs once for each notification.
+   *
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: too many calls are waiting.
+   */
+  waitThrough(listener: () => void): Disposable {
+    if (this.waiting >= MAX_BUCKET_WAITERS) throw tooMany();
+    const count = (change: number) => {
+      const calls = (this.#listeners.get(listener) ?? 0) + change;
+      if (calls === 0) this.#listeners.delete(listener);
+      else this.#listeners.set(listener, calls);
+    };
+    count(1);
+    return { [Symbol.dispose]: () => count(-1) };
   }
 }
 

@@ -27,12 +27,18 @@ import {
   type TakeRequest,
 } from "../job_messages.ts";
 import { onlyShowsBuckets } from "../backend_loading.ts";
+import { Notifier } from "../notifier.ts";
 import { JobStates } from "./job_states.ts";
 import type { Lease, Step } from "./group_rows.ts";
 import type { JobStore } from "./job_store.ts";
 import { StartLimiter } from "./start_limiter.ts";
 
 const TICK_MS = 250;
+
+/** How many idle holders are told of jobs at a time. All but one of them may ask in vain. */
+const TOLD_AT_ONCE = 8;
+/** When all other idle holders are told too. The first ones may be busy, slow or gone. */
+const TELL_ALL_MS = 20;
 
 /** The longest wait for a due job. Due times are wall times, and the wall clock may jump. */
 const LONGEST_SLEEP_MS = 60_000;
@@ -62,8 +68,11 @@ export class GroupJobs implements Disposable {
   readonly #host: ServiceHost;
   /** For how many ticks a lease was not renewed; absent for none. */
   readonly #silences = new WeakMap<Lease, number>();
-  /** The connected holders, and whether each one knows that there are jobs. */
-  readonly #watchers = new Map<string, { isTold: boolean }>();
+  /** The connected holders, each with what wakes its `watch`. */
+  readonly #watchers = new Map<string, Notifier>();
+  /** The watchers that do not know of jobs, the one that has asked least recently first. */
+  readonly #idle = new Set<Notifier>();
+  #tellingAll: Timer | undefined = undefined;
   #ticker: Timer | undefined = undefined;
   #alarm: Timer | undefined = undefined;
   readonly #holds: NodeHolds;
@@ -85,19 +94,20 @@ export class GroupJobs implements Disposable {
   /** Yields at once whether there are jobs, then `true` whenever there are some again. */
   async *watch(holder: string, signal: AbortSignal): AsyncGenerator<boolean, void> {
     const { log } = this.#store;
-    const watcher = { isTold: this.#hasJobs };
+    const watcher = new Notifier();
+    const hasJobs = this.#hasJobs;
     this.#watchers.set(holder, watcher);
+    if (!hasJobs) this.#idle.add(watcher);
     try {
       this.changed();
-      yield watcher.isTold;
+      yield hasJobs;
+      using _waiting = log.newRecords.waitThrough(this.#wakeIdle);
       while (!signal.aborted && log.isOpen) {
-        if (watcher.isTold || !this.#hasJobs) await log.newRecords.wait(signal);
-        else {
-          watcher.isTold = true;
-          yield true;
-        }
+        if (this.#hasJobs && this.#idle.delete(watcher)) yield true;
+        else await watcher.wait(signal);
       }
     } finally {
+      this.#idle.delete(watcher);
       if (this.#watchers.get(holder) === watcher) this.#watchers.delete(holder);
       if (this.#watchers.size === 0) this.#alarm?.cancel();
     }
@@ -117,7 +127,10 @@ export class GroupJobs implements Disposable {
     for (const { offset } of jobs) this.#renew(holder, [offset, serial]);
     const hasMore = this.#hasJobs;
     const watcher = this.#watchers.get(holder);
-    if (watcher !== undefined) watcher.isTold = hasMore;
+    if (watcher !== undefined) {
+      this.#idle.delete(watcher);
+      if (!hasMore) this.#idle.add(watcher);
+    }
     this.changed();
     return { jobs, hasMore, report: stored?.(), canPostpone: true };
   }
@@ -165,15 +178,31 @@ export class GroupJobs implements Disposable {
     if (waitMs > 0 && waitMs < Infinity && this.#watchers.size > 0) {
       this.#alarm = clock.setTimer(() => this.changed(), Math.min(waitMs, LONGEST_SLEEP_MS));
     }
-    const isAnyIdle = [...this.#watchers.values()].some(({ isTold }) => !isTold);
-    if (isAnyIdle && this.#hasJobs) this.#store.log.newRecords.notify();
+    this.#wakeIdle();
   }
 
   [Symbol.dispose](): void {
     this.#ended.abort();
     this.#ticker?.cancel();
     this.#alarm?.cancel();
+    this.#tellingAll?.cancel();
   }
+
+  /** Wakes a few idle watchers if there are jobs. Each `take` that leaves some wakes the next few. */
+  readonly #wakeIdle = (): void => {
+    if (!this.#store.log.isOpen) return notifyAll(this.#watchers.values());
+    const idleCount = this.#idle.size > 0 && this.#hasJobs ? this.#idle.size : 0;
+    if (idleCount > 0) notifyAll(this.#idle.values().take(TOLD_AT_ONCE));
+    if (idleCount > TOLD_AT_ONCE) {
+      this.#tellingAll ??= this.#host.clock.setTimer(() => {
+        this.#tellingAll = undefined;
+        notifyAll(this.#idle);
+      }, TELL_ALL_MS);
+    } else {
+      this.#tellingAll?.cancel();
+      this.#tellingAll = undefined;
+    }
+  };
 
   get #isHeld(): boolean {
     return this.#holds.holdsEverywhere(this.#store.name);
@@ -282,4 +311,8 @@ export class GroupJobs implements Disposable {
       );
     }
   }
+}
+
+function notifyAll(notifiers: Iterable<Notifier>): void {
+  for (const notifier of notifiers) notifier.notify();
 }
