@@ -140,7 +140,7 @@ export class Link implements StreamLink, KeptLink {
     return this.peer.nodeId;
   }
 
-  /** The other end of the connection; for a link that this node has dialled, the dialled address. */
+  /** The other end of the connection: the dialled address, if this node has dialled. */
   get remoteAddress(): string {
     return this.#connection.remoteAddress;
   }

@@ -236,8 +236,8 @@ export interface Transport {
   /**
    * Connects to a node. If its host name has several addresses, all of them are tried.
    *
-   * If nobody listens there, the `cause` of the error should have the `code` `"ECONNREFUSED"`, or be
-   * an `AggregateError` of such errors. Otherwise `gossip.trustRefusals` has no effect.
+   * If nobody listens there, the `cause` of the error should have the `code` `"ECONNREFUSED"`, or
+   * be an `AggregateError` of such errors. Otherwise `gossip.trustRefusals` has no effect.
    *
    * @param address `host:port`, or a `ws://` or `wss://` URL if the options of a node have one.
    * @throws {PulsingRuntimeError} Kind `"node-unreachable"`, retryable, with the cause. Kind

@@ -47,7 +47,7 @@ export const REFUSAL_SCENARIOS: readonly Scenario[] = Object.entries(ROLES).map(
   },
 }));
 
-/** Resets the links of a node, at the moment when it stalls or is cut off, and then lets it heal. */
+/** Resets the links of a node just as it stalls or is cut off, and then lets it heal. */
 async function disturb(trial: Trial, paths: readonly FaultyPath[]): Promise<void> {
   const { cluster } = trial;
   const target = trial.pick(trial.indexes);

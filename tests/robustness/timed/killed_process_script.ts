@@ -1,4 +1,4 @@
-/** A node of `killed_process_test.ts`: it hosts one entity class, in the folder that it is given. */
+/** A node of `killed_process_test.ts`. It hosts one entity class, stored in the given folder. */
 
 import process from "node:process";
 import { joinTestCluster } from "../../../lib/testing/mod.ts";

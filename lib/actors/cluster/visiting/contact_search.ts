@@ -6,9 +6,9 @@
  * `discovery` lists. The attempts overlap, and the first member that answers completely becomes the
  * contact. `visitor_polling.ts` runs a search at the start, and whenever the contact fails.
  *
- * The address that a member has for itself may lead elsewhere from the visitor's machine, for example
- * to a development node on the same port. So an unknown node is accepted only at a seed, at a listed
- * address, or where the visitor has reached a member before.
+ * The address that a member has for itself may lead elsewhere from the visitor's machine, for
+ * example to a development node on the same port. So an unknown node is accepted only at a seed, at
+ * a listed address, or where the visitor has reached a member before.
  *
  * @module
  */
