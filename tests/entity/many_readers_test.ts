@@ -9,7 +9,7 @@ import { test } from "../harness.ts";
 import { countStatements } from "../sqlite/statement_count.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { Rig as WorkflowRig } from "../workflow/rig.ts";
-import { Box, code, KEYS, Rig } from "./rig.ts";
+import { Box, code, KEYS, pause, Rig } from "./rig.ts";
 
 /** Room for four readers of changes. */
 const SMALL = { limits: { runningCalls: 8 } };
@@ -49,6 +49,23 @@ test("changes: open streams see each change although a move has put them beyond 
     assert.deepEqual(seen, keys.map(() => items));
   }
   assert.match(rig.warnings.join(), /too many readers/);
+});
+
+test("changes: readers beyond the limit do not block their host during a handover", async () => {
+  await using rig = await Rig.start(2, {}, Box, SMALL);
+  const [staying, moving] = [rig.keyOn(0), rig.keyOn(1)];
+  const seen = follow(rig, [staying, moving].flatMap((key) => Array(4).fill(key)));
+  await rig.cluster.advance(100);
+  const slow = rig.at(moving).run(code((self) => pause(4_000).then(() => self.add(1))));
+  await rig.cluster.advance(100);
+  const stopped = rig.cluster.at(1).system.shutdown();
+  await rig.cluster.advance(1_500);
+  const began = rig.cluster.now();
+  await rig.stats();
+  assert.ok(rig.cluster.now() - began < 100, `${rig.cluster.now() - began} ms`);
+  await rig.run(Promise.all([slow, stopped]));
+  await rig.cluster.advance(1_500);
+  assert.deepEqual(seen.slice(4), Array(4).fill([1]));
 });
 
 test("an entity whose streams leave no room for calls is reported", async () => {

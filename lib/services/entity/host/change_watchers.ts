@@ -94,7 +94,8 @@ export class ChangeWatchers {
     const { services: { node }, definition: { name }, handover } = this.#host;
     // Each reader counts as a running call of the host. Half the limit is left for other calls.
     const isFull = this.#count >= node.limits.runningCalls / 2;
-    if (isFull && watch.seen === NEW_READER) throw this.#refusal();
+    // So a reader beyond that half must not wait for a handover either.
+    if (isFull && (watch.seen === NEW_READER || !handover.isFree(key))) throw this.#refusal();
     this.#count++;
     try {
       // A key that has just moved here is read only once its former owner has released it.
