@@ -12,7 +12,6 @@ import type { NamedActor } from "../../actors/system/actor_system.ts";
 import type { DownServer } from "../../actors/system/node_report.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { ActorPath } from "../../base/address.ts";
-import { whenAborted } from "../../base/platform/when_aborted.ts";
 import type { ModelSource, RoutedModel, Routing } from "../routed_model.ts";
 import { isOfferPath, offersIn } from "./offer_format.ts";
 import { isOutagePath, outagesIn } from "./outage.ts";
@@ -32,15 +31,14 @@ export class Discovery {
   #actors: readonly NamedActor[] | undefined;
   #offers: ReadonlyMap<string, readonly ModelSource[]> = new Map();
 
-  constructor({ cluster, ended }: ServiceHost, routing: Routing) {
+  constructor({ cluster }: ServiceHost, routing: Routing) {
     this.#cluster = cluster;
     this.#routing = routing;
     // A cluster may have many other names, so their changes must not lead to a new list.
-    const stopListening = cluster.onChange((paths) => {
+    cluster.onChange((paths) => {
       if (paths === undefined || paths.some(isOfUpstream)) this.#listed = undefined;
       else if (this.#listed !== undefined) this.#listed.revision = cluster.revision;
     });
-    whenAborted(ended, stopListening);
   }
 
   /** A model that is offered, or was offered at an earlier request. */
