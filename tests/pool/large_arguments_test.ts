@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { pause, quietCluster, Scorer, spreadOf } from "./pool_actors.ts";
+import { Meeter, pause, quietCluster, Scorer, spreadOf } from "./pool_actors.ts";
 
 const limits = { maxHeldBytes: 1_000_000, outboxCapacityBytes: 100_000 };
 const weights = new Uint8Array(300_000);
@@ -127,4 +127,26 @@ test("a pool in threads starts however large its arguments are in sum", async ()
   await using system = await pul.actorSystem({ workers: 1, limits });
   await using pool = await Scorer.pool({ system, size: 24, placement: "worker", args: [weights] });
   assert.equal(pool.$members().length, 24);
+});
+
+test("members in different threads can wait for each other, however large their arguments", async () => {
+  await using system = await pul.actorSystem({ workers: 3, limits });
+  const size = 3;
+  const arrived = Promise.withResolvers<void>();
+  let count = 0;
+  const barrier = await system.spawn({
+    receive() {
+      if (++count === size) arrived.resolve();
+      return arrived.promise;
+    },
+  }, { concurrency: size });
+  const args = [barrier, new Uint8Array(1_200_000)] as const;
+  await using pool = await Meeter.pool({
+    system,
+    size,
+    placement: "worker",
+    args,
+    timeoutMs: 30_000,
+  });
+  assert.equal(pool.$members().length, size);
 });

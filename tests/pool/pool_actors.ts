@@ -127,3 +127,19 @@ export function spreadOf(
 export function* range(length: number): Generator<number> {
   for (let n = 0; n < length; n++) yield n;
 }
+
+class MeeterClass {
+  readonly #barrier: pul.ActorRef;
+  constructor(barrier: pul.ActorRef, _weights: Uint8Array) {
+    this.#barrier = barrier;
+  }
+  async onStart(): Promise<void> {
+    await this.#barrier.ask("here");
+  }
+}
+
+/** Starts only when its barrier answers. */
+export const Meeter: pul.RemoteClass<typeof MeeterClass> = pul.remote(MeeterClass, {
+  name: "PoolMeeter",
+  module: import.meta.url,
+});

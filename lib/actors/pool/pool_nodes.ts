@@ -48,7 +48,8 @@ interface Candidate {
   error?: Error;
   pause?: Timer;
   readonly backoff: Backoff;
-  readonly starts: StartQueue;
+  /** One for each link to the node. This node has one link to each of its threads. */
+  readonly starts: StartQueue[];
 }
 
 /** Follows the nodes of the cluster for one pool. */
@@ -109,10 +110,15 @@ export class PoolNodes {
     return new Map(fit.map(({ nodeId, cores = 1 }) => [nodeId, inWorker ? cores : 1]));
   }
 
-  /** The queue for starts on a node; `undefined` for this thread, where no argument travels. */
-  startsOn(nodeId: NodeId): StartQueue | undefined {
-    const isHere = nodeId === this.#parts.node.nodeId && !isInWorker(this.#placement);
-    return isHere ? undefined : this.#candidates.get(nodeId)?.starts;
+  /** The queue for a member's start; `undefined` for this thread, where no argument travels. */
+  startsOn(nodeId: NodeId, indexOnNode: number): StartQueue | undefined {
+    const { node } = this.#parts;
+    const isOwn = nodeId === node.nodeId;
+    const starts = this.#candidates.get(nodeId)?.starts;
+    if (starts === undefined || (isOwn && !isInWorker(this.#placement))) return undefined;
+    const link = isOwn ? indexOnNode % (this.shares().get(nodeId) ?? 1) : 0;
+    starts[link] ??= new StartQueue(node, () => this.#ping(nodeId));
+    return starts[link];
   }
 
   /** Gives a node no members for a while. The pause grows until a member has started there. */
@@ -157,8 +163,7 @@ export class PoolNodes {
     for (const nodeId of matching) {
       if (this.#candidates.has(nodeId)) continue;
       const backoff = new Backoff(PAUSE.firstMs, PAUSE.longestMs);
-      const starts = new StartQueue(this.#parts.node, () => this.#ping(nodeId));
-      const candidate: Candidate = { state: "asked", backoff, starts };
+      const candidate: Candidate = { state: "asked", backoff, starts: [] };
       this.#candidates.set(nodeId, candidate);
       void this.#ask(nodeId, candidate);
     }

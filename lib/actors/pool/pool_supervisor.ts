@@ -254,7 +254,7 @@ export class PoolSupervisor {
     const { signal } = this.#closed;
     const { earlyEnds = 0, indexOnNode = 0 } = this.#indexes.get(index) ?? {};
     const pauseMs = earlyEnds === 0 ? 0 : backoffMs(PAUSE.firstMs, PAUSE.longestMs, earlyEnds - 1);
-    const starts = this.#nodes.startsOn(nodeId);
+    const starts = this.#nodes.startsOn(nodeId, indexOnNode);
     let anchor: ActorRef | undefined;
     let isRefused = false;
     const onRefused = (error: Error) => {

@@ -1,5 +1,5 @@
 /**
- * Paces the starts of one pool's members on one node by the size of their arguments.
+ * Paces the starts of one pool's members over one link by the size of their arguments.
  *
  * A link holds the arguments of a start until the start is answered, and refuses all calls once it
  * holds `maxHeldBytes`. So a start waits while it would reach that limit. Below it, starts overlap,
