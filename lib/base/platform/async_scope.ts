@@ -204,9 +204,16 @@ class SlotStorage<T> implements Storage<T> {
   }
 
   enterWith(value: T): void {
-    this.enterOver(this.#slot.getAsyncContext(), value);
+    const record = this.#slot.getAsyncContext();
+    const next: Record<symbol, unknown> = record ? { ...quickToCopy(record) } : {};
+    next[this.#key] = value;
+    this.#slot.setAsyncContext(next);
   }
 
+  /**
+   * Only the variable of calls comes here, so `enterWith` must not share this code. Once V8 has
+   * seen a second key in the assignment, every local call is 10 % slower.
+   */
   enterOver(record: object | undefined, value: T): void {
     // A literal with a spread and a computed key makes a local call 5 % slower.
     const next: Record<symbol, unknown> = record ? { ...quickToCopy(record) } : {};
