@@ -242,6 +242,27 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
     }
   },
 
+  async "the page of a node in production shows nothing without its token"({ page }) {
+    const options = { production: true, shutdownOnSignal: false, logger: pul.silentLogger };
+    await using system = await pul.actorSystem(options);
+    await Desk.spawn({ name: "private-desk", system });
+    await using server = await serveDashboard({ system, port: 0 });
+    const bare = new URL("/?view=actors", server.url).href;
+    for (const refused of [bare, `${bare}&token=old`]) {
+      await page.goto(refused);
+      await shows(page, "#offline", "Cannot show anything without the token");
+      assert.doesNotMatch(await page.content(), /private-desk/);
+    }
+    await page.goto(server.url);
+    await page.click("nav >> text=actors");
+    await shows(page, "#content", "private-desk");
+    assert.equal(page.url(), bare, "a copied link has no token");
+    await page.reload();
+    await shows(page, "#content", "private-desk");
+    assert.doesNotMatch(await page.content(), new RegExp(new URL(server.url).search.slice(1)));
+    assert.equal(await page.innerText("#offline"), "");
+  },
+
   async "buttons hold and resume work, after a question"({ page, url, system }) {
     const held = () => hostOf(system).service(NodeHolds).list.holds.map(subjectOf);
     const press = async (button: Locator, outcome: string) => {
