@@ -231,6 +231,36 @@ const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
     await assert.rejects(call);
     await expectOwner(actor, 1);
   },
+  async "a listener of a call's signal is the callee's, and not the caller's"() {
+    const [caller, callee, abort] = [await supervised(), await supervised(), new AbortController()];
+    const listen = () => {
+      pul.context().signal.addEventListener("abort", stray);
+      setTimeout(() => abort.abort(), 0);
+      return never();
+    };
+    await caller.run(() =>
+      callee.$with({ signal: abort.signal }).runAndWait(listen).catch(() => {})
+    );
+    await expectOwner(callee, 2);
+    assert.equal(await caller.instance(), 1);
+  },
+  async "a listener of onStart's signal does not fail the successor"() {
+    const onStart = () => pul.context().signal.addEventListener("abort", stray);
+    const actor = await supervised({ onStart });
+    await assert.rejects(actor.runAndWait(fail));
+    await expectOwner(actor, 2);
+  },
+  async "a listener of a call's signal is the callee's when another call fails"() {
+    const [caller, callee] = [await supervised(), await supervised()];
+    const listen = () => {
+      pul.context().signal.addEventListener("abort", stray);
+      return never();
+    };
+    await caller.run(() => callee.runAndWait(listen).catch(() => {}));
+    await assert.rejects(callee.runAndWait(fail));
+    await expectOwner(callee, 2);
+    assert.equal(await caller.instance(), 1);
+  },
   async "a behaviour restarts with its first state"() {
     const counter = pul.stateful(0, (count, isBad: boolean, context) => {
       if (isBad) stray();
@@ -336,6 +366,19 @@ const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
       const name = `calls-${++spawned}`;
       assert.equal((await inJob(name, () => callee.failLater()))["queue"], name);
     }
+  },
+  async "a listener of a step's or a job's signal is theirs"() {
+    const listen = ({ signal }: { signal: AbortSignal }) => {
+      signal.addEventListener("abort", stray);
+      return never();
+    };
+    const once = { timeoutMs: 1, attempts: 1 };
+    const Slow = pul.workflow("slow", (run) => run.step("wait", listen, once), { version: 1 });
+    await Slow.at("dan").start();
+    assert.equal((await nextLogged())["method"], "wait#1");
+    await (await pul.queue.write("slow")).put({});
+    await using _worker = await pul.queue.work("slow", (_, job) => listen(job), once);
+    assert.equal((await nextLogged())["queue"], "slow");
   },
   async "an actor that a job calls has its own"() {
     const actor = await supervised();

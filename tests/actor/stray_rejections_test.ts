@@ -34,6 +34,7 @@ const UNCHANGED: readonly (readonly [string, number, (readonly Runtime[])?])[] =
   ["an actor without a policy", 1],
   ["the constructor of an actor without a policy", 1],
   ["a throw in a timer", 1],
+  ["a logger that leaves one too", 1],
   ["a worker thread", 0],
   ["a handler of unhandledRejection", 0],
   ["a handler for one rejection", 0],

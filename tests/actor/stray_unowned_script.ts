@@ -97,6 +97,12 @@ const PROGRAMS: Record<string, (actor: Actor) => unknown> = {
     globalThis.onunhandledrejection = prevent;
     return actor.stray();
   },
+  "a logger that leaves one too": async () => {
+    let entries = 0;
+    const error = () => ++entries < 100 && stray();
+    const system = await pul.actorSystem({ logger: { ...logger, error } });
+    await (await Runner.spawn({ ...options, system })).stray();
+  },
   "a supervised actor": (actor) => actor.stray(),
   "a TestCluster": async () => {
     const { TestCluster } = await import("../../lib/testing/mod.ts");

@@ -37,6 +37,11 @@ export function currentEnvelope(): Envelope | undefined {
   return current ?? scope.get();
 }
 
+/** Returns the message that async work inherits, which {@link enterEnvelope} does not change. */
+export function inheritedEnvelope(): Envelope | undefined {
+  return scope.get();
+}
+
 /**
  * Whether a message is being handled, so that somebody may wait for what its handler does.
  *

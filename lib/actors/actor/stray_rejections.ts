@@ -12,7 +12,7 @@ import { AsyncScope } from "../../base/platform/async_scope.ts";
 import { type Clock, machineOf } from "../../base/platform/clock.ts";
 import { hasTaker, onFatalRejection } from "../../base/platform/fatal_rejections.ts";
 import type { Envelope } from "./calls/envelope.ts";
-import { currentEnvelope } from "./current_call.ts";
+import { inheritedEnvelope } from "./current_call.ts";
 
 /** The text with which owners log a stray rejection. */
 export const STRAY_REJECTION = "a promise was rejected, and nobody handles that";
@@ -29,10 +29,13 @@ export interface RejectionOwner {
   takeRejection(reason: unknown, envelope?: Envelope): boolean;
 }
 
-/** Code without a message of its own. It has this owner only until another message begins. */
+/** Code that does not run in a message of its own. It has this owner until a message begins. */
 interface OwnedCode {
-  readonly owner: RejectionOwner;
+  readonly owner: RejectionOwner | undefined;
+  /** The owner's message that the code belongs to. */
   readonly envelope: Envelope | undefined;
+  /** The message that was current when the code began, which may be somebody else's. */
+  readonly outer: Envelope | undefined;
 }
 
 const scope = new AsyncScope<OwnedCode>();
@@ -42,17 +45,28 @@ export function expectStrays(): void {
   if (!hasTaker) onFatalRejection(giveToOwner);
 }
 
-/** Runs code that has no message of its own, such as a constructor or a job, for an owner. */
-export function runOwned<R>(owner: RejectionOwner, body: () => R): R {
-  return hasTaker ? scope.run({ owner, envelope: currentEnvelope() }, body) : body();
+/**
+ * Runs code for an owner without changing the current message: a constructor, a job's handler, or
+ * the listeners of a signal.
+ *
+ * @param owner Without one, a stray rejection of the code ends the process.
+ * @param envelope The owner's message that the code belongs to.
+ */
+export function runOwned<R>(
+  owner: RejectionOwner | undefined,
+  body: () => R,
+  envelope?: Envelope,
+): R {
+  return hasTaker ? scope.run({ owner, envelope, outer: inheritedEnvelope() }, body) : body();
 }
 
 function giveToOwner(reason: unknown): boolean {
-  const envelope = currentEnvelope();
+  const current = inheritedEnvelope();
   const code = scope.get();
-  const isOwned = code !== undefined && code.envelope === envelope;
-  const owner = isOwned ? code.owner : envelope?.owner;
+  const isOwned = code !== undefined && code.outer === current;
+  const { owner, envelope } = isOwned ? code : { owner: current?.owner, envelope: current };
   // On a simulated node it is a mistake that the test has to show.
   if (owner === undefined || machineOf(owner.clock) !== undefined) return false;
-  return owner.takeRejection(reason, isOwned ? undefined : envelope);
+  // A rejection that the logger leaves must not come back to the owner, to be logged for ever.
+  return runOwned(undefined, () => owner.takeRejection(reason, envelope));
 }

@@ -12,7 +12,7 @@ import type { ActorId, NodeId } from "../../../base/address.ts";
 import type { Random } from "../../../base/platform/random.ts";
 import type { ActorRef } from "../actor_ref.ts";
 import type { EntityScope } from "../entity_context.ts";
-import type { RejectionOwner } from "../stray_rejections.ts";
+import { type RejectionOwner, runOwned } from "../stray_rejections.ts";
 import type { WaitingActor } from "./ask_cycle.ts";
 import type { Wait } from "./await_detection.ts";
 import { TraceChain, type TracePoint } from "./trace_chain.ts";
@@ -333,22 +333,21 @@ export class Envelope {
     if (state.isCancelled) return;
     state.isCancelled = true;
     state.reason = reason;
-    const { controller } = state;
-    // The handler's listeners must not see the values of whoever has stopped the actor.
-    if (controller !== undefined) runWithValues(this.values, () => controller.abort(reason));
+    if (state.controller !== undefined) this.abortSignal(reason);
     state.onCancel?.(reason);
     if (state.moreOnCancel === undefined) return;
     for (const callback of state.moreOnCancel) callback(reason);
   }
 
   /**
-   * Aborts only the signal of a message that has been answered. Unlike {@link Envelope.cancel}, it
-   * spares the calls that the handler has left running.
+   * Aborts only the signal. Unlike {@link Envelope.cancel}, it spares the calls that the handler
+   * has left running.
    */
   abortSignal(reason: unknown): void {
     const controller = this.#state.controller ?? new AbortController();
     this.#state.controller = controller;
-    runWithValues(this.values, () => controller.abort(reason));
+    // The listeners are the handler's code, and must not see the values of whoever has aborted.
+    runWithValues(this.values, () => runOwned(this.owner, () => controller.abort(reason), this));
   }
 
   /**

@@ -14,6 +14,7 @@
  * @module
  */
 
+import { type RejectionOwner, runOwned } from "../../../actors/actor/stray_rejections.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { runInBackground } from "../../hosting/run_outside_call.ts";
 import { sleep, type Timer } from "../../../base/platform/clock.ts";
@@ -53,6 +54,8 @@ export class HeldJob {
   validUntil: number;
   /** Whether the user has got the job. If not, giving it back costs no attempt. */
   hasBegun = false;
+  /** Gets the stray rejections of a worker's handler. */
+  owner: RejectionOwner | undefined = undefined;
   readonly #leases: HeldLeases;
   /**
    * The controller of the job's signal, made on demand: it is the most expensive part of a job, and
@@ -76,6 +79,11 @@ export class HeldJob {
   get lost(): AbortController {
     this.#controller ??= new AbortController();
     return this.#controller;
+  }
+
+  /** Aborts {@link HeldJob.lost}. The listeners are the handler's code, whoever aborts it. */
+  abort(reason: Error): void {
+    runOwned(this.owner, () => this.lost.abort(reason));
   }
 
   /**
@@ -243,7 +251,7 @@ export class HeldLeases {
   #lose(job: HeldJob, outcome: JobOutcome): void {
     if (!this.#held.has(job)) return;
     void this.settle(job, job.hasBegun ? outcome : { kind: "unused" });
-    job.lost.abort(leaseEnded(this.#channel.client.name.queue, job));
+    job.abort(leaseEnded(this.#channel.client.name.queue, job));
   }
 
   #renew(): void {
@@ -326,7 +334,7 @@ export class HeldLeases {
     }
     for (const [index, [job, , answer]] of reports.entries()) {
       const isAccepted = reply?.refused.includes(index) === false;
-      if (!isAccepted) job.lost.abort(leaseEnded(client.name.queue, job));
+      if (!isAccepted) job.abort(leaseEnded(client.name.queue, job));
       answer(isAccepted);
       if (job !== this.#returning) continue;
       this.#returning = undefined;

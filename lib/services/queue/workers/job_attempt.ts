@@ -9,7 +9,12 @@
  * @module
  */
 
-import { expectStrays, runOwned } from "../../../actors/actor/stray_rejections.ts";
+import {
+  expectStrays,
+  type RejectionOwner,
+  runOwned,
+  STRAY_REJECTION,
+} from "../../../actors/actor/stray_rejections.ts";
 import type { Job, JobHandler } from "../../../base/contracts/jobs.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";
 import { retryDelay } from "../../hosting/retry_policy.ts";
@@ -56,8 +61,9 @@ export async function attempt<T>(
   const { running, node: { loop } } = options.host;
   const listed = new RunningJob(options, held);
   const call = () => options.handler(valueOf(held.leased), job);
-  const handle = () => loop.run(listed, () => runOwned(listed, call));
+  const handle = () => loop.run(listed, () => runOwned(held.owner, call));
   const run = work === undefined ? handle : () => work.run(handle);
+  held.owner = strayLogger(options, held);
   expectStrays();
   running.add(listed);
   try {
@@ -102,6 +108,21 @@ export function logOutcome<T>(
   }
 }
 
+/**
+ * Makes the owner of a handler's stray rejections, which logs them. Each timer and socket that the
+ * handler leads to keeps it alive, so it must not refer to the job's record.
+ */
+function strayLogger<T>(
+  { host: { clock, logger }, queue, terms: { group } }: AttemptOptions<T>,
+  { jobId, leased: { attempt } }: HeldJob,
+): RejectionOwner {
+  const takeRejection = (error: unknown) => {
+    logger.error(STRAY_REJECTION, { queue, group, jobId, attempt, error });
+    return true;
+  };
+  return { clock, takeRejection };
+}
+
 /** What the handler does after its timeout is ignored. */
 async function inTime<T>(
   { host: { clock }, queue, terms: { timeoutMs }, timeouts }: AttemptOptions<T>,
@@ -115,7 +136,7 @@ async function inTime<T>(
       timeoutMs,
     );
     reject(error);
-    job.lost.abort(error);
+    job.abort(error);
   }, timeoutMs);
   timeouts.add(timer);
   try {

@@ -15,8 +15,6 @@
  * @module
  */
 
-import { type RejectionOwner, STRAY_REJECTION } from "../../../actors/actor/stray_rejections.ts";
-import type { Clock } from "../../../base/platform/clock.ts";
 import type { RunningWork, ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { HeldJob } from "./held_leases.ts";
 
@@ -28,7 +26,7 @@ interface Worker {
 }
 
 /** One attempt at a job, for as long as the worker waits for its handler. */
-export class RunningJob implements RejectionOwner {
+export class RunningJob {
   readonly #worker: Worker;
   readonly #job: HeldJob;
   readonly #beganAt: number;
@@ -49,18 +47,6 @@ export class RunningJob implements RejectionOwner {
   /** Names the consumer group, where reports expect the method of an actor. */
   get method(): string {
     return this.#worker.terms.group;
-  }
-
-  get clock(): Clock {
-    return this.#worker.host.clock;
-  }
-
-  /** Logs a stray rejection of the handler. It does not change the outcome of the attempt. */
-  takeRejection(error: unknown): boolean {
-    const { host: { logger }, queue, terms: { group } } = this.#worker;
-    const { jobId, leased: { attempt } } = this.#job;
-    logger.error(STRAY_REJECTION, { queue, group, jobId, attempt, error });
-    return true;
   }
 
   /**
@@ -87,7 +73,7 @@ export class RunningJob implements RejectionOwner {
       isCancelled: lost.signal.aborted,
       cancel: (error) => {
         this.#cancelledWith ??= error;
-        lost.abort(this.#cancelledWith);
+        this.#job.abort(this.#cancelledWith);
       },
     };
   }
