@@ -116,7 +116,7 @@ export const ACTOR_ROWS: Readonly<Record<string, Row>> = {
     },
   },
   watches: {
-    about: "actors that one actor of another node watches; removed by a stop, which it notices",
+    about: "actors that one actor of another node watches, and that are removed by a stop",
     size: 2_000,
     async open(stage) {
       const [system, other] = await stage.twoNodes();

@@ -27,8 +27,7 @@ export class Greeter {
 /** The rows, by name. */
 export const HTTP_ROWS: Readonly<Record<string, Row>> = {
   pages: {
-    about:
-      "a gateway's pages in another process, each with a user, a WebSocket and a stream; a call",
+    about: "a gateway's side of pages, each with a user, a WebSocket and a stream; a call",
     size: 200,
     async open(stage) {
       const app = gateway({
@@ -53,7 +52,7 @@ export const HTTP_ROWS: Readonly<Record<string, Row>> = {
     },
   },
   router: {
-    about: "named actors beside a router that discovers servers; a new name, and a model request",
+    about: "named actors beside a discovering router; a new name, and a model request",
     size: 2_000,
     async open(stage) {
       const server = await stage.node({ addr: "127.0.0.1:0", http: answerAsModel });

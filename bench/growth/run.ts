@@ -24,10 +24,10 @@ const TARGET = 1.5;
 
 const HELP = `deno task bench growth [options]
 
-  --only ROW,...      only these rows; all when absent, in about five minutes for each runtime
+  --only ROW,...      only these rows; all when absent, in about three minutes for each runtime
   --runtime deno|bun  only this runtime; both when absent
   --against COMMIT    measures the library of this commit too; may be repeated
-  --size N            another N for all rows; the default limits may refuse more
+  --size N            another N for all rows; a row fails if 10 N exceed a default limit
   --rounds N          turns of each size after the warm-up; 21 when absent
   --idle SECONDS      for how long the idle CPU time is measured; 2 when absent
 
@@ -35,10 +35,12 @@ The rows, each with its things and with what using one means:
 ${Object.entries(ROWS).map(([name, { about }]) => `  ${name.padEnd(15)}${about}`).join("\n")}
 
 "add", "use" and "remove" are the microseconds of CPU time for one more thing, beside N → beside
-10 N, as medians of the rounds. The ratio is that of the phase that grows most, and should be at
-most ${TARGET}. "idle" is the share of a core that the process uses with N → with 10 N things, and
-"µs/s" is one thing's part of the difference. Work that is done more seldom than --idle may be
-missed. "heap" and "RSS" are the bytes of one thing. All nodes of a row run in one process.
+10 N, as medians of the rounds. The ratio is the median of the rounds' ratios for the phase that
+grows most, and should be at most ${TARGET}. It varies by 0.3 between runs, and by more with few rounds.
+
+"idle" is the share of a core that the process uses with N → with 10 N things, and "µs/s" is one
+thing's part of the difference. Heartbeats and renewals are seldom, so quote it only from --idle 30.
+"heap" and "RSS" are the bytes of one thing. All nodes of a row run in one process.
 
 A row that fails, or takes over three minutes, makes the exit code 1 unless it is of another commit.
 A part is quick:
