@@ -1,6 +1,7 @@
 /** Where a visitor that has lost its cluster accepts a node that it does not know. */
 
 import assert from "node:assert/strict";
+import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { systemOf, Town } from "./town.ts";
@@ -67,4 +68,29 @@ test("a visitor whose seed is gone finds a known member that it has never reache
   town.network.balance("b:1", () => "b:1");
   await town.clock.advance(20_000);
   assert.deepEqual(aliveAt(visitor), [systemOf(other).nodeId]);
+});
+
+test("a visitor dials its seed at once, although its silent contact was reached there", async () => {
+  let backend = "node-0:7000";
+  const balanced = (inner: pul.Transport): pul.Transport => ({
+    ...inner,
+    lookup: (address) => Promise.resolve([address]),
+    dial: async (address, options) => {
+      const connection = await inner.dial(address === "service:1" ? backend : address, options);
+      return Object.assign(connection, { remoteAddress: address });
+    },
+  });
+  await using cluster = await TestCluster.start(1, {
+    configure: (options, index) => {
+      if (index !== 1) return { ...options, seeds: [] };
+      const transport = balanced(options.transport as pul.Transport);
+      return { ...options, seeds: ["service:1"], transport };
+    },
+  });
+  const { system: visitor } = await cluster.add({ isVisitor: true });
+  const { system: successor } = await cluster.add();
+  await cluster.advance(5_000);
+  cluster.freeze(0);
+  backend = "node-2:7000";
+  await cluster.until(() => aliveAt(visitor).includes(successor.nodeId), { withinMs: 3_000 });
 });

@@ -65,9 +65,7 @@ export interface SearchOptions extends Entrances {
 /** What a search tries. */
 interface Target {
   readonly address: string;
-  /** The member that is thought to be there. Its link is used, if it has one. */
-  readonly nodeId?: NodeId;
-  /** The only node that may answer. Any may if this is absent. */
+  /** The only node that may answer; its link is used, if it has one. Any may if this is absent. */
   readonly expects?: NodeId;
 }
 
@@ -124,9 +122,9 @@ export class ContactSearch {
   #targetsOf({ nodeId, addr }: Member): readonly Target[] {
     const { links, reachedAt } = this.#options;
     const reached = reachedAt.get(nodeId);
-    const targets: Target[] = reached === undefined ? [] : [{ address: reached, nodeId }];
-    if (links.get(nodeId) !== undefined) return targets;
-    if (addr !== reached) targets.push({ address: addr, nodeId, expects: nodeId });
+    if (links.get(nodeId) !== undefined) return [{ address: reached ?? addr, expects: nodeId }];
+    const targets: Target[] = reached === undefined ? [] : [{ address: reached }];
+    if (addr !== reached) targets.push({ address: addr, expects: nodeId });
     return targets.filter(({ address }) => !isWildcardAddress(address));
   }
 
@@ -183,11 +181,10 @@ export class ContactSearch {
    * Links to a target. If the cluster turns out to have a head, it accepts only followers, so the
    * visitor dials again as one.
    */
-  async #dial({ address, nodeId, expects }: Target, signal: AbortSignal): Promise<Link> {
+  async #dial({ address, expects }: Target, signal: AbortSignal): Promise<Link> {
     const { links, becomeFollower } = this.#options;
-    const open = nodeId === undefined ? undefined : links.get(nodeId);
     try {
-      return await (open ?? links.dial(address, signal, expects));
+      return await links.dial(address, signal, expects);
     } catch (error) {
       if (!wantsFollower(error)) throw error;
       becomeFollower();
