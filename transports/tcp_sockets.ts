@@ -21,5 +21,6 @@ const loadClient = () => loadOutsideCalls(() => import("./websockets/websocket_c
 export async function dial(address: string, options: DialOptions = {}): Promise<Connection> {
   if (isNodeUrl(address)) return await (await loadClient()).dialWebSocket(address, options);
   const { socket, trust } = await dialSocket(address, options);
-  return new SocketConnection(socket, { remoteAddress: address, trust });
+  const connection = new SocketConnection(socket, { remoteAddress: address, trust });
+  return Object.assign(connection, { localPort: socket.localPort });
 }

@@ -416,7 +416,8 @@ export class Cluster {
     const isReplaced = this.#links.get(link.nodeId) !== undefined;
     if (isReplaced || this.#left.signal.aborted) return;
     this.#node.logger.debug("link ended", { nodeId: link.nodeId, error });
-    this.#driver.handle((view, now) => view.linkLost(link.nodeId, now));
+    const trustsRefusal = this.#settings.trustRefusals ?? link.peer.isDirect;
+    this.#driver.handle((view, now) => view.linkLost(link.nodeId, now, trustsRefusal));
     this.#changes.notify(); // also if the member was suspect already, which is no change of the view
   }
 

@@ -115,15 +115,15 @@ export type GossipOptions =
      * Set it if nodes dial each other directly. Do not set it if a proxy, a tunnel, a published
      * port or a rejecting firewall is between them, since those can refuse while the member lives.
      *
-     * @default true only between two nodes that both listen on loopback, and have neither
-     * `advertise` nor `gossip`
+     * @default true only between two nodes that both listen on loopback, have neither `advertise`
+     * nor `gossip`, and are linked by TCP without a tunnel
      */
     readonly trustRefusals?: boolean;
   });
 
 /** The option `gossip`, completed with the settings of its preset. */
 export interface GossipSettings extends ClusterSettings {
-  /** Absent if it depends on the two nodes; see `membership/port_checks.ts`. */
+  /** Absent if it depends on the link; see `Introduction.isDirect`. */
   readonly trustRefusals?: boolean;
 }
 

@@ -33,6 +33,7 @@ import {
 } from "./handshake/handshake_messages.ts";
 import { openLink } from "./handshake/link_opening.ts";
 import { drawNonce } from "./handshake/passphrase_proofs.ts";
+import { portOf } from "./handshake/peer_address.ts";
 import { rejectionFor } from "./handshake/trust.ts";
 import { KeepAlive } from "./keep_alive.ts";
 import type { Link } from "./link.ts";
@@ -47,6 +48,8 @@ export interface LinksHost extends LinkHost {
    * pings can detect a dead link.
    */
   readonly isVisitor?: boolean;
+  /** Whether this node sends {@link Introduction.diallerPort}. */
+  readonly hasLoopbackDefaults?: boolean;
   /** Makes the introduction of this node. */
   introduce(): Introduction;
   /** Returns why to refuse a node for what membership knows of it, for instance its death. */
@@ -309,8 +312,13 @@ export class Links {
     signal: AbortSignal,
   ): Promise<Link> {
     this.#connections.add(connection);
-    const { proofs, random } = this.#host;
-    const introduction = proofs === undefined ? record : { ...record, nonce: drawNonce(random) };
+    const { proofs, random, hasLoopbackDefaults } = this.#host;
+    const diallerPort = isDialler ? connection.localPort : portOf(connection.remoteAddress);
+    const introduction = {
+      ...record,
+      ...(proofs && { nonce: drawNonce(random) }),
+      ...(hasLoopbackDefaults && diallerPort !== undefined && { diallerPort }),
+    };
     const onDown = (link: Link, error: Error) => {
       this.#noteFailure(link, error);
       this.#host.onDown(link, error);

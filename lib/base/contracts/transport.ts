@@ -64,6 +64,11 @@ export interface Connection {
   /** The other end, for log lines, for example `"127.0.0.1:41234"`. It is not an identity. */
   readonly remoteAddress: string;
   /**
+   * This end's port of a dialled connection. It shows whether a tunnel is between two nodes, so
+   * without it `gossip.trustRefusals` is never the default.
+   */
+  readonly localPort?: number | undefined;
+  /**
    * The result of checking the other side's certificate. Absent if the connection is not encrypted.
    *
    * The transport does not refuse untrusted peers. The node does, and tells them why.

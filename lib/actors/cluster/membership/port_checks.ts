@@ -15,25 +15,19 @@ import { isReachable, type MemberRecord } from "./member.ts";
 import type { Membership } from "./membership.ts";
 import type { DialFailure } from "./prober.ts";
 
-/** What {@link PortChecks} depends on. */
-export interface PortCheckOptions {
-  readonly membership: Membership;
-  /** The setting of this node. If it has none, both nodes must be `isDirect`. */
-  readonly trustRefusals: boolean | undefined;
-  /** Sends a message, and dials if there is no link. */
-  send(message: OutgoingMessage): void;
-}
-
 /** Dials the members whose links have ended; holds at most one entry for each member. */
 export class PortChecks {
-  readonly #options: PortCheckOptions;
+  readonly #membership: Membership;
+  readonly #send: (message: OutgoingMessage) => void;
   readonly #checks = new Map<NodeId, "dialled" | "dialled-again">();
 
-  constructor(options: PortCheckOptions) {
-    this.#options = options;
+  /** @param send Sends a message, and dials if there is no link. */
+  constructor(membership: Membership, send: (message: OutgoingMessage) => void) {
+    this.#membership = membership;
+    this.#send = send;
   }
 
-  /** Begins to check a member whose link has ended, if its refusal would count. */
+  /** Begins to check a member whose link has ended. */
   begin(nodeId: NodeId): void {
     const member = this.#trusted(nodeId);
     if (member === undefined) return;
@@ -66,16 +60,12 @@ export class PortChecks {
 
   /** The member, if a refusal at its address would be its own. */
   #trusted(nodeId: NodeId): MemberRecord | undefined {
-    const { membership, trustRefusals } = this.#options;
-    const member = membership.get(nodeId);
+    const member = this.#membership.get(nodeId);
     // A dial to a wildcard address would go to the machine of this node.
-    if (member === undefined || !isReachable(member) || isWildcardAddress(member.addr)) {
-      return undefined;
-    }
-    return trustRefusals ?? (membership.self.isDirect && member.isDirect) ? member : undefined;
+    return member && isReachable(member) && !isWildcardAddress(member.addr) ? member : undefined;
   }
 
   #dial({ nodeId, addr }: MemberRecord): void {
-    this.#options.send({ to: nodeId, addr, message: { kind: "gossip" } });
+    this.#send({ to: nodeId, addr, message: { kind: "gossip" } });
   }
 }

@@ -72,8 +72,12 @@ export interface ClusterView {
 
   /** A link is up. */
   linkUp(peer: MemberRecord, isDialler: boolean, now: number): void;
-  /** A link has ended, and no other one to this node is open. */
-  linkLost(nodeId: NodeId, now: number): void;
+  /**
+   * A link has ended, and no other one to this node is open.
+   *
+   * @param trustsRefusal Whether a refusal of the node's port now shows that it has ended.
+   */
+  linkLost(nodeId: NodeId, now: number, trustsRefusal?: boolean): void;
   /** A node could not be linked. */
   unreachable(nodeId: NodeId, now: number, failure?: DialFailure): void;
   /**

@@ -105,11 +105,11 @@ export class GossipView extends ViewTables implements ClusterView {
     this.#letRefute(peer.nodeId);
   }
 
-  linkLost(nodeId: NodeId, at: number): void {
+  linkLost(nodeId: NodeId, at: number, trustsRefusal?: boolean): void {
     const now = this.advance(at);
     this.fullComparisons.giveUp(nodeId);
     if (this.membership.get(nodeId)?.status === "alive") this.#prober.recheck(nodeId, now);
-    this.ports.begin(nodeId);
+    if (trustsRefusal) this.ports.begin(nodeId);
   }
 
   unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {

@@ -68,9 +68,9 @@ export class HeadView extends ViewTables implements ClusterView {
     this.#noteHeard(peer.nodeId, now);
   }
 
-  linkLost(nodeId: NodeId, at: number): void {
+  linkLost(nodeId: NodeId, at: number, trustsRefusal?: boolean): void {
     this.#suspectUnlinked(nodeId, this.advance(at));
-    this.ports.begin(nodeId);
+    if (trustsRefusal) this.ports.begin(nodeId);
   }
 
   unreachable(nodeId: NodeId, at: number, failure?: DialFailure): void {

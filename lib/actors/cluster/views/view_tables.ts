@@ -24,7 +24,7 @@ import { SharedAddresses } from "../membership/shared_addresses.ts";
 import type { Ignored } from "./cluster_view.ts";
 import type { RegistryEntry } from "../gossip/owned_names.ts";
 import { type Registration, Registry } from "../gossip/registry.ts";
-import type { GossipSettings } from "../settings.ts";
+import type { ClusterSettings } from "../settings.ts";
 import { lossText } from "./member_log.ts";
 import { RunningTime } from "./running_time.ts";
 import { WithdrawnNames } from "./withdrawn_names.ts";
@@ -34,7 +34,7 @@ export interface ViewOptions {
   /** This node. */
   readonly self: MemberRecord;
   readonly limits: Limits;
-  readonly settings: GossipSettings;
+  readonly settings: ClusterSettings;
   readonly random: Random;
   /** The current time. */
   readonly now: number;
@@ -44,7 +44,7 @@ export interface ViewOptions {
 
 /** The part of a `ClusterView` that does not depend on how updates reach other nodes. */
 export abstract class ViewTables {
-  readonly settings: GossipSettings;
+  readonly settings: ClusterSettings;
   readonly time: RunningTime;
   readonly membership: Membership;
   /** Tells which members are linked, and from which of them data has arrived lately. */
@@ -81,11 +81,7 @@ export abstract class ViewTables {
     this.membership = new Membership({ self, maxMembers, settings, random });
     this.reachability = new Reachability(this.membership.ring, settings, silenceOf);
     this.addresses = new SharedAddresses(this.membership, settings.probeIntervalMs);
-    this.ports = new PortChecks({
-      membership: this.membership,
-      trustRefusals: settings.trustRefusals,
-      send: (message) => this.send(message),
-    });
+    this.ports = new PortChecks(this.membership, (message) => this.send(message));
     const isOwnerGone = (owner: NodeId) => isGone(this.member(owner));
     this.registry = new Registry(self.nodeId, maxRegistryEntries, isOwnerGone);
     this.loads = new Loads(self.nodeId);

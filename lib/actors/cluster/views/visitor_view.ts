@@ -106,11 +106,8 @@ export class VisitorView extends ViewTables implements ClusterView {
     this.membership.complete(peer);
   }
 
-  linkLost(nodeId: NodeId, now: number): void {
-    const member = this.member(nodeId);
-    if (isReachable(member) && (this.settings.trustRefusals ?? member?.isDirect)) {
-      this.#lostAt = now;
-    }
+  linkLost(nodeId: NodeId, now: number, trustsRefusal?: boolean): void {
+    if (trustsRefusal && isReachable(this.member(nodeId))) this.#lostAt = now;
     this.#linked.delete(nodeId);
     this.#answers.delete(nodeId);
   }

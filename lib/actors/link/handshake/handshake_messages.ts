@@ -83,6 +83,13 @@ export interface Introduction extends NodeRecord {
   readonly expects?: NodeId;
   /** In a welcome: the dialler's host as the listener sees it; absent if unknown. */
   readonly seenAs?: string;
+  /**
+   * The dialler's port of this connection, as this side sees it. Only nodes that take part in the
+   * default of `gossip.trustRefusals` send it. With a tunnel between them, they see different ones.
+   */
+  readonly diallerPort?: number;
+  /** Not sent: the receiving side sets it if both sides have told the same `diallerPort`. */
+  readonly isDirect?: boolean;
   /** Random number for this one handshake; absent if the node has no passphrase. */
   readonly nonce?: Uint8Array;
   /** Absent if the node gossips. */
@@ -143,7 +150,7 @@ export function encodeIntroduction(introduction: Introduction): Uint8Array {
 export function decodeIntroduction(bytes: Uint8Array): Introduction {
   const record = decodeRecord(bytes);
   const { protocol, cluster, address: addr = "", features, window } = record;
-  const { expects, seenAs, nonce, isOnlyLink, role: wireRole } = record;
+  const { expects, seenAs, diallerPort, nonce, isOnlyLink, role: wireRole } = record;
   const node = readNodeRecord({ ...record, addr });
   const role = roleOf(wireRole);
   if (
@@ -160,6 +167,7 @@ export function decodeIntroduction(bytes: Uint8Array): Introduction {
       isOnlyLink: isOnlyLink === true,
       ...(expects !== undefined && { expects }),
       ...(seenAs !== undefined && { seenAs }),
+      ...(isCount(diallerPort) && { diallerPort }),
       ...(nonce && { nonce }),
       ...(role && { role }),
     };

@@ -310,14 +310,16 @@ class LinkOpening implements ConnectionHandler, FrameSink {
   }
 
   #up(peer: Introduction): void {
-    const { host, connection, isDialler, refuseLink } = this.#options;
+    const { host, connection, isDialler, introduction, refuseLink } = this.#options;
     const rejection = refuseLink(peer);
     if (rejection !== undefined) return this.#fail(this.#rejected(rejection));
     if (isDialler) this.#write(...this.#proof());
     this.#stopWaiting();
     const { chunkBytes, chunkThresholdBytes } = host.limits;
     this.#reader.maxFrameBytes = 2 * Math.max(chunkBytes, chunkThresholdBytes) + 65_536;
-    this.#link = new Link(host, connection, peer, isDialler);
+    const isDirect = peer.diallerPort !== undefined &&
+      peer.diallerPort === introduction.diallerPort;
+    this.#link = new Link(host, connection, isDirect ? { ...peer, isDirect } : peer, isDialler);
     this.#resolve(this.#link);
     this.#options.onUp(this.#link);
   }

@@ -37,11 +37,6 @@ export interface NodeTraits {
   readonly cores?: number;
   /** The version of this package that the node runs, such as `"0.7.0"`. Absent before that one. */
   readonly release?: string;
-  /**
-   * Set if the node listens on loopback, without the options `advertise` and `gossip`. No proxy
-   * stands between two such nodes, so each takes a refusal of the other's port for its end.
-   */
-  readonly isDirect?: true;
 }
 
 /** What a node tells the others about itself. */
@@ -76,7 +71,6 @@ export const OPTIONAL_FIELDS: {
   readonly [Name in OptionalField]-?: (value: unknown) => value is NonNullable<NodeRecord[Name]>;
 } = {
   isDraining: (value) => value === true,
-  isDirect: (value) => value === true,
   labels: isLabels,
   cores: (value): value is number => isCount(value) && value >= 1 && value <= MAX_CORES,
   release: (value): value is string => typeof value === "string" && RELEASE.test(value),
@@ -126,9 +120,9 @@ export function completeRecord<Carrier extends NodeRecord>(
   record: Carrier,
   other: NodeRecord,
 ): Carrier {
-  const { labels, cores, release, isDirect } = other;
+  const { labels, cores, release } = other;
   const isSame = record.incarnation === other.incarnation;
-  const known = optionalFieldsIn(isSame ? other : { labels, cores, release, isDirect });
+  const known = optionalFieldsIn(isSame ? other : { labels, cores, release });
   const isComplete = Object.keys(known ?? {}).every((name) => name in record);
   return isComplete ? record : { ...known, ...record };
 }

@@ -35,6 +35,11 @@ export function hostOf(remoteAddress: string): string | undefined {
   return isDialable(host) ? host : undefined;
 }
 
+/** The port of a connection's other end, if it has one. */
+export function portOf(remoteAddress: string): number | undefined {
+  return HOST_AND_PORT.test(remoteAddress) ? Number(remoteAddress.split(":").at(-1)) : undefined;
+}
+
 /** Whether a text is a host that other nodes can dial. */
 export function isDialable(host: string): boolean {
   if (isWildcardHost(host)) return false;

@@ -225,6 +225,7 @@ function linksHost(
     sendsStacks: options.sendStacks,
     clusterName: options.cluster,
     isVisitor: options.isVisitor,
+    hasLoopbackDefaults: options.hasLoopbackDefaults,
     proofs: authentication?.proofs,
     certificates: authentication?.certificatesOf(node.nodeId),
     addressee: (actorId) => threads.addressee(actorId),

@@ -35,6 +35,7 @@ export interface LinkedParts {
   readonly sendsStacks: boolean;
   readonly clusterName: string;
   readonly isVisitor: boolean;
+  readonly hasLoopbackDefaults: boolean;
   /** Proves the passphrase in handshakes; absent without one. */
   readonly proofs?: PassphraseProofs | undefined;
   /** The certificates of the node; absent if its links are not encrypted. */
@@ -71,6 +72,7 @@ export function nodeLinksHost(parts: LinkedParts): LinksHost {
     counters: node.bytes,
     transport,
     isVisitor: parts.isVisitor,
+    hasLoopbackDefaults: parts.hasLoopbackDefaults,
     copy: (message) => refs.copy(message),
     cellWithId: (actorId) => node.cellWithId(actorId) ?? addressee?.(actorId),
     endOf: (actorId) => node.endOf(actorId),

@@ -165,7 +165,8 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
     role,
     isVisitor: isVisitor(options),
     isHeld: hasHoldVariable(environment),
-    traits: { ...traitsOf(labels, workers), ...(isDirect(options) && { isDirect: true }) },
+    traits: traitsOf(labels, workers),
+    hasLoopbackDefaults: hasLoopbackDefaults(options),
     workers,
     passphrase: passphrase || undefined,
     acceptedPassphrase: acceptedPassphrase || undefined,
@@ -233,10 +234,9 @@ function traitsOf(labels: Labels | undefined, workers: number): NodeTraits {
   return { labels: Object.freeze({ ...labels }), ...traits };
 }
 
-/** Whether a node takes part in the default of `gossip.trustRefusals`. */
-function isDirect({ addr, advertise, gossip }: InitOptions): boolean {
-  const host = hostPortOf(addr)?.host ?? "";
-  return isLoopbackHost(host) && advertise === undefined && gossip === undefined;
+function hasLoopbackDefaults({ addr, advertise, gossip }: InitOptions): boolean {
+  const isLocal = addr === undefined || isLoopbackHost(hostPortOf(addr)?.host ?? "");
+  return isLocal && advertise === undefined && gossip === undefined;
 }
 
 function checkToken(token: unknown): string | undefined {

@@ -34,6 +34,11 @@ export interface SystemOptions {
   readonly isVisitor: boolean;
   /** What other nodes learn of this one and never changes: its labels, threads and release. */
   readonly traits: NodeTraits;
+  /**
+   * Whether the node listens on loopback or not at all, and has neither `advertise` nor `gossip`.
+   * The default of `gossip.trustRefusals` needs that at both ends of a link.
+   */
+  readonly hasLoopbackDefaults: boolean;
   readonly headAddr?: string | undefined;
   readonly advertise?: string | undefined;
   readonly cluster: string;

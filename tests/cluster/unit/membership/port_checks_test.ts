@@ -5,69 +5,44 @@ import type { MemberRecord } from "../../../../lib/actors/cluster/membership/mem
 import { GossipView } from "../../../../lib/actors/cluster/views/gossip_view.ts";
 import { resolveOptions } from "../../../../lib/actors/system/options/init_option_checks.ts";
 import { seededRandom } from "../../../../lib/base/platform/random.ts";
-import type { InitOptions } from "../../../../mod.ts";
 import { test } from "../../../harness.ts";
 import { id, member } from "../fixtures.ts";
 
 const addr = "127.0.0.1:7000";
 
-/** The record that a node with these options has. */
-function recordOf(n: number, options: InitOptions): MemberRecord {
-  return { ...member(n), ...resolveOptions(options).traits };
-}
-
-function viewOf(options: InitOptions, peer: MemberRecord): GossipView {
-  const { limits, gossip: settings } = resolveOptions(options);
-  const self = recordOf(1, options);
-  const view = new GossipView({ self, limits, settings, random: seededRandom(1), now: 0 });
+function viewWith(peer: MemberRecord): GossipView {
+  const { limits, gossip: settings } = resolveOptions({ addr });
+  const view = new GossipView({
+    self: member(1),
+    limits,
+    settings,
+    random: seededRandom(1),
+    now: 0,
+  });
   view.linkUp(peer, true, 0);
   return view;
 }
 
-/** Whether a node takes the refusal of a peer, whose link has ended, for its end. */
-function trusts(options: InitOptions, peer: MemberRecord): boolean {
-  const { ports } = viewOf(options, peer);
-  ports.begin(peer.nodeId);
-  return ports.dialFailed(peer.nodeId, "refused");
-}
-
-test("by default, refusals count only if both nodes are on loopback without advertise and gossip", () => {
-  const cases: readonly [InitOptions, boolean][] = [
-    [{ addr }, true],
-    [{ addr: "localhost:0" }, true],
-    [{ addr: "[::1]:0" }, true],
-    [{ addr: "0.0.0.0:7000" }, false],
-    [{ addr: ":7000" }, false],
-    [{ addr: "10.0.0.1:7000" }, false],
-    [{ addr, advertise: "127.0.0.1:7001" }, false],
-    [{ addr, gossip: "lan" }, false],
-    [{ addr, gossip: { gossipFanout: 4 } }, false],
-    [{ addr, gossip: { trustRefusals: false } }, false],
-  ];
-  for (const [options, expected] of cases) {
-    const what = JSON.stringify(options);
-    assert.equal(trusts(options, recordOf(2, { addr })), expected, `${what} as the observer`);
-    assert.equal(trusts({ addr }, recordOf(2, options)), expected, `${what} as the member`);
-  }
-});
-
-test("the refusal of an older release counts only with trustRefusals", () => {
-  assert.equal(trusts({ addr }, member(2)), false);
-  assert.equal(trusts({ addr: "10.0.0.1:7000", gossip: { trustRefusals: true } }, member(2)), true);
+test("only a node that listens on loopback, or not at all, has the loopback defaults", () => {
+  const has = (addr: string) => resolveOptions({ addr }).hasLoopbackDefaults;
+  assert.deepEqual([addr, "localhost:0", "[::1]:0"].map(has), [true, true, true]);
+  assert.deepEqual(["0.0.0.0:7000", ":7000", "10.0.0.1:7000"].map(has), [false, false, false]);
+  assert.equal(resolveOptions({ seeds: [addr] }).hasLoopbackDefaults, true);
 });
 
 test("the refusal of a wildcard address never counts", () => {
-  const peer = { ...member(2), addr: "0.0.0.0:7000" };
-  assert.equal(trusts({ addr, gossip: { trustRefusals: true } }, peer), false);
+  const view = viewWith({ ...member(2), addr: "0.0.0.0:7000" });
+  view.linkLost(id(2), 0, true);
+  assert.equal(view.ports.dialFailed(id(2), "refused"), false);
 });
 
 test("a refusal counts once after a link has ended, and not after it is up again", () => {
-  const view = viewOf({ addr, gossip: { trustRefusals: true } }, member(2));
+  const view = viewWith(member(2));
   const isEnded = () => view.ports.dialFailed(id(2), "refused");
   assert.equal(isEnded(), false);
-  view.linkLost(id(2), 0);
+  view.linkLost(id(2), 0, true);
   assert.deepEqual([isEnded(), isEnded()], [true, false]);
-  view.linkLost(id(2), 0);
+  view.linkLost(id(2), 0, true);
   view.linkUp(member(2), false, 0);
   assert.equal(isEnded(), false);
 });
