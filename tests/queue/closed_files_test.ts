@@ -238,3 +238,40 @@ test("a closed bucket that has lost durable records says so", async () => {
   rmSync(`${at.path}/q`, { recursive: true });
   assert.equal((await at.writer.put({})).offset, 0);
 });
+
+test("a queue is not idle while another program uses its closed buckets", async () => {
+  const clock = new ManualClock();
+  await using at = await crampedNode({ numBuckets: 4, retention: { queueIdleMs: 16_000 } }, clock);
+  await at.writer.put(numbered(8));
+  await clock.advance(10_000);
+  await at.files.makeRoom();
+  await using other = await pul.actorSystem(at.settings);
+  await other.queue.read("q");
+  // The node gives bucket 0 up when it notices the other program.
+  await eventually(async () => (await clock.advance(1_000), at.bucket() === undefined));
+  assert.equal((await readAll(await other.queue.read("q"))).length, 8);
+});
+
+test("a closed queue that another program has created again is written as it is now", async () => {
+  await using at = await crampedNode({ numBuckets: 4 });
+  await at.writer.put(numbered(8));
+  await at.files.makeRoom();
+  {
+    await using other = await pul.actorSystem(at.settings);
+    await other.queue.remove("q");
+    await other.queue.write("q", ONE);
+  }
+  await (await at.queue.write("q")).put(numbered(8));
+  await at.system.shutdown();
+  await using next = await pul.actorSystem(at.settings);
+  assert.deepEqual(await readAll(await next.queue.read("q")), numbered(8));
+});
+
+test("a closed bucket that another program has removed leaves no files behind", async () => {
+  await using at = await crampedNode();
+  await at.close();
+  await using other = await pul.actorSystem(at.settings);
+  await other.queue.remove("q");
+  await assert.rejects(at.bucket().log.openFiles(), { kind: "not-owner" });
+  assert.equal(existsSync(`${at.path}/q`), false);
+});

@@ -99,7 +99,7 @@ export class BucketLog {
   readonly state: BucketState;
   /** Where the log ended when it was opened. */
   readonly openedEnd: number;
-  /** Notified when records are appended or jobs are due, and when the log is closed. */
+  /** Notified when records are appended, and when the log is closed. */
   readonly newRecords: Notifier = new Notifier();
   /** Notified when a group commits, since that may free space, and when the log is closed. */
   readonly newCommits: Notifier = new Notifier();
@@ -343,7 +343,7 @@ export class BucketLog {
 
   /** Opens the files if they are closed, and so notices what another process has done to them. */
   async openFiles(): Promise<void> {
-    while (this.areFilesClosed) await this.use(() => {});
+    await this.use(() => {});
   }
 
   /** Closes the files after all running calls, if the log is still unused then. */
@@ -352,11 +352,7 @@ export class BucketLog {
       await storage.flush();
       if (!this.isUnused) return;
       this.user?.beforeFilesClose();
-      try {
-        this.#storage.files?.close();
-      } finally {
-        if (this.areFilesClosed) this.#openFiles?.noteClosed(this);
-      }
+      this.#storage.files?.close();
     });
   }
 

@@ -44,6 +44,7 @@ export interface ClosableFiles {
 /** The log of a bucket whose files are open. */
 export interface FileHolder {
   readonly isUnused: boolean;
+  readonly areFilesClosed: boolean;
   /** Closes the files after the running calls, if the bucket is still unused then. */
   closeFiles(): Promise<void>;
 }
@@ -111,6 +112,7 @@ export class OpenFiles {
       const count = Math.min(excess(), unused.length - Math.floor(max * SPARED_SHARE));
       for (const holder of unused.slice(0, Math.max(0, count))) {
         await holder.closeFiles().catch(() => {}); // the log reports a storage that fails
+        if (holder.areFilesClosed) this.noteClosed(holder);
       }
     });
   }

@@ -123,8 +123,10 @@ class Bucket {
       if (open === undefined) return UNKNOWN_QUEUE;
       this.#defined.notify();
       if (wasOpen && from !== undefined) await this.#ownership.merge(from);
-      // A bucket that was lost with its node gets its retention back from the handles that know it.
       const { served } = this.#ownership.owned;
+      // Another program may have used or replaced the queue while the files were closed.
+      if (served.log.areFilesClosed) await served.log.openFiles();
+      // A bucket that was lost with its node gets its retention back from the handles that know it.
       if (requested.retention && !served.retention && served.log.canDelete) {
         await served.retain(requested.retention);
       }

@@ -29,8 +29,9 @@ import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
 import { isIntact, type SqliteBatches } from "./batches.ts";
 import { type ClaimedBucket, reclaimBucket } from "./claim.ts";
 import { isBusy, isFull, sqliteFailure } from "../../../databases/sqlite/errors.ts";
+import { statOf } from "../../../databases/sqlite/files.ts";
 import { StrayCopies } from "../../../databases/sqlite/stray_copies.ts";
-import type { BucketFiles } from "./files.ts";
+import { type BucketFiles, SqliteFiles } from "./files.ts";
 import { SqliteGroups } from "./groups.ts";
 import { SqliteTable } from "./table.ts";
 
@@ -53,14 +54,6 @@ interface Outline {
   readonly end: number;
   /** Only if the write changes them. */
   commits?: GroupOffsets;
-}
-
-/** How the files of a bucket are used. */
-export interface FileTerms {
-  /** The size limit of the file, if it has one. */
-  readonly maxPages: number | undefined;
-  /** Opens the files again, after they were closed to make room for others. */
-  reopen(): BucketFiles;
 }
 
 /** One bucket in its open file. */
@@ -108,7 +101,8 @@ export class SqliteStorage implements LockedStorage {
         .catch((error) => Promise.reject(this.#explained("open", error))),
   };
   readonly #opening: BucketOpening;
-  readonly #terms: FileTerms;
+  /** The size limit of the file, if it has one. */
+  readonly #maxPages: number | undefined;
   readonly #epoch: number;
   #files: BucketFiles;
   #batches: SqliteBatches;
@@ -133,12 +127,12 @@ export class SqliteStorage implements LockedStorage {
   #hasSyncFailed = false;
   #trustedUntil = -Infinity;
 
-  constructor(opening: LoneOpening, files: BucketFiles, claimed: ClaimedBucket, terms: FileTerms) {
+  constructor(opening: LoneOpening, files: BucketFiles, claimed: ClaimedBucket, maxPages?: number) {
     const { batches, epoch, end } = claimed;
     this.loneOwner = opening.isLone ? opening.nodeId : undefined;
     this.endedOwner = claimed.endedOwner;
     this.#opening = opening;
-    this.#terms = terms;
+    this.#maxPages = maxPages;
     this.#files = files;
     this.#batches = batches;
     this.#groups = new SqliteGroups(files.database, epoch);
@@ -247,8 +241,10 @@ export class SqliteStorage implements LockedStorage {
   }
 
   #reopen(): void {
+    // Opening would create the files of a bucket that another program has removed.
+    if (statOf(this.#files.path) === undefined) throw this.#notOwner("open");
     using opened = new DisposableStack();
-    const files = opened.use(this.#terms.reopen());
+    const files = opened.use(new SqliteFiles(this.#files.stem));
     const batches = reclaimBucket(files, this.#opening, { epoch: this.#epoch, end: this.#end });
     if (batches === undefined) throw this.#notOwner("open");
     this.#configure(files);
@@ -262,9 +258,8 @@ export class SqliteStorage implements LockedStorage {
   }
 
   #configure({ database, canSync }: BucketFiles): void {
-    const { maxPages } = this.#terms;
-    if (maxPages !== undefined && this.#maxBatchBytes === undefined) {
-      database.exec(`PRAGMA max_page_count = ${maxPages}`);
+    if (this.#maxPages !== undefined && this.#maxBatchBytes === undefined) {
+      database.exec(`PRAGMA max_page_count = ${this.#maxPages}`);
     }
     // SQLite need not wait for the disk in each commit if only `flush` must be durable, or if the
     // storage can sync the "-wal" file itself (`canSync`).

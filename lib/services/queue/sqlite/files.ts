@@ -72,6 +72,8 @@ export function memoryDatabase(): Database {
 
 /** The open files of one bucket. */
 export class SqliteFiles implements Disposable {
+  /** The path without an extension. */
+  readonly stem: string;
   /** The path of the log. */
   readonly path: string;
   /** The path of the file "durable". */
@@ -95,10 +97,10 @@ export class SqliteFiles implements Disposable {
   /**
    * Opens the files, and creates missing ones with their folder.
    *
-   * @param stem The path without an extension.
    * @param remove Deletes a lock file.
    */
   constructor(stem: string, remove: typeof rmSync = rmSync) {
+    this.stem = stem;
     this.path = `${stem}.sqlite`;
     this.markPath = `${stem}.durable`;
     this.#lockPath = `${stem}.lock`;

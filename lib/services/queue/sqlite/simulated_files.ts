@@ -29,6 +29,7 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
     held?.[Symbol.dispose]();
   };
   return {
+    stem,
     path,
     markPath: `${stem}.durable`,
     database,

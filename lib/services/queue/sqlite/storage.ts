@@ -81,10 +81,7 @@ async function open(
     const claimed = claimBucket(files, opening);
     // The last owner may have left commits that have not reached the disk. This syncs them.
     await files.inherit(opening.clock);
-    return new SqliteStorage(opening, files, claimed, {
-      maxPages,
-      reopen: () => new SqliteFiles(stem),
-    });
+    return new SqliteStorage(opening, files, claimed, maxPages);
   } catch (error) {
     // A normal close would merge the "-wal" file into the damaged one. `abandon` changes neither.
     if (isPulsingError(error, "storage-corrupt")) files.abandon();
