@@ -1,7 +1,7 @@
 /**
  * Writes many queues on SQLite with default options and reads them back, under a low limit of open
- * files. It fails if a record is wrong or a node warns. Then it keeps queues in use until no
- * descriptor is left, and expects the advice to raise the limit.
+ * files. It fails if a record is wrong or a node warns. Then a backup and the readers of all queues
+ * run out of descriptors, and it expects the advice to raise the limit.
  *
  * Arguments: a folder, and as JSON the numbers of `queues`, of those used `atOnce`, and of `nodes`.
  */
@@ -37,10 +37,12 @@ if (last !== first) {
 }
 assert.deepEqual(warnings, []);
 
+const OUT_OF_FILES = { kind: "storage-failed", message: /open files, raise its limit/ };
+await assert.rejects(Array.fromAsync(last.backup()), OUT_OF_FILES);
 const readers: pul.QueueReader[] = [];
 await assert.rejects(async () => {
   for (const name of names) readers.push(await last.queue.read(name, { group: "all" }));
-}, { kind: "storage-failed", message: /too many open files, raise its limit \("ulimit -n"\)/ });
+}, OUT_OF_FILES);
 await Promise.all(readers.map((reader) => reader.close()));
 await expectWhole(names[readers.length]!);
 await last.shutdown();

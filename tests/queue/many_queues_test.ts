@@ -1,5 +1,6 @@
 /** A process has more queues on SQLite than descriptors. */
 
+import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
@@ -7,30 +8,39 @@ import { promisify } from "node:util";
 import { longTest, runtime, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
-const PROGRAM = fileURLToPath(new URL("./many_queues_program.ts", import.meta.url));
-
-/** Runs the program with a limit of open files. Rejects with its output if it fails. */
-async function run(limit: number, load: { queues: number; atOnce: number; nodes: number }) {
+/** Runs a program with a limit of open files, and returns its output. Rejects if it fails. */
+async function run(limit: number, program: string, denoFlags: string[], ...args: string[]) {
   await using folder = await temporaryFolder();
-  const command = [process.execPath, "run", ...runtime === "deno" ? ["-A"] : [], PROGRAM];
-  const args = [folder.path, JSON.stringify(load)];
-  await promisify(execFile)("sh", [
-    "-c",
-    `ulimit -n ${limit}; exec "$@"`,
-    "sh",
-    ...command,
-    ...args,
-  ]);
+  const path = fileURLToPath(new URL(program, import.meta.url));
+  const command = [process.execPath, "run", ...runtime === "deno" ? denoFlags : [], path];
+  const shell = ["-c", `ulimit -n ${limit} && exec "$@"`, "sh"];
+  const { stdout } = await promisify(execFile)("sh", [...shell, ...command, folder.path, ...args]);
+  return stdout;
+}
+
+async function runLoad(limit: number, load: { queues: number; atOnce: number; nodes: number }) {
+  await run(limit, "./many_queues_program.ts", ["-A"], JSON.stringify(load));
 }
 
 test("a process with 200 descriptors writes and reads 16 queues on two nodes", async () => {
-  await run(200, { queues: 16, atOnce: 16, nodes: 2 });
+  await runLoad(200, { queues: 16, atOnce: 16, nodes: 2 });
 }, { needs: ["sh", "/proc"] });
+
+test(
+  "buckets stay open while there are descriptors, even if the limit cannot be read",
+  async () => {
+    const flags = ["--allow-read", "--allow-write", "--allow-env"]; // these do not cover "/proc"
+    const openUnder = async (limit: number) =>
+      Number(await run(limit, "./open_buckets_program.ts", flags));
+    assert.deepEqual([await openUnder(1_024), await openUnder(2_048)], [85, 100]);
+  },
+  { needs: ["sh"] },
+);
 
 for (const [atOnce, nodes] of [[1, 1], [2_000, 1], [2_000, 2]] as const) {
   longTest(
     `a process with 1 024 descriptors has 2 000 queues: ${atOnce} at once, on ${nodes} of its nodes`,
-    () => run(1_024, { queues: 2_000, atOnce, nodes }),
+    () => runLoad(1_024, { queues: 2_000, atOnce, nodes }),
     { needs: ["sh"], tier: "slow", timeoutMs: 900_000 },
   );
 }

@@ -128,13 +128,22 @@ function ownUserAgent(): string {
 export function isOutOfFiles(thrown: unknown, folder: string = "."): boolean {
   const saysSo = (error: unknown) => /\bE[MN]FILE\b|too many open files/i.test(String(error));
   if (saysSo(thrown) || !isGranted({ name: "read", path: folder })) return saysSo(thrown);
+  return saysSo(whyNotOpened(folder, SPARE_DESCRIPTORS));
+}
+
+/**
+ * Takes a number of descriptors for a moment. Returns the error if that fails, else `undefined`.
+ *
+ * @param path What is opened. Closing it drops the locks that the process has on it.
+ */
+export function whyNotOpened(path: string, count: number): unknown {
   const { openSync, closeSync } = globalThis.process.getBuiltinModule("node:fs");
   const opened: number[] = [];
   try {
-    while (opened.length < SPARE_DESCRIPTORS) opened.push(openSync(folder, "r"));
-    return false;
+    while (opened.length < count) opened.push(openSync(path, "r"));
+    return undefined;
   } catch (error) {
-    return saysSo(error);
+    return error;
   } finally {
     for (const descriptor of opened) closeSync(descriptor);
   }

@@ -25,7 +25,7 @@ import type { BucketName } from "./bucket_name.ts";
 import { committedByAll, committedOffsets, type GroupOffsets } from "./group_offsets.ts";
 import type { LockedStorage } from "./lone_owner.ts";
 import { Notifier } from "./notifier.ts";
-import type { OpenFiles } from "./open_files.ts";
+import type { ClosableFiles, OpenFiles } from "./open_files.ts";
 import { notOwner } from "./ownership_error.ts";
 import type {
   BucketStorage,
@@ -145,9 +145,14 @@ export class BucketLog {
     return this.#refusal === undefined;
   }
 
+  /** See {@link LockedStorage.files}. */
+  get files(): ClosableFiles | undefined {
+    return this.#storage.files;
+  }
+
   /** Whether the files are closed until the next {@link BucketLog.use}. */
   get areFilesClosed(): boolean {
-    return this.#storage.files?.areClosed() === true;
+    return this.files?.areClosed() === true;
   }
 
   /** See {@link LogUser.isUnused}. */
@@ -352,7 +357,7 @@ export class BucketLog {
       await storage.flush();
       if (!this.isUnused) return;
       this.user?.beforeFilesClose();
-      this.#storage.files?.close();
+      this.files?.close();
     });
   }
 
@@ -454,7 +459,7 @@ export class BucketLog {
 
   async #reopen(): Promise<void> {
     await this.#openFiles?.makeRoom();
-    await this.#storage.files?.open();
+    await this.files?.open();
   }
 
   /** Refuses all further calls. Those that wait are woken, to look for the bucket elsewhere. */

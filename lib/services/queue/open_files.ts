@@ -13,13 +13,13 @@
 import { runningNodes, type ServiceHost } from "../../actors/system/services/service_host.ts";
 import { machineOf } from "../../base/platform/clock.ts";
 import { Mutex } from "../../base/platform/mutex.ts";
-import { openFileLimit } from "../../base/platform/runtime.ts";
+import { openFileLimit, whyNotOpened } from "../../base/platform/runtime.ts";
 import { TimeSlice, TurnQuota } from "../../base/platform/time_slice.ts";
 
 /** A bucket has up to six files, and half of the descriptors are left for sockets and the rest. */
 const DESCRIPTORS_PER_BUCKET = 12;
-/** The limit of a process that cannot tell its own. */
-const ASSUMED_LIMIT = 1_024;
+/** A process that cannot read its limit assumes this, and then looks for as many more. */
+const ASSUMED_DESCRIPTORS = 1_024;
 /** The bound under a high limit. Each open bucket also has a page cache and a memory mapping. */
 const MAX_OPEN = 4_096;
 /**
@@ -33,6 +33,8 @@ const QUEUES_PER_TURN = 16;
 
 /** The files of a storage that can close them between two calls. */
 export interface ClosableFiles {
+  /** One of them that has no lock, so that it may be opened and closed at any time. */
+  unlockedPath(): string;
   /** While they are, the storage knows only its start, its end and its commits. */
   areClosed(): boolean;
   /** Call it right after a flush. They stay open if deleted records cannot be erased yet. */
@@ -44,7 +46,7 @@ export interface ClosableFiles {
 /** The log of a bucket whose files are open. */
 export interface FileHolder {
   readonly isUnused: boolean;
-  readonly areFilesClosed: boolean;
+  readonly files: ClosableFiles | undefined;
   /** Closes the files after the running calls, if the bucket is still unused then. */
   closeFiles(): Promise<void>;
 }
@@ -57,11 +59,10 @@ export function openFilesOf(host: ServiceHost, backend: string | undefined): Ope
 
 /** The buckets of one node that have their files open. */
 export class OpenFiles {
-  /** For how many buckets the process has room. Its nodes share that. Tests lower it. */
-  maxBuckets: number = Math.min(
-    MAX_OPEN,
-    (openFileLimit() ?? ASSUMED_LIMIT) / DESCRIPTORS_PER_BUCKET,
-  );
+  /** How many buckets the process keeps open at most. Its nodes share that. Tests lower it. */
+  maxBuckets: number = MAX_OPEN;
+  /** For how many buckets the process is known to have descriptors. */
+  #room: number;
   /** The least recently used first. */
   readonly #holders = new Set<FileHolder>();
   readonly #turns = new Mutex();
@@ -70,6 +71,9 @@ export class OpenFiles {
   readonly #quota: TurnQuota;
 
   constructor({ clock }: ServiceHost) {
+    const limit = openFileLimit();
+    this.#room = (limit ?? ASSUMED_DESCRIPTORS) / DESCRIPTORS_PER_BUCKET;
+    if (limit !== undefined) this.maxBuckets = Math.min(MAX_OPEN, this.#room);
     this.#slice = new TimeSlice(clock);
     this.#quota = new TurnQuota(clock, QUEUES_PER_TURN);
   }
@@ -104,16 +108,37 @@ export class OpenFiles {
    */
   makeRoom(): void | Promise<void> {
     return this.#turns.run(async () => {
-      const max = Math.floor(this.maxBuckets / Math.max(1, runningNodes().length));
-      const excess = () => this.#holders.size + 1 - max;
-      if (excess() <= 0) return;
+      if (this.#excess > 0 && this.#room < this.maxBuckets) this.#lookForRoom();
+      if (this.#excess <= 0) return;
       await this.#slice.pause();
       const unused = [...this.#holders].filter(({ isUnused }) => isUnused);
-      const count = Math.min(excess(), unused.length - Math.floor(max * SPARED_SHARE));
+      const count = Math.min(this.#excess, unused.length - Math.floor(this.#bound * SPARED_SHARE));
       for (const holder of unused.slice(0, Math.max(0, count))) {
         await holder.closeFiles().catch(() => {}); // the log reports a storage that fails
-        if (holder.areFilesClosed) this.noteClosed(holder);
+        if (holder.files?.areClosed()) this.noteClosed(holder);
       }
     });
+  }
+
+  get #bound(): number {
+    return Math.floor(Math.min(this.#room, this.maxBuckets) / Math.max(1, runningNodes().length));
+  }
+
+  /** How many buckets must close their files before another one opens. */
+  get #excess(): number {
+    return this.#holders.size + 1 - this.#bound;
+  }
+
+  /**
+   * Raises the bound if the process can open more files. A failed try leaves other threads without
+   * descriptors for an instant, so none follows it.
+   */
+  #lookForRoom(): void {
+    const [holder] = this.#holders;
+    if (holder?.files === undefined) return;
+    // Each open bucket may still need a descriptor for its first sync.
+    const count = ASSUMED_DESCRIPTORS + this.#holders.size;
+    if (whyNotOpened(holder.files.unlockedPath(), count)) this.maxBuckets = this.#room;
+    else this.#room += ASSUMED_DESCRIPTORS / DESCRIPTORS_PER_BUCKET;
   }
 }

@@ -88,6 +88,7 @@ export class SqliteStorage implements LockedStorage {
       }),
   };
   readonly files: ClosableFiles = {
+    unlockedPath: () => this.#files.markPath,
     areClosed: () => this.#closedCommits !== undefined,
     close: () => {
       const isErased = this.#strays?.close() ?? true;
