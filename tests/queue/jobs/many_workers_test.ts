@@ -65,6 +65,27 @@ test("a job reaches the only free worker, although those that are told first are
   await cluster.advance(3_000);
 });
 
+for (const fault of ["freeze", "kill"] as const) {
+  test(`a job reaches a worker although those that are told first are gone: ${fault}`, async () => {
+    await using at = await jobCluster("memory", {}, 3);
+    const { cluster, writer, run } = at;
+    const { nodeId } = (await run(writer.stats())).buckets[0]!;
+    const gone = [1, 2].find((node) => cluster.at(node).system.nodeId !== nodeId)!;
+    for (const _ of numbered(WORKERS)) await run(cluster.at(gone).system.queue.work("q", () => {}));
+    await cluster.advance(100);
+    let done = 0;
+    await run(at.queue.work("q", () => void done++));
+    await cluster.advance(100);
+    cluster[fault](gone);
+    for (const job of numbered(3)) {
+      await run(writer.put(job));
+      await cluster.advance(100);
+      assert.equal(done, job.id + 1);
+    }
+    cluster.kill(gone);
+  });
+}
+
 test("calls that wait through a listener count against the limit of a bucket", async () => {
   const notifier = new Notifier();
   let calls = 0;
