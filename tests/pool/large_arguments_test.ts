@@ -132,14 +132,13 @@ test("a pool in threads starts however large its arguments are in sum", async ()
 test("members in different threads can wait for each other, however large their arguments", async () => {
   await using system = await pul.actorSystem({ workers: 3, limits });
   const size = 3;
-  const arrived = Promise.withResolvers<void>();
   let count = 0;
   const barrier = await system.spawn({
-    receive() {
-      if (++count === size) arrived.resolve();
-      return arrived.promise;
+    receive(message) {
+      if (message === "here") count++;
+      return count === size;
     },
-  }, { concurrency: size });
+  });
   const args = [barrier, new Uint8Array(1_200_000)] as const;
   await using pool = await Meeter.pool({
     system,

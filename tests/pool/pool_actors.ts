@@ -135,10 +135,11 @@ class MeeterClass {
   }
   async onStart(): Promise<void> {
     await this.#barrier.ask("here");
+    while (!await this.#barrier.ask("all here?")) await pause(pul.context().system, 5);
   }
 }
 
-/** Starts only when its barrier answers. */
+/** Starts only when its barrier says that all are there. */
 export const Meeter: pul.RemoteClass<typeof MeeterClass> = pul.remote(MeeterClass, {
   name: "PoolMeeter",
   module: import.meta.url,
