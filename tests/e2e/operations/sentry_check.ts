@@ -57,28 +57,54 @@ await pul.shutdown();
 await Sentry.close();
 `;
 
+/** More failures than Sentry's default buffer holds, all with one message and stack. */
+const BURST = 500;
+const BURST_PROGRAM = `
+import * as pul from "${new URL("../../../mod.ts", import.meta.url)}";
+await pul.init({ storage: "memory", logger: pul.silentLogger });
+${LINES}
+const Refund = pul.workflow("refund", () => {
+  throw new TypeError("no card");
+});
+await Promise.allSettled(Array.from({ length: ${BURST} }, async (_, id) => {
+  await Refund.at(String(id)).start();
+  await Refund.at(String(id)).result();
+}));
+await pul.shutdown();
+await Sentry.close();
+`;
+
 const check = group({ name: "Sentry" });
 for (const runtime of ["deno", "bun", "node"] as const) {
   check(`a run, a job and an actor arrive once each, on ${runtime}`, () => checkEvents(runtime));
+  check(`a burst of equal failures arrives whole, on ${runtime}`, async () => {
+    const { events } = await eventsOf(BURST_PROGRAM, runtime);
+    assert.equal(new Set(events.map(summaryOf)).size, BURST);
+  });
 }
 
 async function checkEvents(runtime: Runtime): Promise<void> {
+  const { events, stdout } = await eventsOf(PROGRAM, runtime);
+  assert.deepEqual(events.map(summaryOf).sort(), [
+    `actor parser ${stdout.trim()}: Error at throw new Error("no end");`,
+    'job emails welcome-ann: RangeError at throw new RangeError("bounced");',
+    'run refund order-7: TypeError at throw new TypeError("no card");',
+  ]);
+}
+
+async function eventsOf(program: string, runtime: Runtime) {
   const installed = await installForJavascript([`@sentry/node@${SENTRY_VERSION}`]);
   await using folder = await temporaryFolder();
   await using server = await startSentryServer();
   const cwd = folder.path;
   symlinkSync(join(installed, "node_modules"), join(cwd, "node_modules"), "junction");
   writeFileSync(join(cwd, "package.json"), readFileSync(join(installed, "package.json")));
-  writeFileSync(join(cwd, "main.ts"), PROGRAM);
+  writeFileSync(join(cwd, "main.ts"), program);
   const { command, args } = await runtimeCommand(runtime);
   const env = { ...process.env, SENTRY_DSN: server.dsn, no_proxy: "127.0.0.1" };
   const options = { cwd, env, timeout: 120_000 };
   const { stdout } = await promisify(execFile)(command, [...args, "main.ts"], options);
-  assert.deepEqual(server.events.map(summaryOf).sort(), [
-    `actor parser ${stdout.trim()}: Error at throw new Error("no end");`,
-    'job emails welcome-ann: RangeError at throw new RangeError("bounced");',
-    'run refund order-7: TypeError at throw new TypeError("no card");',
-  ]);
+  return { events: server.events, stdout };
 }
 
 function summaryOf({ extra = {}, exception }: SentryEvent): string {
