@@ -1,6 +1,7 @@
 /** The option `production`, which turns unsafe defaults into errors. */
 
 import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { chat } from "../../lib/ai/mod.ts";
 import { serveDashboard } from "../../lib/dashboard/mod.ts";
@@ -10,6 +11,7 @@ import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { runtime, test } from "../harness.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { QueueMaker } from "./storage_program.ts";
 
 const PRODUCTION = { production: true, shutdownOnSignal: false, logger: pul.silentLogger };
@@ -157,4 +159,13 @@ test("pulsing run --production makes the checks", async () => {
   const module = fileURLToPath(new URL("../cli/desk.ts", import.meta.url));
   const command = inThisProcess()(["run", module, "--production", "--addr", "0.0.0.0:0"]);
   assert.match((await command.error(2)).message, /PULSING_PASSPHRASE/);
+});
+
+test("pulsing run names its flag to a module that calls init with options", async () => {
+  await using folder = await temporaryFolder();
+  const module = `${folder.path}/main.ts`;
+  const mod = new URL("../../mod.ts", import.meta.url);
+  await writeFile(module, `import { init } from "${mod}"; await init({ production: true });`);
+  const command = inThisProcess()(["run", module, "--addr", "127.0.0.1:0"]);
+  assert.match((await command.error(1)).message, /--production/);
 });

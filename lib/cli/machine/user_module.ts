@@ -2,9 +2,12 @@
 
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { asError } from "../../base/errors.ts";
+import { asError, isPulsingError } from "../../base/errors.ts";
 import { placeOf } from "../../base/platform/thrown_place.ts";
 import { CommandError } from "../exit_codes.ts";
+
+const OWN_INIT = "it calls init() with options, but this command has started the node: use flags " +
+  "such as --production instead, or run the file itself";
 
 /** @throws {CommandError} There is no such file. */
 export function checkModule(path: string): void {
@@ -23,9 +26,7 @@ export async function importModule(path: string): Promise<Readonly<Record<string
   } catch (thrown) {
     const error = asError(thrown);
     const place = placeOf(error);
-    throw new CommandError(
-      "failed",
-      `Cannot run "${path}": ${error}${place ? `, at ${place}` : ""}`,
-    );
+    const why = isPulsingError(error, "already-initialized") ? OWN_INIT : error;
+    throw new CommandError("failed", `Cannot run "${path}": ${why}${place ? `, at ${place}` : ""}`);
   }
 }
