@@ -4,7 +4,9 @@ import assert from "node:assert/strict";
 import { bucketActor } from "../../lib/services/queue/bucket/bucket.ts";
 import { actorOn } from "../../lib/services/hosting/key_owners.ts";
 import { readFigures } from "../../lib/actors/system/telemetry/service_totals.ts";
+import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { jobCluster, numbered } from "./job_cluster.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 
@@ -73,7 +75,42 @@ for (const backend of ["memory", "sqlite"] as const) {
     const fresh = await run(queue.write("q", { ...at.storage, numBuckets: 1 }));
     assert.equal((await run(fresh.stats())).records, 0);
   });
+
+  for (const [nodes, numBuckets] of [[1, 1], [3, 1], [3, 2], [3, 8]] as const) {
+    const name = `a writer of 4 buckets is refused once the queue has ${numBuckets}`;
+    test(`${backend}: ${name}, in a cluster of ${nodes}`, async () => {
+      await using at = await jobCluster(backend, { numBuckets: 4 }, nodes);
+      const { queue, writer, run } = at;
+      await run(writer.put(numbered(16)));
+      const unused = await run(queue.write("q"));
+      await run(queue.remove("q"));
+      const fresh = await run(queue.write("q", { ...at.storage, numBuckets }));
+      const message = `Cannot open queue "q" with 4 buckets: it has ${numBuckets}`;
+      for (const old of [writer, unused]) {
+        for (const record of numbered(16).reverse()) {
+          await assert.rejects(run(old.put(record)), { name: "RangeError", message });
+        }
+      }
+      await run(fresh.put(numbered(16)));
+      assert.equal((await run(queue.stats("q"))).records, 16);
+    });
+  }
 }
+
+test("a bucket that is left over from a removed queue does not keep others from opening", async () => {
+  await using folder = await temporaryFolder();
+  const storage = { backend: "sqlite", storagePath: folder.path };
+  {
+    await using before = await pul.actorSystem();
+    await before.queue.write("q", { ...storage, numBuckets: 2 });
+  }
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const host = hostOf(system);
+  const leftOver = await actorOn(host, host.nodeId, bucketActor({ queue: "q", bucketId: 3 }));
+  await leftOver.attach({ ...storage, numBuckets: 4, bucketColumn: "id" });
+  await (await system.queue.write("q", storage)).put(numbered(16));
+  assert.partialDeepStrictEqual(await system.queue.stats("q"), { numBuckets: 2, records: 16 });
+});
 
 test("retention and idle times survive a restart", async () => {
   await using at = await jobCluster("sqlite", { retention: { groupIdleMs: 8_000 } });

@@ -34,9 +34,10 @@ import type * as jobs from "../job_messages.ts";
 import type { Removal } from "../upkeep/queue_removal.ts";
 import { bucketActorName, bucketKey, type BucketName } from "../bucket_name.ts";
 import { queueStorageOf } from "../backend_loading.ts";
-import type { QueueDefinition } from "../definition.ts";
+import { checkAgreement, type QueueDefinition } from "../definition.ts";
 import { Notifier } from "../notifier.ts";
 import { NodeBuckets } from "./node_buckets.ts";
+import { currentDefinition } from "./node_query_actor.ts";
 import { Ownership } from "./ownership.ts";
 import { notOwner } from "../ownership_error.ts";
 import { type Attachment, attachmentOf, UNKNOWN_QUEUE } from "./open_reply.ts";
@@ -119,6 +120,12 @@ class Bucket {
   async attach(requested: QueueDefinition, from?: NodeId): Promise<Attachment> {
     const wasOpen = this.#ownership.open !== undefined;
     try {
+      // The queue may have been removed and created again since the handle asked bucket 0. With
+      // its old settings, the handle would create a bucket that nobody reads.
+      const { queue, bucketId } = this.#name;
+      if (!wasOpen && from === undefined && bucketId !== 0) {
+        checkAgreement(queue, await currentDefinition(this.#host, queue), requested);
+      }
       const open = await this.#ownership.take(requested);
       if (open === undefined) return UNKNOWN_QUEUE;
       this.#defined.notify();

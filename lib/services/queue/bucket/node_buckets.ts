@@ -71,9 +71,12 @@ export class NodeBuckets {
     };
   }
 
-  /** Collects what the open buckets of this node know of a queue; empty if there are none. */
+  /**
+   * Collects what the open buckets of this node know of a queue; empty if there are none. Bucket 0
+   * wins, since another one may be left over from a removed queue.
+   */
   definitionOf(queue: string): QueueDefinition {
-    let known: QueueDefinition = {};
+    let known: QueueDefinition = this.find({ queue, bucketId: 0 })?.definition ?? {};
     for (const bucket of this.#of(queue)) {
       if (bucket.open === undefined) continue;
       known = withMissing(known, bucket.open.definition);
@@ -89,7 +92,7 @@ export class NodeBuckets {
 
   /** Returns a bucket if it is open on this node. */
   find({ queue, bucketId }: BucketName): OwnedBucket | undefined {
-    return [...this.#of(queue)].find((one) => one.bucketId === bucketId)?.open;
+    return this.#byQueue.get(queue)?.values().find((one) => one.bucketId === bucketId)?.open;
   }
 
   /** Renews all job leases of a worker or reader (their holder), and returns their buckets. */

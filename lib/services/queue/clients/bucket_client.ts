@@ -10,7 +10,7 @@
 import type { NodeId } from "../../../base/address.ts";
 import { sleep } from "../../../base/platform/clock.ts";
 import { TurnQuota } from "../../../base/platform/time_slice.ts";
-import { isPulsingError, PulsingTimeoutError } from "../../../base/errors.ts";
+import { isPulsingError, PulsingActorError, PulsingTimeoutError } from "../../../base/errors.ts";
 import { effectOfFailedCall } from "../../../base/failed_calls.ts";
 import { actorOn } from "../../hosting/key_owners.ts";
 import { runInBackground } from "../../hosting/run_outside_call.ts";
@@ -230,7 +230,7 @@ export class BucketClient {
     const actor = await actorOn(this.#host, owner, bucketActor(this.name));
     const attachment = await actor.$with({ timeoutMs: DEFAULT_TIMEOUT_MS }).attach(
       { ...this.#queue.fallback, ...this.#queue.definition },
-    );
+    ).catch((error) => Promise.reject(asMisuse(error)));
     this.#queue.learn(attachment.definition);
     const { logId, generation = this.#generation } = attachment;
     if (generation !== (this.#generation ?? generation)) this.#removals++;
@@ -247,4 +247,12 @@ function finalError(cause: unknown, operation: string, timeoutMs: number): unkno
   const error = new PulsingTimeoutError(operation, timeoutMs);
   Object.defineProperty(error, "cause", { value: cause, configurable: true, writable: true });
   return error;
+}
+
+/** Turns a bucket's error about options back into the `TypeError` or `RangeError` that it threw. */
+function asMisuse(error: unknown): unknown {
+  if (!(error instanceof PulsingActorError)) return error;
+  const { message, errorName } = error;
+  if (errorName === "TypeError") return new TypeError(message, { cause: error });
+  return errorName === "RangeError" ? new RangeError(message, { cause: error }) : error;
 }

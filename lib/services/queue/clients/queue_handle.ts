@@ -9,7 +9,7 @@
  * @module
  */
 
-import { isPulsingError, PulsingActorError } from "../../../base/errors.ts";
+import { isPulsingError } from "../../../base/errors.ts";
 import type { QueueRetention, QueueWaitOptions } from "../../../base/contracts/queue_options.ts";
 import type { QueueStats } from "../../../base/contracts/queues.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
@@ -137,7 +137,7 @@ export class QueueHandle implements KnownQueue {
       return bucket;
     } catch (error) {
       undo();
-      throw asMisuse(error);
+      throw error;
     }
   }
 
@@ -272,12 +272,4 @@ export class QueueHandle implements KnownQueue {
       });
     }
   }
-}
-
-/** Turns a bucket's error about options back into the `TypeError` or `RangeError` that it threw. */
-function asMisuse(error: unknown): unknown {
-  if (!(error instanceof PulsingActorError)) return error;
-  const { message, errorName } = error;
-  if (errorName === "TypeError") return new TypeError(message, { cause: error });
-  return errorName === "RangeError" ? new RangeError(message, { cause: error }) : error;
 }
