@@ -5,11 +5,11 @@ import { DatabaseSync } from "node:sqlite";
 import { serveQueue } from "../../lib/operations/storage_readers/read_only_system.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { runtime, test } from "../harness.ts";
 import { Tally } from "../system/storage_program.ts";
 import { onSmallDisk } from "../tools/small_disk.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
-import { inThisProcess } from "./running_command.ts";
+import { asProgram, commandOn, inThisProcess } from "./running_command.ts";
 import { expectReadable } from "./stored_shop.ts";
 
 const pulsing = inThisProcess();
@@ -75,6 +75,60 @@ test("no lease expires in what --storage shows, however long the command runs", 
   } finally {
     ended.resolve();
   }
+});
+
+test("--storage reads and restores more buckets than the process has descriptors", async () => {
+  await using folder = await temporaryFolder();
+  const [storage, copy] = [`sqlite:${folder.path}/data`, `sqlite:${folder.path}/copy`];
+  {
+    await using system = await pul.actorSystem({ storage });
+    for (let id = 0; id < 60; id++) {
+      await (await system.queue.write(`q${id}`, { numBuckets: 1 })).put({ id });
+      await (await system.queue.read(`q${id}`, { group: "late" })).close(); // its lag is read
+    }
+  }
+  await pulsing(`backup ${folder.path}/backup --storage ${storage}`).values();
+  const shell = ["-c", 'ulimit -n 128 && exec "$@"', "sh"];
+  const limited = asProgram(["sh", ...shell, ...await commandOn(runtime)], {});
+  await limited(`restore ${folder.path}/backup --storage ${copy}`).values();
+  const [listed] = await limited(`queue --storage ${copy}`).values();
+  const [{ queues }] = await limited(`status --storage ${copy}`).values();
+  assert.deepEqual([listed.length, queues.length], [60, 60]);
+}, { needs: ["sh"] });
+
+test("--storage does not show the records of a queue that replaced the one it opened", async () => {
+  await using folder = await temporaryFolder();
+  const storage = { backend: "sqlite", storagePath: folder.path } as const;
+  await using app = await pul.actorSystem({ storage });
+  const writer = await app.queue.write("q", { numBuckets: 1 });
+  await writer.put({ id: "old" });
+  await using system = await pul.actorSystem();
+  await serveQueue(system, storage, "q");
+  const read = async () => await (await system.queue.read("q")).get();
+  assert.deepEqual(await read(), [{ id: "old" }]);
+  await app.queue.remove("q");
+  assert.deepEqual(await read(), []);
+  await writer.put({ id: "new" });
+  assert.deepEqual(await read(), []);
+});
+
+test("a node that has not opened a stored queue points to --storage", async () => {
+  await using folder = await temporaryFolder();
+  const storage = `sqlite:${folder.path}`;
+  {
+    await using before = await pul.actorSystem({ storage });
+    await (await before.queue.write("q")).put({ id: 1 });
+  }
+  await using node = await pul.actorSystem({
+    storage,
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
+  const env = { PULSING_SEEDS: node.addr! };
+  assert.match(await pulsing("queue --text", { env }).text(), /use --storage/);
+  assert.match((await pulsing("queue q", { env }).error(4)).message, /use --storage/);
+  await node.queue.stats("q");
+  assert.equal((await pulsing("queue q", { env }).values())[0].records, 1);
 });
 
 test("a mistyped --storage creates nothing, and a damaged file is named", async () => {

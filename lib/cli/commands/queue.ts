@@ -31,6 +31,9 @@ import { valuesOf } from "../input_values.ts";
 
 const BATCH = 500;
 
+/** After a restart, the nodes know nothing of a stored queue until code opens it. */
+const TRY_STORAGE = "use --storage to see the stored queues";
+
 /** A queue that exists, and the command that has found it. */
 interface Found extends Invocation {
   readonly system: ActorSystem;
@@ -56,7 +59,7 @@ export const queue: Command = {
   usage: "[name]",
   summary: "Show the lag of a queue, or read and put records",
   details:
-    "Without a name, lists the queues. Reading does not consume records. The command never creates a queue.",
+    "Without a name, lists the queues that are open, or with --storage all stored ones. Reading does not consume records. The command never creates a queue.",
   flags: {
     read: { help: "Print the stored records" },
     follow: { short: "f", help: "Print new records as they are put" },
@@ -101,9 +104,10 @@ export const queue: Command = {
       output.note(hashedQueuesNote(visitor));
       const failure = queueFailure(snapshot);
       output.note(failure && `The list may be incomplete. ${failure}`);
+      const none = args.has("storage") ? "No queues." : `No node has a queue open: ${TRY_STORAGE}.`;
       return await output.result(
         queues,
-        (width) => queues.length > 0 ? queueTable(queues, width) : [["No queues."]],
+        (width) => queues.length > 0 ? queueTable(queues, width) : [[none]],
       );
     }
     const stats = await statsOf(name, { ...invocation, system, snapshot });
@@ -120,7 +124,7 @@ function wanted(names: StoredNames, name: string | undefined): readonly string[]
 
 async function statsOf(
   name: string,
-  { system, snapshot, timeoutMs, terminal: { signal } }: Omit<Found, "stats">,
+  { args, system, snapshot, timeoutMs, terminal: { signal } }: Omit<Found, "stats">,
 ): Promise<QueueStats> {
   // A reader of a mistyped name would leave an empty bucket behind.
   if (mayHaveQueue(snapshot, name)) {
@@ -130,7 +134,10 @@ async function statsOf(
   }
   const failure = queueFailure(snapshot, name);
   if (failure !== undefined) throw new PulsingRuntimeError(failure, { kind: "storage-failed" });
-  throw new CommandError("not-found", `Cannot find queue "${name}": no node has opened it`);
+  const state = args.has("storage")
+    ? "nobody has written to it"
+    : `no node has opened it, ${TRY_STORAGE}`;
+  throw new CommandError("not-found", `Cannot find queue "${name}": ${state}`);
 }
 
 async function describe({ stats, snapshot: { nodes }, args, output }: Found): Promise<void> {

@@ -8,7 +8,8 @@
 
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { isForeign } from "../../services/entity/storage/sqlite/file.ts";
-import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { GENERATION } from "../../services/queue/bucket/served_bucket.ts";
 import { queueNameOf, safeName } from "../../services/queue/bucket_file_path.ts";
 import { isIntact, SqliteBatches } from "../../services/queue/sqlite/batches.ts";
 import { afterOthers, explained } from "../../services/queue/sqlite/bucket_storage.ts";
@@ -53,24 +54,21 @@ export function names(storage: StorageOptions): StoredNames {
   }
 }
 
+/** The view keeps no file open: a storage may have more buckets than a process has descriptors. */
 export async function viewBucket(opening: BucketOpening): Promise<BucketView | undefined> {
-  const { queue, bucketId, clock } = opening;
-  const folder = folderOf(opening.storagePath);
-  const path = `${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}.sqlite`;
-  const open = () => {
-    const database = openToRead(path);
-    try {
-      return viewOf(database, path, opening);
-    } catch (error) {
-      database.close();
-      throw error;
-    }
+  const contents = await withFile(opening, contentsOf);
+  if (contents === undefined) return undefined;
+  const read: BucketView["read"] = async (from, limits) => {
+    const found = await withFile(opening, (database) => {
+      // A bucket that was removed and created again has other records at the same offsets.
+      const generation = new SqliteGroups(database, NO_EPOCH).all().get(GENERATION);
+      if (generation !== (contents.commits.get(GENERATION) ?? generation)) return [];
+      const batches = new SqliteBatches(database, NO_EPOCH);
+      return readBatches(batches, { from, to: contents.end, limits }, opening);
+    });
+    return found ?? [];
   };
-  try {
-    return statOf(path) && await afterOthers(clock, open);
-  } catch (error) {
-    throw explained("read", opening, path, error);
-  }
+  return { ...contents, read, close: () => {} };
 }
 
 /** Lists the files of classes and then those of buckets, in a fixed order. It opens none. */
@@ -123,42 +121,48 @@ function* commitsIn(path: string): Generator<string> {
 }
 
 /**
- * Makes the view in one short transaction. While a transaction is open, the node that owns the file
- * cannot empty its write-ahead log.
+ * Opens the file of a bucket, reads it in one transaction, and closes it; `undefined` if there is
+ * no such bucket. Meanwhile the node that owns the file cannot empty its write-ahead log.
  */
-function viewOf(
-  database: Database,
-  path: string,
+async function withFile<R>(
   opening: BucketOpening,
-): BucketView | undefined {
-  database.exec("BEGIN");
-  checkFormat({ path, database }, opening);
-  const has = (table: string) =>
-    database.prepare("SELECT 1 FROM sqlite_schema WHERE name = ?").get(table) !== undefined;
-  if (!has("batches")) {
-    database.close();
-    return undefined;
-  }
-  const batches = new SqliteBatches(database, NO_EPOCH);
-  const { start } = batches;
-  const end = intactEndOf(batches);
-  const commits = new SqliteGroups(database, NO_EPOCH).all();
-  const state = has("state") ? database.prepare("SELECT key, value FROM state").all() : [];
-  database.exec("COMMIT");
-  return {
-    start,
-    end,
-    commits,
-    rows: state.map(({ key, value }) => [String(key), String(value)]),
-    read(offset, limits) {
-      try {
-        return readBatches(batches, { from: offset, to: end, limits }, opening);
-      } catch (error) {
-        throw isPulsingError(error) ? error : explained("read", opening, path, error);
-      }
-    },
-    close: () => database.close(),
+  read: (database: Database) => R,
+): Promise<R | undefined> {
+  const { queue, bucketId, clock } = opening;
+  const folder = folderOf(opening.storagePath);
+  const path = `${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}.sqlite`;
+  const readOnce = () => {
+    if (statOf(path) === undefined) return undefined;
+    const database = openToRead(path);
+    try {
+      database.exec("BEGIN");
+      checkFormat({ path, database }, opening);
+      return hasTable(database, "batches") ? read(database) : undefined;
+    } finally {
+      database.close();
+    }
   };
+  try {
+    return await afterOthers(clock, readOnce);
+  } catch (error) {
+    throw explained("read", opening, path, error);
+  }
+}
+
+function contentsOf(database: Database): Omit<BucketView, "read" | "close"> {
+  const batches = new SqliteBatches(database, NO_EPOCH);
+  const hasState = hasTable(database, "state");
+  const state = hasState ? database.prepare("SELECT key, value FROM state").all() : [];
+  return {
+    start: batches.start,
+    end: intactEndOf(batches),
+    commits: new SqliteGroups(database, NO_EPOCH).all(),
+    rows: state.map(({ key, value }) => [String(key), String(value)]),
+  };
+}
+
+function hasTable(database: Database, name: string): boolean {
+  return database.prepare("SELECT 1 FROM sqlite_schema WHERE name = ?").get(name) !== undefined;
 }
 
 function readBatches(
