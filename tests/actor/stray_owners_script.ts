@@ -64,6 +64,9 @@ const Account = pul.entity(
       stray();
       return ++this.state.calls;
     }
+    callSelf(key: string): void {
+      void pul.entity("Account").at(key).fail();
+    }
     later() {
       return pul.context().schedule("soon", { afterMs: 0 }).leave();
     }
@@ -317,6 +320,18 @@ const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
     for (const callee of [await Callee.spawn(), await resolvedCallee(other)]) {
       await expectCaller(() => callee.items().next());
     }
+  },
+  async "a forgotten spawn of a child is the parent's"() {
+    class Child {
+      onStart() {
+        return fail();
+      }
+    }
+    await expectCaller(() => pul.context().spawn(Child));
+  },
+  async "a forgotten call of an entity to itself is logged"() {
+    await Account.at("eve").callSelf("eve");
+    assert.equal((await nextLogged())["method"], "callSelf");
   },
   async "a forgotten put is the writer's"() {
     const writer = await pul.queue.write("refusing");

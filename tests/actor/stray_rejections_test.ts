@@ -91,6 +91,11 @@ for (const runtime of ALL) {
     assert.match(stdout, /\nall scenes have passed\n$/);
   }, { tier: "slow" });
 
+  mixedTest(`every promise of the package is rejected as its caller, on ${runtime}`, async () => {
+    const { code, stdout, stderr } = await run(runtime, "./stray_promises_script.ts");
+    assert.deepEqual({ code, stdout }, { code: 0, stdout: "done\n" }, stdout + stderr);
+  }, { tier: "slow" });
+
   mixedTest(`other rejections keep their output and exit code, on ${runtime}`, async () => {
     for (const [program, expected, runtimes = ALL] of UNCHANGED) {
       if (!runtimes.includes(runtime)) continue;

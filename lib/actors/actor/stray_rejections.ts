@@ -5,6 +5,10 @@
  * The runtimes report a rejection with the async values of the code that has rejected the promise.
  * So whoever rejects the promise of a call does that with the values of the caller.
  *
+ * Bun reports no values if a promise only passes a rejection on. So a promise that the user gets
+ * must not be resolved with another one: write `return await other`, `other.then(resolve, reject)`
+ * or `other.then(use, rethrow)`. `tests/actor/stray_promises_script.ts` has a table of them.
+ *
  * @module
  */
 
@@ -58,6 +62,11 @@ export function runOwned<R>(
   envelope?: Envelope,
 ): R {
   return hasTaker ? scope.run({ owner, envelope, outer: inheritedEnvelope() }, body) : body();
+}
+
+/** A handler of rejections that makes them those of the code that has added it. */
+export function rethrow(reason: unknown): never {
+  throw reason;
 }
 
 function giveToOwner(reason: unknown): boolean {

@@ -15,6 +15,7 @@ import { checkOption, integer } from "../../base/options.ts";
 import { whenAborted } from "../../base/platform/when_aborted.ts";
 import { currentEnvelope } from "./current_call.ts";
 import { ReplyStream, type StreamSource } from "./reply_stream.ts";
+import { rethrow } from "./stray_rejections.ts";
 
 /** The options of a written stream. */
 export interface WrittenStreamOptions {
@@ -170,7 +171,9 @@ class ItemQueue<T> implements StreamSink<T> {
     else if (this.#writes.length >= MAX_WAITING_WRITES) {
       return Promise.reject(this.#tooManyWrites());
     } else {
-      return new Promise((resolve, reject) => this.#writes.push({ item, resolve, reject }));
+      const { promise, resolve, reject } = Promise.withResolvers<void>();
+      this.#writes.push({ item, resolve, reject });
+      return promise.catch(rethrow); // as the writer, not as the reader that has left
     }
     return SETTLED;
   }

@@ -88,8 +88,8 @@ export class PoolTarget extends GatedTarget implements ActorTarget {
       const waiting: WaitingCall = {
         queueNode: undefined,
         held: sender.resume(() => heldMemberOf(queue)),
-        begin: (member) => resolve(sender.run(() => this.#send(call, member))),
-        fail: reject,
+        begin: (member) => sender.run(() => this.#send(call, member).then(resolve, reject)),
+        fail: (error) => sender.run(() => reject(error)),
       };
       queue.wait(waiting, kind);
       // Once the call is sent, its own deadline and signal cancel it.

@@ -20,6 +20,7 @@ import { type ActorClass, type ActorProxy, owning } from "../actor/classes/proxy
 import { definitionOf } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions, SpawnArguments, SpawnOptions } from "../actor/spawn_options.ts";
 import { endModeOf, type StopOptions } from "../actor/stop_options.ts";
+import { rethrow } from "../actor/stray_rejections.ts";
 import { type ActorId, isId, lookupPath, type NodeId } from "../../base/address.ts";
 import type { Member } from "../cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
@@ -383,7 +384,7 @@ export class ActorSystem implements AsyncDisposable {
       const definition = definitionOf(cls);
       const started = this.#parts.spawning.ofClass(definition, options);
       return started instanceof Promise
-        ? started.then((ownerOf<C>).bind(undefined, cls, definition))
+        ? started.then((ownerOf<C>).bind(undefined, cls, definition), rethrow)
         : Promise.resolve(ownerOf(cls, definition, started));
     } catch (error) {
       return Promise.reject(error);

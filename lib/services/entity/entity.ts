@@ -262,14 +262,16 @@ export async function quietChanges<State>(
 /** Returns the router of a class, or a stand-in that holds calls until the code is loaded. */
 function routerOf(services: ServiceHost, name: string): CallRouter {
   if (code.loaded !== undefined && waitingCalls === 0) return code.loaded.routerOf(services, name);
-  const later = <R>(call: EntityCall, send: (to: CallRouter, call: EntityCall) => Promise<R>) => {
+  const later = async <R>(
+    call: EntityCall,
+    send: (to: CallRouter, call: EntityCall) => Promise<R>,
+  ) => {
     const copy = { ...call, payload: services.refs.copy(call.payload) };
     const sender = captureSender(services.node);
     waitingCalls++;
-    return code.load().then(({ routerOf }) => {
-      waitingCalls--;
-      return sender.run(() => send(routerOf(services, name), copy));
-    });
+    const { routerOf } = await code.load();
+    waitingCalls--;
+    return await sender.run(() => send(routerOf(services, name), copy));
   };
   return {
     ask: (call) => later(call, (to, copy) => to.ask(copy)),

@@ -16,9 +16,9 @@ export class ObservedPromise<T> extends Promise<T> {
   /** Called when the wait begins; `undefined` once it has begun. */
   #callbacks: (() => void)[] | undefined = [];
 
-  /** Makes a promise that settles as another one does. */
+  /** Makes a promise that settles as another one does. It rejects as the code that calls this. */
   static of<T>(promise: Promise<T>): ObservedPromise<T> {
-    return new ObservedPromise((resolve) => resolve(promise));
+    return new ObservedPromise((resolve, reject) => promise.then(resolve, reject));
   }
 
   /** The promises that `then` returns are ordinary ones. */

@@ -258,9 +258,9 @@ export class CallSender {
     const { host, link } = this.#parts;
     const { promise, resolve, reject } = Promise.withResolvers(); // saves each call a closure
     try {
-      if (!link.isOpen) resolve(refused(this.#parts.closedError(), onRefused));
+      if (!link.isOpen) refused(this.#parts.closedError(), onRefused).then(resolve, reject);
       else if (this.#pending.size >= host.limits.maxPendingCalls) {
-        resolve(rejectSoon(tooManyCalls()));
+        rejectSoon(tooManyCalls()).catch(reject);
       } else {
         const { path, method } = call;
         const values = hasTaker ? captureValues() : undefined;
@@ -269,7 +269,7 @@ export class CallSender {
         this.#send(callId, call, mayHurry, pending);
       }
     } catch (error) {
-      resolve(rejectSoon(error));
+      rejectSoon(error).catch(reject);
     }
     return promise;
   }

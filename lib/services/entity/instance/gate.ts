@@ -48,7 +48,10 @@ export class Gate implements OutputGate {
       if (isFree) return withoutGate(release);
       const { promise, resolve, reject } = Promise.withResolvers<R>();
       const sender = captureSender(this.#services.node);
-      this.#writer.after(() => resolve(sender.run(release))).catch((error) => {
+      const sendNow = () => {
+        sender.run(release).then(resolve, reject); // later writes do not wait for the answer
+      };
+      this.#writer.after(sendNow).catch((error) => {
         promise.catch(() => {}); // not unhandled: the sending call fails with the same error
         reject(error);
       });
