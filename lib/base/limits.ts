@@ -43,9 +43,10 @@ export interface Limits {
    */
   readonly throughput: number;
   /**
-   * Async methods of one actor that run at the same time.
+   * Async methods of one actor that run at the same time, its open streams included.
    *
-   * Further messages wait in the mailbox until one of them ends.
+   * Further messages wait in the mailbox until one of them ends. The node warns when streams take
+   * all places.
    *
    * @default 16_384
    */
@@ -186,7 +187,8 @@ export interface Limits {
    */
   readonly maxHeldBytes: number;
   /**
-   * Open streams on one link, for each direction. Above it opening a stream fails, retryable.
+   * Open streams on one link, for each direction. Above it opening a stream fails, retryable, and
+   * the node that refuses it warns.
    *
    * @default 16_384
    */

@@ -69,10 +69,15 @@ test("changes: readers beyond the limit do not block their host during a handove
 });
 
 test("an entity whose streams leave no room for calls is reported", async () => {
-  await using rig = await Rig.start(1, {}, Box, SMALL);
+  const reported: unknown[] = [];
+  const warn = (message: string, fields?: pul.LogFields) => {
+    if (message.includes("too many open streams")) reported.push(fields?.actor);
+  };
+  const logger = { ...pul.silentLogger, warn };
+  await using rig = await Rig.start(1, {}, Box, { ...SMALL, logger });
   for (let left = 8; left > 0; left--) rig.at("a").stream(FOREVER).next().catch(() => {});
-  await rig.cluster.advance(1_100);
-  assert.match(rig.warnings.join(), /too many open streams/);
+  await rig.cluster.advance(100);
+  assert.deepEqual(reported, ['Box("a")']);
 });
 
 test("a run gets its event and answers all readers, however many wait for it", async () => {

@@ -213,6 +213,12 @@ export class Link implements StreamLink, KeptLink {
     this.#host.warnings.warn("finally", "a stream's finally block failed", fields);
   }
 
+  streamRefused(): void {
+    const text = 'a link has too many open streams, so new ones fail or wait (limit "maxStreams")';
+    const fields = { nodeId: this.nodeId, maxStreams: this.limits.maxStreams };
+    this.#host.warnings.warn("streams", text, fields);
+  }
+
   forget(streamId: number): void {
     this.#streams.forget(streamId);
   }

@@ -47,6 +47,9 @@ import { type RunningCall, RunningCalls } from "./running_calls.ts";
 import { callInterrupted, type Interruption } from "./stopped_target.ts";
 import { captureValues } from "../../../base/platform/async_scope.ts";
 
+const TOO_MANY_STREAMS =
+  'an actor has too many open streams, so all its calls wait (limit "runningCalls")';
+
 /** Runs one object of the user, from its constructor to its end. */
 export class ActorRunner implements RejectionOwner {
   readonly cell: ActorCell;
@@ -457,7 +460,12 @@ export class ActorRunner implements RejectionOwner {
       void stream.cancel();
       return;
     }
-    running.addStream(envelope, stream, this.cell.node.loop.now);
+    const { node } = this.cell;
+    running.addStream(envelope, stream, node.loop.now);
+    const { runningCalls } = node.limits;
+    if (running.streams >= runningCalls) {
+      node.warnings.warn("streams", TOO_MANY_STREAMS, { actor: this.cell.label, runningCalls });
+    }
     envelope.succeed(new ReplyStream(stream));
     this.#body?.onStreamOpened?.();
   }

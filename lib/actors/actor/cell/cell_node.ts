@@ -12,6 +12,7 @@ import type { Clock } from "../../../base/platform/clock.ts";
 import type { Limits } from "../../../base/limits.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
 import type { Random } from "../../../base/platform/random.ts";
+import type { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
 import type { ActorTarget } from "../actor_ref.ts";
 import type { CallOptions } from "../calls/call_options.ts";
 import type { ActorCell } from "./actor_cell.ts";
@@ -65,6 +66,8 @@ export interface CellNode {
   readonly address: string | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Logs the warnings that all actors together may give only once a minute. */
+  readonly warnings: RateLimitedWarnings;
   readonly limits: Limits;
   readonly random: Random;
   /** Decides which of the node's actors runs next. */

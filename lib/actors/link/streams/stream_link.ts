@@ -26,4 +26,6 @@ export interface StreamLink {
   forget(streamId: number): void;
   /** Logs that the `finally` block of a producer has thrown, which no consumer is told. */
   finallyFailed(error: unknown): void;
+  /** Logs that `limits.maxStreams` has refused a stream, since its caller may retry in silence. */
+  streamRefused(): void;
 }

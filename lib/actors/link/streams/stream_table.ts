@@ -56,7 +56,7 @@ export class StreamTable {
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: `limits.maxStreams` are open.
    */
   open(iterator: AnyIterator, iterable?: object): number {
-    if (this.#outbound.size >= this.#link.limits.maxStreams) throw tooMany();
+    this.#checkRoom(this.#outbound.size);
     const source = iterable instanceof ReplyStream ? iterable.source : undefined;
     const local = source instanceof LocalStream ? source : undefined;
     const stream = new OutboundStream(this.#ids.next(), this.#link, iterator, this.#window, local);
@@ -73,7 +73,7 @@ export class StreamTable {
    * kind `"protocol-violation"`: the id is in use, or is not one of the peer's.
    */
   attach(id: number, form?: string): object {
-    if (this.#inbound.size >= this.#link.limits.maxStreams) throw tooMany();
+    this.#checkRoom(this.#inbound.size);
     if (!this.#ids.isPeers(id) || this.#inbound.has(id)) {
       throw new PulsingRuntimeError(
         `Cannot open stream ${id}: its id is not valid for a new stream from this peer`,
@@ -172,6 +172,12 @@ export class StreamTable {
   failAll(error: Error): void {
     for (const stream of [...this.#outbound.values()]) stream.stop();
     for (const stream of [...this.#inbound.values()]) stream.fail(error);
+  }
+
+  #checkRoom(open: number): void {
+    if (open < this.#link.limits.maxStreams) return;
+    this.#link.streamRefused();
+    throw tooMany();
   }
 }
 

@@ -42,6 +42,7 @@ import type { Limits } from "../../../base/limits.ts";
 import { cpuTimeMs } from "../../../base/platform/runtime.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
 import { type Random, randomId } from "../../../base/platform/random.ts";
+import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
 import { TimeSlice } from "../../../base/platform/time_slice.ts";
 import type { ByteCounters } from "../../link/sent_byte_counters.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
@@ -115,6 +116,7 @@ export class LocalNode implements CellNode {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly warnings: RateLimitedWarnings;
   readonly limits: Limits;
   readonly random: Random;
   readonly dispatcher: Dispatcher;
@@ -161,6 +163,7 @@ export class LocalNode implements CellNode {
     this.nodeId = options.nodeId;
     this.clock = options.clock;
     this.logger = options.logger;
+    this.warnings = new RateLimitedWarnings(options.clock, options.logger);
     this.limits = options.limits;
     this.random = options.random;
     this.system = options.system;

@@ -48,7 +48,7 @@ const CONFLICT_REMEDY =
   "if this keeps coming, another cluster uses the same storage: join the two, or give each its own";
 
 const TOO_MANY_STREAMS =
-  'an entity or a run has too many open streams, so others must wait (limit "runningCalls")';
+  'a run has too many open streams, so further readers must wait (limit "runningCalls")';
 
 /**
  * A workflow run whose id is said to be new is inserted without a load. If the storage refuses an
@@ -179,11 +179,7 @@ export class KeyActivator implements CellActivator, Runnable {
 
   /** Runs once a second. */
   onTick(): void {
-    const { cell, host } = this;
-    cell?.entity.tick();
-    if (cell !== undefined && cell.runner.openStreams >= cell.node.limits.runningCalls) {
-      host.warn(TOO_MANY_STREAMS, { actor: this.#label });
-    }
+    this.cell?.entity.tick();
     if (this.#isRetiring || this.#waiting.length > 0) this.#schedule();
   }
 
