@@ -97,8 +97,9 @@ export const MAX_WAITING_PUBLICATIONS = 16_384;
 export const MAX_WAITING_PUBLICATION_BYTES = 67_108_864;
 
 /**
- * Unused sessions with topics that a node keeps open. Above it, each new session ends the oldest
- * unused one. Beside many sessions in use, it takes some new ones until an unused one is counted.
+ * Unused sessions with topics that a node keeps open. Above it, the oldest unused one ends when a
+ * session is opened or loses its last reader. One that became unused in another way is only counted
+ * after some new ones.
  */
 export const MAX_IDLE_TOPICS = 1_024;
 

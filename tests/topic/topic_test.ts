@@ -437,6 +437,18 @@ test("topics that nobody uses any more leave a bounded number of actors", async 
   await eventually(async () => (await core.metrics()).actors <= 2 * 1_024 + 1);
 }, { tier: "slow" });
 
+test("unused topics end when their readers leave, although no other topic is opened", async () => {
+  await using system = await quiet();
+  const names = Array.from({ length: 1_100 }, (_, user) => `user ${user}`);
+  const all = await Promise.all(names.map((name) => started(system, name)));
+  await Promise.all(all.map(({ reader }) => reader.stop()));
+  const { counters } = hostOf(system).node;
+  await eventually(() => counters.ended === 2 * (1_100 - 1_024)); // a broker and a session each
+  const { seen } = await started(system, "user 0");
+  await (await system.topic.write("user 0")).publish("again", { mode: "wait-all" });
+  assert.deepEqual(seen, ["again"]);
+});
+
 test("topics that are read do not end the session of a topic that is only written", async () => {
   await using system = await quiet();
   const writers = await Promise.all(["one", "two"].map((name) => system.topic.write(name)));

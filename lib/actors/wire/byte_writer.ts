@@ -4,7 +4,7 @@
  * @module
  */
 
-const FIRST_SLAB_BYTES = 16_384;
+const SLAB_BYTES = 16_384;
 
 /** A longer slab is replaced by a short one after use. */
 const MAX_KEPT_BYTES = 1_048_576;
@@ -32,12 +32,18 @@ let spare: WeakRef<{ writer?: ByteWriter; slab?: Uint8Array | undefined }> | und
  */
 export class ByteWriter {
   /** The slab; any method call may replace it. */
-  bytes: Uint8Array = new Uint8Array(FIRST_SLAB_BYTES);
+  bytes: Uint8Array;
   /** A view of the slab. */
-  view: DataView = new DataView(this.bytes.buffer);
+  view: DataView;
   /** The index of the next byte in the slab. */
   position = 0;
   #taken = 0;
+
+  /** @param length The length of the first slab. Later ones have at least the default length. */
+  constructor(length: number = SLAB_BYTES) {
+    this.bytes = new Uint8Array(length);
+    this.view = new DataView(this.bytes.buffer);
+  }
 
   /**
    * How many bytes were written and not taken. Until the next take, that number is also a _mark_ of
@@ -90,7 +96,7 @@ export class ByteWriter {
     const { bytes } = this;
     if (bytes.length <= MAX_KEPT_BYTES) return;
     const isSpare = this.#taken === 0 && bytes.length <= MAX_SPARE_BYTES;
-    this.#renew(FIRST_SLAB_BYTES, 0);
+    this.#renew(SLAB_BYTES, 0);
     if (!isSpare) return;
     const held = spare?.deref() ?? {};
     held.writer = this;
@@ -128,7 +134,8 @@ export class ByteWriter {
     const kept = this.bytes.subarray(this.#taken, this.position);
     // Double the pending bytes, but not the size of one large value, which could exceed the maximum
     // array length.
-    const length = Math.max(least, 2 * kept.length + count + Math.min(count, MAX_KEPT_BYTES));
+    const needed = 2 * kept.length + count + Math.min(count, MAX_KEPT_BYTES);
+    const length = Math.max(SLAB_BYTES, least, needed);
     const used = length > MAX_KEPT_BYTES ? this.#takeSpare(kept.length + count) : undefined;
     this.bytes = used ?? new Uint8Array(length);
     this.view = new DataView(this.bytes.buffer);

@@ -18,6 +18,9 @@ import type { ClassRules } from "../../actors/wire/codec_hooks.ts";
 /** The size of the length before each value. */
 const LENGTH_BYTES = 4;
 
+/** Small, since a node has a writer for each of its topics, also for those that it only reads. */
+const FIRST_SLAB_BYTES = 256;
+
 const decoder: Decoder = new Decoder(DEFAULT_LIMITS, { classes: DECLARED_CLASSES });
 
 /**
@@ -26,7 +29,7 @@ const decoder: Decoder = new Decoder(DEFAULT_LIMITS, { classes: DECLARED_CLASSES
  */
 export class RecordWriter {
   readonly #headBytes: number;
-  readonly #writer = new ByteWriter();
+  readonly #writer = new ByteWriter(FIRST_SLAB_BYTES);
   readonly #encoder: Encoder;
   #isAdding = false;
 

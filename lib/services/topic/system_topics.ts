@@ -105,16 +105,24 @@ class SystemTopics implements Topics {
     if (known !== undefined) return known;
     for (const busy of [...this.#busy.values().take(LOOKS_PER_SESSION)]) this.#sort(busy);
     this.#endOldestIdle();
-    const session = new TopicSession(this.#host, topic, () => {
+    const onEnd = () => {
       if (this.#sessions.get(topic) === session) this.#sessions.delete(topic);
       this.#unlist(session);
-    });
+    };
+    const session = new TopicSession(this.#host, topic, onEnd, () => this.#readerLeft(session));
     this.#sessions.set(topic, session);
     this.#busy.add(session);
     return session;
   }
 
-  /** Makes room for a new session. Busy ones do not count against the limit. */
+  /** Counts a session as idle once its last reader has left, even if no new one is opened. */
+  #readerLeft(session: TopicSession): void {
+    if (!this.#busy.has(session) || !session.isIdle) return;
+    this.#endOldestIdle();
+    this.#sort(session);
+  }
+
+  /** Makes room for another idle session. Busy ones do not count against the limit. */
   #endOldestIdle(): void {
     for (const session of this.#idle) {
       if (this.#idle.size < MAX_IDLE_TOPICS) return;

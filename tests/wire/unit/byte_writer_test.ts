@@ -56,3 +56,12 @@ test("ByteWriter keeps what was written after bytes that are given back", () => 
   writer.byte(3);
   assert.deepEqual([...writer.take()], [2, 3]);
 });
+
+test("ByteWriter goes from a small first slab straight to one of the usual length", () => {
+  const writer = new ByteWriter(4);
+  writer.append(Uint8Array.of(1, 2, 3));
+  assert.equal(writer.bytes.length, 4);
+  writer.append(Uint8Array.of(4, 5));
+  assert.equal(writer.bytes.length, new ByteWriter().bytes.length);
+  assert.deepEqual([...writer.take()], [1, 2, 3, 4, 5]);
+});

@@ -53,6 +53,7 @@ export class TopicSession {
   readonly #changes: ReaderChanges;
   readonly #ended = new AbortController();
   readonly #onEnd: () => void;
+  readonly #onLeft: () => void;
   readonly #renewal: RenewalTimer;
   readonly #warnings: RateLimitedWarnings;
   /** The actor to which the broker sends its deliveries. It is spawned at the first connection. */
@@ -63,8 +64,11 @@ export class TopicSession {
   #successor: BrokerProxy | undefined = undefined;
   #isWorking = false;
 
-  /** @param onEnd Called when the session can no longer be used, perhaps twice. */
-  constructor(host: ServiceHost, topic: string, onEnd: () => void) {
+  /**
+   * @param onEnd Called when the session can no longer be used, perhaps twice.
+   * @param onLeft Called when a reader has been stopped.
+   */
+  constructor(host: ServiceHost, topic: string, onEnd: () => void, onLeft: () => void) {
     this.#topic = topic;
     this.#host = host;
     this.#runner = new ReaderRunner(
@@ -76,6 +80,7 @@ export class TopicSession {
     this.#id = randomId(this.#host.random);
     this.#finder = new BrokerFinder(host, topic);
     this.#onEnd = onEnd;
+    this.#onLeft = onLeft;
     this.#renewal = new RenewalTimer(this.#host.clock, () => this.#renew());
     const { clock, logger, limits: { maxMessageBytes } } = this.#host;
     this.#warnings = new RateLimitedWarnings(clock, logger);
@@ -126,6 +131,7 @@ export class TopicSession {
     const left = this.#changes.leave(inbox);
     this.#work();
     await left;
+    this.#onLeft();
   }
 
   /**
