@@ -24,6 +24,10 @@ import type { PulsingRuntimeError } from "../errors.ts";
  * - `"wait-any"`: until one reader has handled the message, or all have failed. At the timeout it
  *   rejects.
  *
+ * Only readers that have reached the broker count. After a node has joined or died, a topic may get
+ * a new broker, which waits about a second for them at most. A reader that comes later still gets
+ * the recent messages, but `publish` has neither waited for it nor counted it.
+ *
  * @category Topics
  */
 export type PublishMode = "fire-and-forget" | "best-effort" | "wait-all" | "wait-any";
@@ -56,7 +60,10 @@ export interface PublishOptions {
  * @category Topics
  */
 export interface PublishResult {
-  /** `false` if the mode waits for readers and every one of them has failed. */
+  /**
+   * `false` if the mode waits for readers and every one of them has failed. It is `true` without
+   * readers, so only `delivered` shows that the message was handled.
+   */
   readonly success: boolean;
   /** Readers that handled the message; with `"fire-and-forget"`, those that it was sent to. */
   readonly delivered: number;
@@ -66,7 +73,10 @@ export interface PublishResult {
    * With `"best-effort"` late readers count as well.
    */
   readonly failed: number;
-  /** Readers that the topic had when the message was published. */
+  /**
+   * Readers that the broker knew of. Just after a node has joined or died, some may be missing, see
+   * {@link PublishMode}.
+   */
   readonly subscriberCount: number;
   /** The ids of the failed readers. */
   readonly failedSubscribers: readonly string[];
