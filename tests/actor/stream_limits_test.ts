@@ -1,4 +1,4 @@
-/** The warnings when open streams reach the limit of an actor or of a link. */
+/** What happens when open streams reach the limit of an actor or of a link. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -46,9 +46,7 @@ for (const [side, limited] of [["producer", 0], ["reader", 1]] as const) {
         return { ...options, limits, logger: { ...pul.silentLogger, warn } };
       },
     });
-    await cluster.run(Feed.spawn({ system: cluster.at(0).system, name: "feed" }));
-    const found = cluster.at(1).system.resolve("feed", { timeoutMs: 5_000 });
-    const feed = (await cluster.run(found)).asType(Feed);
+    const feed = await remoteFeed(cluster);
     const open = await cluster.run(feed.follow());
     assert.equal(warned.length, 0);
     for (let count = 0; count < 3; count++) {
@@ -57,4 +55,23 @@ for (const [side, limited] of [["producer", 0], ["reader", 1]] as const) {
     assert.deepEqual(warned, [limited]);
     await cluster.run(open.cancel());
   });
+}
+
+test("a stream that a link refuses does not keep its place in the actor", async () => {
+  const limits = { maxStreams: 1, runningCalls: 3 };
+  await using cluster = await TestCluster.start(2, { limits, logger: pul.silentLogger });
+  const feed = await remoteFeed(cluster);
+  const open = await cluster.run(feed.follow());
+  for (let count = 0; count < 5; count++) {
+    await assert.rejects(cluster.run(feed.follow()), { kind: "limit-exceeded" });
+  }
+  assert.equal(await cluster.run(feed.ping()), "pong");
+  await cluster.run(open.cancel());
+});
+
+/** Spawns a feed on the first node, and returns its proxy on the second. */
+async function remoteFeed(cluster: TestCluster) {
+  await cluster.run(Feed.spawn({ system: cluster.at(0).system, name: "feed" }));
+  const found = cluster.at(1).system.resolve("feed", { timeoutMs: 5_000 });
+  return (await cluster.run(found)).asType(Feed);
 }

@@ -177,15 +177,11 @@ export class StreamTable {
   #checkRoom(open: number): void {
     if (open < this.#link.limits.maxStreams) return;
     this.#link.streamRefused();
-    throw tooMany();
+    throw new PulsingRuntimeError("Cannot open stream: too many are open on this link", {
+      kind: "limit-exceeded",
+      retryable: true,
+    });
   }
 }
 
 const NO_INBOUND: readonly InboundStream[] = Object.freeze([]);
-
-function tooMany(): PulsingRuntimeError {
-  return new PulsingRuntimeError("Cannot open stream: too many are open on this link", {
-    kind: "limit-exceeded",
-    retryable: true,
-  });
-}
