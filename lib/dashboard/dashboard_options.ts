@@ -43,7 +43,7 @@ export interface DashboardOptions<User = unknown> {
 
 /**
  * The options of {@link serveDashboard}. Without `identify`, everybody on the machine is let in,
- * unless the system has the option `production`: then the page needs the token in the server's `url`.
+ * unless the system has the option `production`: then the page needs the token in its `url`.
  *
  * @typeParam User What `identify` returns.
  */

@@ -129,7 +129,7 @@ async function named(system: pul.ActorSystem) {
 /** Calls that fail in several ways, for one kind of callee. */
 function calls(
   kind: string,
-  // deno-lint-ignore no-explicit-any -- the proxies of actors, pools and entities have no common type
+  // deno-lint-ignore no-explicit-any -- proxies of actors, pools and entities differ in type
   make: (other: pul.ActorSystem) => any,
 ): Record<string, Case> {
   const ofCallee = (call: (callee: pul.ActorProxy<Failing>) => unknown): Case => async (other) => {

@@ -1,4 +1,4 @@
-/** A rejection that would end the process goes to its owner. All else stays as the runtime has it. */
+/** A rejection that would end the process goes to its owner. All else stays as it is. */
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";

@@ -15,7 +15,7 @@ const PARAMETER = /^(?:(?:current_?)?schema|search_?path)$/i;
 const SERVER_OPTION = /(?:-c\s*|--)search[_-]path=(\S*)/i;
 /** Schemas that tell no two apps apart: the defaults of PostgreSQL, and that of this package. */
 const USUAL = ["", "public", "$user", "pulsing"];
-/** A variable of a shell or a template, as in `${STAGE}`, `app_$STAGE`, `%STAGE%` or `{{stage}}`. */
+/** A variable of a shell or template, as in `${STAGE}`, `app_$STAGE`, `%STAGE%` or `{{stage}}`. */
 const VARIABLE = /\$[{(]|(?<![a-zA-Z\d])\$[A-Z_]|%\w+%|\{\{/;
 
 /** The warnings that this process has logged. All classes and queues may share one URL. */

@@ -96,8 +96,9 @@ export const KEEP_SCHEDULE: unique symbol = Symbol();
 export const DEFAULT_BACKEND: unique symbol = Symbol();
 /** The static field through which a workflow's class sets `EntityDefinition.selfChecking`. */
 export const SELF_CHECKING: unique symbol = Symbol();
-/** The static field that has the `what` and `missingOption` of a workflow's {@link Declaration}. */
+/** The static field through which a workflow's class describes itself for `production`. */
 export const DECLARED_AS: unique symbol = Symbol();
+type DeclaredAs = Pick<Declaration, "what" | "missingOption">;
 
 const code = new LateModule(() => import("./node_entities.ts"), "in simulations too");
 /** How many calls wait for `node_entities.ts` to load. Later calls must not overtake them. */
@@ -328,10 +329,7 @@ function define(cls: EntityClass, options: EntityOptions): EntityDefinition {
 /** Describes a class for the checks of `production`; `undefined` for the runtime's own classes. */
 function declarationOf(definition: EntityDefinition): Declaration | undefined {
   const { cls, name, isNamed, hasOwnStorage, system } = definition;
-  const ofWorkflow: Pick<Declaration, "what" | "missingOption"> | undefined = Reflect.get(
-    cls,
-    DECLARED_AS,
-  );
+  const ofWorkflow: DeclaredAs | undefined = Reflect.get(cls, DECLARED_AS);
   if (ofWorkflow !== undefined) return { ...ofWorkflow, hasOwnStorage, system };
   if (DEFAULT_BACKEND in cls) return undefined;
   const missingOption = isNamed ? undefined : `name: "${name}" (another name would start empty)`;

@@ -59,8 +59,8 @@ export class Notifier {
   }
 
   /**
-   * Counts a call as waiting until the result is disposed, and leaves waking it to a listener. Calls
-   * may share a listener, which then runs once for each notification.
+   * Counts a call as waiting until the result is disposed, and leaves waking it to a listener.
+   * Calls may share a listener, which then runs once for each notification.
    *
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: too many calls are waiting.
    */

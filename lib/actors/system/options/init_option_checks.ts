@@ -235,8 +235,8 @@ function traitsOf(labels: Labels | undefined, workers: number): NodeTraits {
 }
 
 function hasLoopbackDefaults({ addr, advertise, gossip }: InitOptions): boolean {
-  const isLocal = addr === undefined || isLoopbackHost(hostPortOf(addr)?.host ?? "");
-  return isLocal && advertise === undefined && gossip === undefined;
+  const isLoopback = addr === undefined || isLoopbackHost(hostPortOf(addr)?.host ?? "");
+  return isLoopback && advertise === undefined && gossip === undefined;
 }
 
 function checkToken(token: unknown): string | undefined {

@@ -188,7 +188,7 @@ export class GroupJobs implements Disposable {
     this.#tellingAll?.cancel();
   }
 
-  /** Wakes a few idle watchers if there are jobs. Each `take` that leaves some wakes the next few. */
+  /** Wakes a few idle watchers if there are jobs. Each `take` that leaves some wakes more. */
   readonly #wakeIdle = (): void => {
     if (!this.#store.log.isOpen) return notifyAll(this.#watchers.values());
     const idleCount = this.#idle.size > 0 && this.#hasJobs ? this.#idle.size : 0;
