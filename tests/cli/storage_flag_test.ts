@@ -96,7 +96,7 @@ test("--storage reads and restores more buckets than the process has descriptors
   assert.deepEqual([listed.length, queues.length], [60, 60]);
 }, { needs: ["sh"] });
 
-test("--storage does not show the records of a queue that replaced the one it opened", async () => {
+test("--storage fails to read a queue that was removed or replaced since it opened it", async () => {
   await using folder = await temporaryFolder();
   const storage = { backend: "sqlite", storagePath: folder.path } as const;
   await using app = await pul.actorSystem({ storage });
@@ -107,9 +107,10 @@ test("--storage does not show the records of a queue that replaced the one it op
   const read = async () => await (await system.queue.read("q")).get();
   assert.deepEqual(await read(), [{ id: "old" }]);
   await app.queue.remove("q");
-  assert.deepEqual(await read(), []);
+  const failure = { kind: "storage-failed", message: /removed meanwhile/ };
+  await assert.rejects(read(), failure);
   await writer.put({ id: "new" });
-  assert.deepEqual(await read(), []);
+  await assert.rejects(read(), failure);
 });
 
 test("a node that has not opened a stored queue points to --storage", async () => {

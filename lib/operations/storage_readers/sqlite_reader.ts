@@ -62,11 +62,13 @@ export async function viewBucket(opening: BucketOpening): Promise<BucketView | u
     const found = await withFile(opening, (database) => {
       // A bucket that was removed and created again has other records at the same offsets.
       const generation = new SqliteGroups(database, NO_EPOCH).all().get(GENERATION);
-      if (generation !== (contents.commits.get(GENERATION) ?? generation)) return [];
+      if (generation !== (contents.commits.get(GENERATION) ?? generation)) return undefined;
       const batches = new SqliteBatches(database, NO_EPOCH);
       return readBatches(batches, { from, to: contents.end, limits }, opening);
     });
-    return found ?? [];
+    if (found !== undefined) return found;
+    const state = "it was removed meanwhile";
+    throw storageError("read", opening, { kind: "storage-failed", retryable: false, state });
   };
   return { ...contents, read, close: () => {} };
 }
