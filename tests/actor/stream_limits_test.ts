@@ -69,6 +69,44 @@ test("a stream that a link refuses does not keep its place in the actor", async 
   await cluster.run(open.cancel());
 });
 
+for (const [place, maxStreams] of [["answer", 1], ["answer", 2], ["item", 2]] as const) {
+  test(`all streams inside a refused ${place} end, at maxStreams ${maxStreams}`, async () => {
+    const limits = { maxStreams, runningCalls: 3 };
+    await using cluster = await TestCluster.start(2, { limits, logger: pul.silentLogger });
+    const open = await cluster.run((await remoteFeed(cluster)).follow());
+    const { system } = cluster.at(0);
+    const inner = await cluster.run(Feed.spawn({ system }));
+    let cancelled = 0;
+    const body = () => new ReadableStream({ cancel: () => void cancelled++ });
+    const bundle = async () => ({ bodies: [body(), body(), body()], items: await inner.follow() });
+    const receive = place === "answer" ? bundle : async function* () {
+      yield await bundle();
+    };
+    await cluster.run(system.spawn({ receive }, { name: "bundles" }));
+    const actor = await cluster.run(cluster.at(1).system.resolve("bundles", { timeoutMs: 5_000 }));
+    const read = async () => await (await actor.ask("next") as pul.ReplyStream<unknown>).next();
+    for (let count = 0; count < 3; count++) {
+      await assert.rejects(cluster.run(read()), /too many are open/);
+    }
+    assert.equal(cancelled, 9);
+    assert.equal(await cluster.run(inner.ping()), "pong");
+    await cluster.run(open.cancel());
+  });
+}
+
+test("a web stream that a link refuses as an argument can be sent again", async () => {
+  const limits = { maxStreams: 1 };
+  await using cluster = await TestCluster.start(2, { limits, logger: pul.silentLogger });
+  const receive = (body: unknown) => new Response(body as ReadableStream).text();
+  await cluster.run(cluster.at(0).system.spawn({ receive }, { name: "texts" }));
+  const actor = await cluster.run(cluster.at(1).system.resolve("texts", { timeoutMs: 5_000 }));
+  const [first, second] = [new Response("one").body, new Response("two").body];
+  const sent = actor.ask(first);
+  await assert.rejects(cluster.run(actor.ask(second)), { kind: "limit-exceeded", retryable: true });
+  assert.equal(await cluster.run(sent), "one");
+  assert.equal(await cluster.run(actor.ask(second)), "two");
+});
+
 /** Spawns a feed on the first node, and returns its proxy on the second. */
 async function remoteFeed(cluster: TestCluster) {
   await cluster.run(Feed.spawn({ system: cluster.at(0).system, name: "feed" }));

@@ -1,11 +1,12 @@
 /**
- * Releases the streams inside an answer that is not sent, because its caller is gone or a gateway
- * (the HTTP server for outside clients) refuses to pass it on. Nobody will read them, and each may
- * hold a request or a file open.
+ * Releases the streams inside an answer that is not sent, because its caller is gone, or a link or
+ * a gateway (the HTTP server for outside clients) refuses to pass it on. Nobody will read them, and
+ * each may hold a request, a file or one of an actor's `runningCalls`.
  *
  * @module
  */
 
+import { isPulsingError } from "../../base/errors.ts";
 import { isStream, iteratorOf } from "./reply_stream.ts";
 
 /**
@@ -27,6 +28,14 @@ export function cancelStreamsIn(answer: unknown): boolean {
     }
   }
   return hasStreams;
+}
+
+/**
+ * Cancels the streams in an answer or item if a limit has kept it from being sent. A value that
+ * cannot be encoded is left alone: even looking into it may throw.
+ */
+export function cancelRefusedStreams(value: unknown, error: unknown): void {
+  if (isPulsingError(error, "limit-exceeded")) cancelStreamsIn(value);
 }
 
 function partsOf(value: object): Iterable<unknown> {

@@ -16,7 +16,7 @@
  * @module
  */
 
-import { iteratorOf } from "../actor/reply_stream.ts";
+import { isStream, iteratorOf } from "../actor/reply_stream.ts";
 import type { ActorId, NodeId } from "../../base/address.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import { asError, type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";
@@ -399,6 +399,7 @@ function codecHooks(
       const record = host.detachRef(value);
       if (record !== undefined) return { kind: "ref", record };
       const form = hasValueForms ? formOf(value) : undefined; // before the iterator locks it
+      if (isStream(value)) streams.checkRoomToOpen(); // a locked one could not be sent again
       const isItems = !hasValueForms && isCollectionIterator(value);
       const iterator = isItems ? value : iteratorOf(value);
       if (iterator === undefined) return undefined;

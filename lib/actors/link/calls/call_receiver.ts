@@ -13,8 +13,7 @@
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { actorStopped } from "../../actor/cell/stopped_target.ts";
 import { deadLetterOf } from "../../actor/dead_letters.ts";
-import { cancelStreamsIn } from "../../actor/inner_streams.ts";
-import { ReplyStream } from "../../actor/reply_stream.ts";
+import { cancelRefusedStreams, cancelStreamsIn } from "../../actor/inner_streams.ts";
 import type { NodeId } from "../../../base/address.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Body, BodyReader } from "../body_reader.ts";
@@ -114,8 +113,7 @@ export class CallReceiver implements ReplyLink {
       return writer.reply(callId, value, this.#calls.size === 0).streams;
     } catch (error) {
       writer.failure(callId, error);
-      // Otherwise the actor would count the refused stream as a running call for ever.
-      if (value instanceof ReplyStream) cancelStreamsIn(value);
+      cancelRefusedStreams(value, error);
       return undefined;
     }
   }

@@ -11,6 +11,7 @@
 
 import type { LocalStream } from "../../actor/cell/local_stream.ts";
 import { outsideCalls } from "../../actor/current_call.ts";
+import { cancelRefusedStreams } from "../../actor/inner_streams.ts";
 import { asActorError } from "../../../base/errors.ts";
 import type { Timer } from "../../../base/platform/clock.ts";
 import type { BulkTransfer } from "../bulk/sender.ts";
@@ -154,6 +155,7 @@ export class OutboundStream {
       this.#transfer = transfer;
     } catch (error) {
       this.fail(error);
+      cancelRefusedStreams(item, error);
     }
     if (this.#isOver || this.#transfer !== undefined) return false;
     if (link.writer.isInBurst && this.#sequence % ITEMS_PER_CLOCK_READING !== 1) {

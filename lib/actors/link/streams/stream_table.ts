@@ -56,13 +56,18 @@ export class StreamTable {
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: `limits.maxStreams` are open.
    */
   open(iterator: AnyIterator, iterable?: object): number {
-    this.#checkRoom(this.#outbound.size);
+    this.checkRoomToOpen();
     const source = iterable instanceof ReplyStream ? iterable.source : undefined;
     const local = source instanceof LocalStream ? source : undefined;
     const stream = new OutboundStream(this.#ids.next(), this.#link, iterator, this.#window, local);
     this.#outbound.set(stream.id, stream);
     this.#opened.push(stream);
     return stream.id;
+  }
+
+  /** Throws what {@link StreamTable.open} would. */
+  checkRoomToOpen(): void {
+    this.#checkRoom(this.#outbound.size);
   }
 
   /**
