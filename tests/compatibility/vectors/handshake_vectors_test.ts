@@ -58,6 +58,7 @@ const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   "welcome, of a node that does not listen": SILENT,
   "welcome, all fields": FULL,
   "welcome, to a dialler that is seen": { ...SILENT, seenAs: "10.0.0.2" },
+  "hello, of a node on loopback": { ...SILENT, diallerPort: 41_234 },
 };
 
 const REJECTIONS: Readonly<Record<string, Rejection>> = {
@@ -151,7 +152,8 @@ for (const [name, introduction] of Object.entries(INTRODUCTIONS)) {
     const reading = end(!isHello, other(introduction));
     reading.connection.receive(Uint8Array.fromHex(GOLDEN[name] ?? ""));
     const link = await reading.outcome as Link;
-    assert.deepEqual(link.peer, introduction);
+    const isDirect = introduction.diallerPort !== undefined; // both ends have told the same
+    assert.deepEqual(link.peer, { ...introduction, ...isDirect && { isDirect } });
     link.abort(new Error("the test is over"));
     assert.equal(reading.clock.pendingTimers, 0);
   });
