@@ -31,7 +31,7 @@ import { type ClaimedBucket, reclaimBucket } from "./claim.ts";
 import { isBusy, isFull, sqliteFailure } from "../../../databases/sqlite/errors.ts";
 import { statOf } from "../../../databases/sqlite/files.ts";
 import { StrayCopies } from "../../../databases/sqlite/stray_copies.ts";
-import { type BucketFiles, SqliteFiles } from "./files.ts";
+import { type BucketFiles, SqliteFiles, type Statement } from "./files.ts";
 import { SqliteGroups } from "./groups.ts";
 import { SqliteTable } from "./table.ts";
 
@@ -110,6 +110,8 @@ export class SqliteStorage implements LockedStorage {
   #groups: SqliteGroups;
   /** The state of jobs. It is prepared when it is first needed after the files were opened. */
   #table: SqliteTable | undefined = undefined;
+  /** The statement of `#countFlush`, which is prepared in the same way. */
+  #flushUpdate: Statement | undefined = undefined;
   /** Set while the files are closed and the storage is not: what was committed. */
   #closedCommits: GroupOffsets | undefined = undefined;
   #end: number;
@@ -254,6 +256,7 @@ export class SqliteStorage implements LockedStorage {
     this.#files = files;
     this.#batches = batches;
     this.#table = undefined;
+    this.#flushUpdate = undefined;
     this.#closedCommits = undefined;
     this.#markLoneOwner(this.#opening.nodeId);
   }
@@ -468,7 +471,8 @@ export class SqliteStorage implements LockedStorage {
   /** Makes a write that changes nothing of value; `false` if the bucket was opened again. */
   #countFlush(): boolean {
     const update = "UPDATE bucket SET flushes = flushes + 1 WHERE epoch = ?";
-    return this.#files.database.prepare(update).run(this.#epoch).changes !== 0;
+    this.#flushUpdate ??= this.#files.database.prepare(update);
+    return this.#flushUpdate.run(this.#epoch).changes !== 0;
   }
 
   /**
