@@ -154,14 +154,21 @@ export function whyNotOpened(path: string, count: number): unknown {
  * Deno needs `--allow-all` for that.
  */
 export function openFileLimit(): number | undefined {
-  if (!isGranted({ name: "read", path: "/proc" })) return undefined;
+  const { readFileSync } = globalThis.process.getBuiltinModule("node:fs");
+  const limits = fromProc("self/limits", (path) => readFileSync(path, "utf8")) ?? "";
+  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1]) || undefined;
+}
+
+let mayReadProc: boolean | undefined;
+
+/** Reads an entry of Linux's `/proc`; `undefined` if that is not possible. */
+export function fromProc<R>(name: string, read: (path: string) => R): R | undefined {
+  mayReadProc ??= globalThis.process.platform === "linux" &&
+    isGranted({ name: "read", path: "/proc" });
   try {
-    const { readFileSync } = globalThis.process.getBuiltinModule("node:fs");
-    const [, limit] = /^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8")) ??
-      [];
-    return Number(limit) || undefined;
+    return mayReadProc ? read(`/proc/${name}`) : undefined;
   } catch {
-    return undefined; // there is no such file, or it may not be read
+    return undefined; // not mounted, not allowed, or closed meanwhile
   }
 }
 

@@ -9,8 +9,7 @@
 
 import { Buffer } from "node:buffer";
 import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, readSync } from "node:fs";
-import process from "node:process";
-import { isGranted } from "../../base/platform/runtime.ts";
+import { fromProc } from "../../base/platform/runtime.ts";
 
 /** Watches the locks that the process has on some files when this is made. */
 export class LockProbe {
@@ -73,15 +72,4 @@ function* descriptorsNewestFirst(): Generator<number> {
   for (let descriptor = free - 1; descriptor >= 0; descriptor--) yield descriptor;
   const all = fromProc("self/fd", (path) => readdirSync(path)) ?? [];
   yield* all.map(Number).filter((descriptor) => descriptor >= free);
-}
-
-let mayAsk: boolean | undefined;
-
-function fromProc<R>(name: string, read: (path: string) => R): R | undefined {
-  mayAsk ??= process.platform === "linux" && isGranted({ name: "read", path: "/proc" });
-  try {
-    return mayAsk ? read(`/proc/${name}`) : undefined;
-  } catch {
-    return undefined; // not mounted, not allowed, or closed meanwhile
-  }
 }
