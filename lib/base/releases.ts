@@ -2,7 +2,8 @@
  * Which release of this package another node runs, and the error for a feature that it lacks.
  *
  * Since 0.7.0, each member announces its version as `release` in its `NodeRecord`. For earlier
- * nodes, {@link SIGNS} infers the release from what else they announce. That table is closed.
+ * nodes, {@link SIGNS} infers the release from what else they announce. It does so also for the host
+ * of a workflow, which is known by its metadata alone.
  *
  * Two cases need neither. A node that lacks a method answers `"method-not-found"`, and the owner of
  * a queue's bucket names its features; see `FEATURE_FIELDS` in `bucket_client.ts`.
@@ -14,8 +15,8 @@ import type { NodeId } from "./address.ts";
 import { type PulsingErrorOptions, PulsingRuntimeError } from "./errors.ts";
 import { isBefore } from "./version.ts";
 
-/** A release that can be told only by its {@link SIGNS}. */
-export type Release = "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0" | "0.6.0";
+/** A release that can be told by its {@link SIGNS}. */
+export type Release = "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0" | "0.6.0" | "0.7.0";
 
 /** A release that can be told from the record of a member. Add each new release here. */
 export type MemberRelease = "0.5.0" | "0.7.0";
@@ -52,6 +53,7 @@ const SIGNS: Readonly<Record<Release, (signs: Partial<MemberSigns & HostSigns>) 
     readOnly.includes("fileUrls") || // of a chat
     cores !== undefined, // a member
   "0.6.0": ({ journalFormat = 1 }) => journalFormat >= 4, // of a workflow
+  "0.7.0": ({ journalFormat = 1 }) => journalFormat >= 5, // of a workflow
 };
 
 /**
@@ -66,14 +68,10 @@ export function hasRelease(member: MemberSigns, release: MemberRelease): boolean
 export function hasRelease(host: HostSigns, release: Release): boolean;
 export function hasRelease(
   signs: Partial<MemberSigns & HostSigns>,
-  release: Release | MemberRelease,
+  release: Release,
 ): boolean {
   if (signs.release !== undefined) return !isBefore(signs.release, release);
-  return hasSigns(release) && SIGNS[release](signs);
-}
-
-function hasSigns(release: string): release is Release {
-  return release in SIGNS;
+  return SIGNS[release](signs);
 }
 
 /** What is known of a refusal, besides its release. */
@@ -90,7 +88,7 @@ export interface ReleaseFacts extends Pick<PulsingErrorOptions, "actor" | "cause
  * @param action Completes "Cannot …".
  */
 export function needsRelease(
-  release: Release | MemberRelease,
+  release: Release,
   action: string,
   { nodeIds = [], alternative, ...options }: ReleaseFacts = {},
 ): PulsingRuntimeError {

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { hasRelease, type MemberSigns, needsRelease } from "../../lib/base/releases.ts";
 import { test } from "../harness.ts";
 
-const RELEASES = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"] as const;
+const RELEASES = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0"] as const;
 const FIRST = { format: 1, version: 1, latestVersion: 1, journalFormat: 1, readOnly: ["status"] };
 
 /** What the host of a workflow announces in each release. */
@@ -12,6 +12,7 @@ const WORKFLOW_HOSTS = {
   "0.4.0": { ...FIRST, format: 2, latestVersion: 2, journalFormat: 2 },
   "0.5.0": { ...FIRST, format: 2, latestVersion: 3, journalFormat: 3 },
   "0.6.0": { ...FIRST, format: 2, latestVersion: 4, journalFormat: 4 },
+  "0.7.0": { ...FIRST, format: 2, latestVersion: 5, journalFormat: 5 },
 };
 
 test("hasRelease: the host of a workflow has its own release and all earlier ones", () => {

@@ -41,7 +41,7 @@ import type { WorkflowDefinition, WorkflowRun } from "./workflow_types.ts";
  * The highest entity version of a run. A run has version 1 until it uses a feature that an earlier
  * release would misread; see `journal/journal_format.ts`.
  */
-const LATEST_RUN_VERSION = 4;
+const LATEST_RUN_VERSION = 5;
 
 /**
  * The code that runs workflows. Programs that use none do not load it, and a simulated test loads

@@ -126,7 +126,7 @@ class HostActor {
     const numbers = { version: `${version}`, since: `${this.#since}`, format: `${FORMAT}` };
     const storage = { backend: this.#backend, storage: id, ...this.#claims };
     const ofRuns = latestVersion > version &&
-      { latestVersion: `${latestVersion}`, journalFormat: "4" };
+      { latestVersion: `${latestVersion}`, journalFormat: "5" };
     const methods = {
       readOnly: namesText(readOnly),
       ...(live.length > 0 && { live: namesText(live) }),

@@ -11,7 +11,7 @@
  *
  * A journal format says which kinds and fields of records a release understands. It is not stored.
  * What is stored is the version of the run's entity, which a node checks before it loads the run.
- * Formats 3 and 4 have the entity version of the same number, and a run gets it only once it has
+ * Formats 3 to 5 have the entity version of the same number, and a run gets it only once it has
  * used such a feature. The number 2 does not match: entity version 2 came with 0.3.0, and journal
  * format 2 with 0.4.0. Neither number is the workflow's option `version`.
  *
@@ -28,6 +28,8 @@ export const RUN_VERSION_SINCE_0_3 = 2;
 export const RUN_VERSION_SINCE_0_5 = 3;
 /** The entity version of a run that version 0.5.0 would misread. */
 export const RUN_VERSION_SINCE_0_6 = 4;
+/** The entity version of a run that version 0.6.0 would misread. */
+export const RUN_VERSION_SINCE_0_7 = 5;
 
 /** The run that wants to use a feature. `LoadedRun` and `ReplayableRun` both have this shape. */
 export interface FeatureUser {
