@@ -32,10 +32,10 @@ import { commandOf, filesOf, replaced, SHOP } from "./page.ts";
 import type { Server } from "./server.ts";
 import { addStreams, assertEndsStreams, SUPPORT } from "./streams.ts";
 
-const AI = { "ai": "7.1.5" };
+const AI = { "ai": "7.1.24" };
 const FRAMEWORKS = {
   ...AI,
-  "@ai-sdk/openai-compatible": "3.0.103",
+  "@ai-sdk/openai-compatible": "3.0.105",
   "@ai-sdk/react": "4.0.192",
   "@hono/node-server": "2.2.0",
   "@sveltejs/adapter-node": "6.0.6",

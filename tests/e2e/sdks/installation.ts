@@ -13,8 +13,8 @@ import { CACHE_FOLDER } from "../../tools/cache_folder.ts";
 
 const NPM = [
   "openai@7.79.0",
-  "ai@7.1.5",
-  "@ai-sdk/openai@4.0.133",
+  "ai@7.1.24",
+  "@ai-sdk/openai@4.0.145",
   "@openai/agents@0.20.0",
   "@langchain/core@1.5.1",
   "@langchain/openai@1.8.5",
