@@ -83,14 +83,18 @@ const STEP = {
   cancellable: withDefault(boolean, true),
   signal: abortSignal,
 } satisfies OptionTable<StepOptions>;
-const SLEEP = { afterMs: DELAY, at: anything, signal: abortSignal } satisfies OptionTable<
-  SleepOptions
->;
+const SLEEP = {
+  afterMs: DELAY,
+  at: anything,
+  key: anything,
+  signal: abortSignal,
+} satisfies OptionTable<SleepOptions>;
 const WAIT = {
+  key: anything,
   timeoutMs: withDefault(duration, Infinity),
   signal: abortSignal,
 } satisfies OptionTable<WaitForOptions>;
-const CHILD = { key: anything, args: withDefault(list, []), ...WAIT };
+const CHILD = { args: withDefault(list, []), ...WAIT };
 
 /** The options of a step, with their defaults. */
 export interface CheckedStepOptions
@@ -144,7 +148,7 @@ export function checkName(kind: keyof typeof FORMS, name: unknown): string {
   throw new TypeError(`Cannot begin a ${kind} without a name: call ${FORMS[kind]}`);
 }
 
-/** Returns the option `key` of a step or a child. Throws a `TypeError` if it is no valid key. */
+/** Returns the option `key` of an entry. Throws a `TypeError` if it is no valid key. */
 export function checkKey(kind: keyof typeof FORMS, name: string, key: unknown): string | undefined {
   return key === undefined ? undefined : checkOption(`${kind} "${name}"`, "key", key, KEY);
 }

@@ -474,6 +474,13 @@ export interface SleepOptions {
   readonly afterMs?: number;
   /** When the sleep ends: a date, or milliseconds since 1970. */
   readonly at?: Date | number;
+  /**
+   * The item that the sleep belongs to, as for a step. A retried item then has a sleep of its own.
+   * A sleep that only paces a loop needs none.
+   *
+   * @default none: the sleep is identified by its count
+   */
+  readonly key?: string;
   /** A signal that ends the sleep early, with the signal's reason. */
   readonly signal?: AbortSignal;
 }
@@ -490,6 +497,14 @@ export interface WaitForOptions {
    * @default Infinity
    */
   readonly timeoutMs?: number;
+  /**
+   * The item that the wait belongs to, as for a step. A retried item then waits for an event of its
+   * own. The key does not select events, so items that wait at the same time need their own names
+   * of events.
+   *
+   * @default none: the wait is identified by its count
+   */
+  readonly key?: string;
   /** A signal that ends the wait with the signal's reason. The wait then takes no event. */
   readonly signal?: AbortSignal;
 }

@@ -22,7 +22,7 @@ import { needsRelease } from "../../../base/releases.ts";
 import { whenAborted } from "../../../base/platform/when_aborted.ts";
 import { Attempt } from "../attempt/attempt.ts";
 import { insideStep, MAX_STEPS, quietRejection, tooManySteps } from "../errors.ts";
-import { type Entry, nameOf } from "../journal/history.ts";
+import { type Entry, hasEffects, nameOf } from "../journal/history.ts";
 import { admitFormat3 } from "../journal/journal_format.ts";
 import { keyOf } from "../journal/step_keys.ts";
 import type { Mismatch } from "../mismatches.ts";
@@ -171,7 +171,7 @@ export class EntryOpener {
     const refusal = entry ? replay.checkRecorded(entry, kind, point) : this.#checkNewEntry(kind);
     if (refusal !== undefined) return this.#target.fail(refusal);
     const isNewKey = entry === undefined && keyOf(pending.id) !== undefined;
-    if (isNewKey && !this.admits('the option "key"')) return;
+    if (isNewKey && !this.#admitsKey(kind)) return;
     if ("names" in planned) {
       if (entry === undefined && !this.admits("waitFor with a list")) return;
       pending.hasList = true;
@@ -190,6 +190,16 @@ export class EntryOpener {
     else if ("workflow" in planned) gate.hold(() => this.#openChild(pending.id, planned));
     else this.#openWait(kind === "wait" ? kind : "sleep", pending.id, planned);
     if (signal !== undefined) this.#rejectOnAbort(pending, signal);
+  }
+
+  /** Like `admits`, for the option `key`. That of a sleep or a wait needs 0.7.0. */
+  #admitsKey(kind: Entry["kind"]): boolean {
+    if (hasEffects({ kind })) return this.admits('the option "key"');
+    const { entity, workflow } = this.#run.env;
+    if (entity.hosts.allHave("0.7.0")) return true;
+    const action = `use the option "key" of a ${kind} in workflow "${workflow}"`;
+    this.#target.failUnlessMissed(needsRelease("0.7.0", action));
+    return false;
   }
 
   /** Returns the error that ends the run, if it may not have one more entry of this kind. */
@@ -240,7 +250,9 @@ export class EntryOpener {
       warnings.checkWait(step, earlier.find(Boolean));
     }
     gate.hold(() => {
-      this.#run.journal.add({ kind, step, dueAt: recorded ?? dueAt, ...(names && { names }) });
+      const { journal } = this.#run;
+      if (keyOf(step) !== undefined) journal.hasFormat5 = true;
+      journal.add({ kind, step, dueAt: recorded ?? dueAt, ...(names && { names }) });
       watch();
     });
   }

@@ -43,7 +43,7 @@ export class Replay {
   readonly #run: ReplayableRun;
   /** How often the workflow has asked for each name. */
   readonly #counts = new Map<string, number>();
-  /** The ids of the steps and children with a `key` that the workflow has asked for. */
+  /** The ids of the entries with a `key` that the workflow has asked for. */
   readonly #keyed = new Set<string>();
   #isOver = false;
 

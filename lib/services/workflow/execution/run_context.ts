@@ -40,7 +40,7 @@ export type Plan = Step | CheckedWaitOptions | ChildPlan;
  *
  * @param plan Checks the options, given the id in the journal. If it throws, the returned promise
  * rejects with the error.
- * @param key The unchecked option `key` of a step or a child.
+ * @param key The unchecked option `key`.
  * @typeParam T The type that the user has declared for the result.
  */
 export type Ask = <T>(
@@ -79,13 +79,14 @@ export function runContext(
         // `inScopes` lets the step's function see the async-local values of this call.
         return new Step(run, id, { body, options, inScopes: captureScopes() });
       }, given?.key),
-    sleep: (name, options) => ask("sleep", name, () => checkSleepOptions(name, options, now())),
+    sleep: (name, options) =>
+      ask("sleep", name, () => checkSleepOptions(name, options, now()), options?.key),
     waitFor: <T>(events: string | readonly string[], options?: WaitForOptions) => {
       const name = isList(events) ? nameOfList(events) : events;
       return ask<T>("wait", name, () => {
         const checked = checkWaitOptions(name, options, now());
         return isList(events) ? { ...checked, names: checkWaitNames(events) } : checked;
-      });
+      }, options?.key);
     },
     child: (name, workflow, ...[options]) =>
       ask(

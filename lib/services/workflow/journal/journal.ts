@@ -45,6 +45,8 @@ export class Journal {
    * `journal_format.ts`.
    */
   hasNewFormat = false;
+  /** Like `hasNewFormat`, for what an execution records in format 5 of release 0.7.0. */
+  hasFormat5 = false;
   readonly #clock: Clock;
 
   constructor(clock: Clock, outputLength: number, firstIndex = 0) {

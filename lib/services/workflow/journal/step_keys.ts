@@ -1,8 +1,8 @@
 /**
- * Builds and parses the ids under which a workflow's journal records the steps and children that
- * have the option `key`, such as `"charge#=ann"`. Other ids have a count, as in `"charge#3"`. A key
- * names the item that a step works on, so a replay finds its result even if the order of the items
- * has changed.
+ * Builds and parses the ids under which a workflow's journal records the steps, sleeps, waits and
+ * children that have the option `key`, such as `"charge#=ann"`. Other ids have a count, as in
+ * `"charge#3"`. A key names the item that a step works on, so a replay finds its result even if the
+ * order of the items has changed.
  *
  * An id is stored, so its form is fixed. Its last `#` ends the name, as in the ids with a count.
  *
@@ -12,7 +12,7 @@
 /** The characters of a key that are percent-encoded in an id. */
 const ESCAPED = /[#%\p{Cc}]/gu;
 
-/** Returns the id of a step or child that has a key, such as `"charge#=ann"`. */
+/** Returns the id of an entry that has a key, such as `"charge#=ann"`. */
 export function keyedId(name: string, key: string): string {
   return `${name}#=${key.replace(ESCAPED, encodeURIComponent)}`;
 }
