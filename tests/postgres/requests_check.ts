@@ -1,6 +1,7 @@
 /** The SQL functions that start runs, send events and put jobs. */
 
 import assert from "node:assert/strict";
+import { formatValue } from "../../lib/base/platform/logger.ts";
 import { PostgresClient } from "../../lib/databases/postgres/client.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
 import type { Runtime } from "../../lib/testing/processes/child_process.ts";
@@ -145,6 +146,44 @@ test("postgres: requests that no node takes get a warning", async () => {
   await nodes.start({ discovery: server.url });
   await nodes.untilWarned(/requests from SQL have waited/);
   assert.equal(nodes.warnings(/have waited/)[0]!.fields?.["name"], "misspelt");
+});
+
+test("postgres: events that find no run for ten minutes get one warning, with the SQL that removes them", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = storageAt(server.url);
+  const system = await nodes.start({ discovery: storage });
+  const Once = pul.workflow("once", (run) => run.waitFor("next"), { ...storage, system });
+  const send = (id: string) => `SELECT pulsing.send_event('once', to_jsonb(${id}::text), 'next')`;
+  const tryAgain = async () => {
+    await server.sql(`UPDATE pulsing.requests SET due_at = now()`);
+    const untried = `SELECT FROM pulsing.requests WHERE due_at < now() + interval '10 s'`;
+    await eventually(async () => (await server.sql(untried)).length === 0, PATIENT);
+  };
+  await server.sql(
+    `${send("'o''brien'")} FROM generate_series(1, 3)`,
+    `UPDATE pulsing.requests SET requested_at = now() - interval '6 min'`,
+    send("'early'"),
+    `UPDATE pulsing.requests SET requested_at = requested_at - interval '5 min'`,
+  );
+  await tryAgain();
+  await tryAgain();
+  const warned = nodes.warnings(/found no run/).map(({ fields }) => fields!);
+  assert.deepEqual(warned.map(({ workflow, target }) => [workflow, target]), [
+    ["once", `"o'brien"`],
+  ]);
+
+  const asLogged = formatValue(warned[0]!["remove"]);
+  await server.sql(asLogged.slice(1, -1));
+  assert.deepEqual(await server.sql(`SELECT target FROM pulsing.requests`), [{
+    target: '"early"',
+  }]);
+  await Once.at("early").start();
+  await server.sql(
+    `UPDATE pulsing.requests SET requested_at = now() - interval '1 day', due_at = now()`,
+  );
+  assert.equal(await Once.at("early").result(), null);
+  assert.equal(nodes.warnings(/found no run/).length, 1);
 });
 
 test("postgres: wrong JSON or a wrong id fails the statement", async () => {

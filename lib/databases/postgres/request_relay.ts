@@ -15,7 +15,7 @@
  */
 
 import type { RequestHandler, StoredRequest } from "../../base/contracts/stored_requests.ts";
-import { asError } from "../../base/errors.ts";
+import { asError, isPulsingError } from "../../base/errors.ts";
 import type { Logger } from "../../base/platform/logger.ts";
 import type { PostgresClient } from "./client.ts";
 import type { Heartbeat } from "./heartbeat.ts";
@@ -35,6 +35,8 @@ const LEASE = "interval '5 s'";
  * The pause before a request is tried again: a tenth of its age, from half a second to a minute.
  */
 const PAUSE = "least('1 min', greatest('0.5 s', (now() - requested_at) / 10))";
+/** The `error` of an old event that has no run. It also shows that a node has warned of it. */
+const NO_RUN = "an event from SQL has found no run for ten minutes";
 
 /** Whose requests to carry out. */
 export interface Addressee {
@@ -49,6 +51,10 @@ interface RequestRow {
   readonly target: string;
   readonly event: string | null;
   readonly value: string;
+  /** Why its last try has failed. */
+  readonly error: string | null;
+  /** Whether it was made more than ten minutes ago. */
+  readonly isOld: boolean;
 }
 
 /** What has become of a request. */
@@ -142,19 +148,38 @@ export class RequestRelay implements Disposable {
    * Passes one request to the handler. An error that the handler throws is temporary, so the
    * request waits. One that it returns is final, so the request has failed.
    */
-  async #relay({ id, kind, target, event, value }: RequestRow): Promise<Outcome> {
+  async #relay(request: RequestRow): Promise<Outcome> {
+    const { id, kind, target, event, value } = request;
     this.#warnIfRounded(target, value);
     let error: Error | undefined;
     try {
       const parsed = { target: JSON.parse(target), value: JSON.parse(value) };
       error = await this.#handler({ id, kind, event: event ?? "", ...parsed });
     } catch (thrown) {
+      const hasNoRun = kind === "event" && isPulsingError(thrown, "wrong-state") &&
+        !thrown.retryable;
+      if (hasNoRun && request.isOld) return this.#reportNoRun(request);
       return { id, state: "waiting", error: asError(thrown).message };
     }
     if (error === undefined) return { id, state: "done" };
     const fields = { [this.#addressee.kind]: this.#addressee.name, target, request: id, error };
     this.#logger.warn('a request from SQL has failed, and stays in the table "requests"', fields);
     return { id, state: "failed", error: error.message };
+  }
+
+  /** Warns of an event once. It keeps waiting, since its run may be meant to start much later. */
+  #reportNoRun({ id, target, error }: RequestRow): Outcome {
+    if (error !== NO_RUN) {
+      // A log escapes double quotes, so the statement avoids them, and can be copied as it is.
+      const table = this.#table.replace(/^"([a-z_][a-z\d_]*)"\./, "$1.");
+      const remove = `DELETE FROM ${table} WHERE kind = 'event' AND (name, target) = ` +
+        `(SELECT name, target FROM ${table} WHERE id = '${id}')`;
+      this.#logger.warn(
+        `${NO_RUN}: the next run with its id will get it, unless you run the SQL in "remove"`,
+        { workflow: this.#addressee.name, target, remove },
+      );
+    }
+    return { id, state: "waiting", error: NO_RUN };
   }
 
   /** Warns only once, since a trigger makes the same mistake for each row. */
@@ -181,7 +206,8 @@ export class RequestRelay implements Disposable {
         SELECT id FROM ${table} r WHERE ${isFor("$1", "$2")} AND due_at <= now()
         ORDER BY due_at LIMIT ${TAKEN} FOR UPDATE SKIP LOCKED
       )) RETURNING target
-    ) SELECT id, kind, target, event, value FROM (
+    ) SELECT id, kind, target, event, value, error,
+      requested_at < now() - interval '10 min' AS "isOld" FROM (
       SELECT r.*, sum(octet_length(value)) OVER (ORDER BY turn, id) AS total
       FROM (SELECT DISTINCT target FROM taken) t, LATERAL (
         SELECT *, row_number() OVER (ORDER BY kind = 'event', serial, id) AS turn FROM (
