@@ -52,7 +52,7 @@ export class SimulatedStorage {
 
   readonly backend = (opening: pul.EntityOpening): pul.EntityStorage => this.#open(opening);
 
-  watchedBackend(watcher: Watcher): pul.EntityBackend {
+  watchedBackend(watcher: Watcher | undefined): pul.EntityBackend {
     return (opening) => this.#open(opening, watcher);
   }
 

@@ -11,6 +11,7 @@ import { Journal, READ_ONLY } from "./journal.ts";
 import { JournalCallers } from "./journal_callers.ts";
 import { Ledger } from "./ledger.ts";
 import { LedgerCallers } from "./ledger_callers.ts";
+import type { Watcher } from "./simulated_storage.ts";
 
 /** A class, with the load on it. */
 export interface Subject {
@@ -18,6 +19,10 @@ export interface Subject {
   readonly Callers: new (draws: Draws, keys: number, deadlineMs?: number) => Callers;
   /** Whether its simulation also has times in which no node reaches the storage. */
   readonly hasOutages?: boolean;
+  /** How far the wall clocks of its simulated nodes may be apart, in milliseconds. */
+  readonly maxSkewMs?: number;
+  /** Is told of each write that the simulated storage accepts. */
+  readonly watcher?: Watcher;
   /** Called before a node is killed, stopped, frozen or cut off, with the wall time. */
   onFault?(nodeId: string, at: number): void;
   declare(options: Pick<pul.EntityOptions, "backend" | "idleMs" | "maxAwake" | "system">): void;

@@ -63,7 +63,10 @@ export async function underFaults(
   subject: Subject,
   tamper?: Tamper,
 ): Promise<string[]> {
-  const cluster = await trial.start(trial.int(2, 4));
+  const { maxSkewMs = 0 } = subject;
+  const configure = (options: pul.InitOptions) =>
+    maxSkewMs === 0 ? options : withClockAhead(options, trial.int(0, maxSkewMs));
+  const cluster = await trial.start(trial.int(2, 4), { configure });
   cluster.delay({ minMs: 1, maxMs: trial.int(2, 200) });
   const storage = new SimulatedStorage(trial, trial.int(1, 150), tamper);
   const run = new EntityRun(trial, subject, storage, 3_000);
@@ -77,6 +80,17 @@ export async function underFaults(
   for (const node of cluster.nodes) node.thaw();
   cluster.heal();
   return await run.end();
+}
+
+function withClockAhead(options: pul.InitOptions, aheadMs: number): pul.InitOptions {
+  const inner = options.clock!;
+  const clock: pul.Clock = {
+    now: () => inner.now(),
+    wallTime: () => inner.wallTime() + aheadMs,
+    defer: (callback) => inner.defer(callback),
+    setTimer: (callback, delayMs) => inner.setTimer(callback, delayMs),
+  };
+  return { ...options, clock };
 }
 
 async function strike(
@@ -130,7 +144,8 @@ class EntityRun {
   ) {
     this.callers = new subject.Callers(trial, trial.int(1, 5));
     if (storage && this.callers instanceof LedgerCallers) this.callers.writes = storage.writes;
-    const backend = (subject === LEDGERS ? storage?.plainBackend : storage?.backend) ?? "memory";
+    const full = storage?.watchedBackend(subject.watcher);
+    const backend = (subject === LEDGERS ? storage?.plainBackend : full) ?? "memory";
     this.#subject = subject;
     this.#trial = trial;
     this.#options = { backend, idleMs: trial.pick([200, 60_000]), maxAwake: trial.pick([1, 100]) };
