@@ -24,7 +24,7 @@ import { finalErrors, outputChanged } from "./errors.ts";
 import { withFields } from "./journal/error_fields.ts";
 import type { Outcome } from "./execution/run_end.ts";
 import { needsFormat3 } from "./journal/journal_format.ts";
-import { RETRY_FROM } from "./run/run_retries.ts";
+import { ONLY_ITEM, RETRY_FROM } from "./run/run_retries.ts";
 import type { FollowedEvent, OutputEvent, RetryOptions, RunStatus } from "./workflow_types.ts";
 
 /** How long a call is repeated if the caller has set no timeout. */
@@ -53,6 +53,7 @@ type RunMethod =
   | "forceCancel"
   | "forceRetry"
   | "retryFrom"
+  | "retryItem"
   | "$delete";
 
 /** The proxy of a run's entity. */
@@ -157,16 +158,17 @@ export async function force(proxy: RunProxy, verb: "cancel" | "retry"): Promise<
 
 /**
  * Retries a run from a step. As for `force`, the run's entity has a separate method for this, so a
- * node before 0.5.0 refuses the call.
+ * node before 0.5.0 refuses the call. Another one makes a node before 0.7.0 refuse `onlyItem`.
  */
 export async function retryFrom(
   { workflow, proxy }: RunAccess,
-  options: Required<RetryOptions>,
+  { onlyItem, ...options }: Required<RetryOptions>,
 ): Promise<void> {
   try {
-    await proxy.retryFrom(options);
+    await (onlyItem ? proxy.retryItem(options) : proxy.retryFrom(options));
   } catch (error) {
-    throw isPulsingError(error, "method-not-found") ? needsFormat3(workflow, RETRY_FROM) : error;
+    if (!isPulsingError(error, "method-not-found")) throw error;
+    throw onlyItem ? needsRelease("0.7.0", `use ${ONLY_ITEM}`) : needsFormat3(workflow, RETRY_FROM);
   }
 }
 

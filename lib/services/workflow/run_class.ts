@@ -124,6 +124,9 @@ export function runClass(
     retryFrom({ from, force }: { from: string; force: boolean }) {
       return this.#controller.retryFrom(from, force ? "forced" : "usual");
     }
+    retryItem({ from, force }: { from: string; force: boolean }) {
+      return this.#controller.retryFrom(from, force ? "forced" : "usual", "onlyItem");
+    }
     changeIf(change: ConditionalChange) {
       return this.#controller.changeIf(change);
     }

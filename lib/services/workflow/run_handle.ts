@@ -177,10 +177,14 @@ export function handleOf(access: RunAccess): Handle {
       await callRepeatedly("cancel", (run) => change(run, "cancel", force));
     },
     async retry(options) {
-      const { force, from } = readIfPlain("retry", options, { force: boolean, from: nonEmptyText });
+      const table = { force: boolean, from: nonEmptyText, onlyItem: boolean };
+      const { force = false, from, onlyItem = false } = readIfPlain("retry", options, table);
+      if (onlyItem && from === undefined) {
+        throw new TypeError('Cannot retry with "onlyItem" alone: name the failed item in "from"');
+      }
       if (from === undefined) return await change(proxy, "retry", force);
       const code = workflowCode.loaded ?? await workflowCode.load();
-      await code.retryFrom(access, { from, force: !!force });
+      await code.retryFrom(access, { from, force, onlyItem });
     },
     async $delete() {
       await callRepeatedly("$delete", (run) => run.$delete());

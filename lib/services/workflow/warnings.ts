@@ -16,6 +16,7 @@ type Mistake =
   | "cancelIgnored"
   | "continueIgnored"
   | "idleRetry"
+  | "newStepId"
   | "childRefused"
   | "untaken";
 
@@ -37,6 +38,8 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
   continueIgnored: "a workflow goes on after run.continueWith(): return its result",
   idleRetry: "a retry has run no step, and its run has failed again: name the failed item with " +
     "retry({ from })",
+  newStepId: "a retry gives a failed item a new stepId, since a host is older than 0.7.0: if its " +
+    "earlier attempts have taken effect, it takes effect twice",
   childRefused: "a child has refused the retry of its parent, and stays failed",
   untaken: "a run has ended with events that no waitFor() has taken",
 };

@@ -455,6 +455,9 @@ export interface RetryOptions extends ForceOptions {
    * That needs version 0.6.0 on all hosts of the workflow. Once a retry has found that such a child
    * is gone, `force` starts only that item anew.
    *
+   * Without `force`, an unfinished step with a `key` keeps its `stepId`, unless it has failed with
+   * a `PulsingBusinessError`. That needs version 0.7.0 on all hosts.
+   *
    * A child refuses, since its parent has its outcome, so retry the parent from that child. The
    * done run of a chat's answer refuses too. A stream of `chatTransport` ends with an error if a
    * retry goes back before the model's latest call.
@@ -462,6 +465,17 @@ export interface RetryOptions extends ForceOptions {
    * @default the step whose failure has ended the run
    */
   readonly from?: string;
+  /**
+   * Whether only one item runs again: the failed step or child with a `key` that `from` names, and
+   * all with that key that began after its failure, even if they have finished. All other steps
+   * keep their results, so check that none of them has undone the item's work.
+   *
+   * With `force`, the failed step gets a new `stepId`, and a failed child starts anew. The option
+   * needs version 0.7.0 on all hosts of the workflow.
+   *
+   * @default false
+   */
+  readonly onlyItem?: boolean;
 }
 
 /**

@@ -169,6 +169,8 @@ export class History {
    * into its `stepId`, so that other services do not take the new call for a duplicate.
    */
   readonly generations: Map<string, number> = new Map();
+  /** The dropped steps that have kept a `stepId` under which they may have acted. */
+  readonly keptIds: Set<string> = new Set();
   /**
    * The run's children, each with the state that the run wants it in (its `wish`); `undefined`
    * until it has asked for one.
@@ -374,6 +376,11 @@ export class History {
         this.entries.delete(entry.step);
         this.openWaits.delete(entry);
         this.children?.update(entry.step, { wish: "cancel" });
+        if (record.keepsId) {
+          this.keptIds.add(entry.step);
+          return;
+        }
+        this.keptIds.delete(entry.step);
         this.generations.set(entry.step, (this.generations.get(entry.step) ?? 0) + 1);
         return;
       case "emitted":

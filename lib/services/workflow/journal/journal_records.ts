@@ -215,9 +215,10 @@ export type StepRecord =
   /**
    * A retry has dropped the entry, so that it runs anew. Only a run of entity version 2 or higher
    * has this record. In format 3, a wait with `returnsEvent` puts its event back among the events
-   * that no wait has consumed.
+   * that no wait has consumed. In format 5, a step with `keepsId` runs again under the same
+   * `stepId`.
    */
-  | { readonly kind: "forgotten"; readonly returnsEvent?: true }
+  | { readonly kind: "forgotten"; readonly returnsEvent?: true; readonly keepsId?: true }
   /** The entry has succeeded. A wait has no `value`: it consumes the oldest event of its name. */
   | {
     readonly kind: "done";

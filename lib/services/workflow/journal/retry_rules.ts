@@ -104,6 +104,26 @@ export function forgottenFrom(from: Entry, history: History): Entry[] {
 }
 
 /**
+ * Returns the entries of a failed item: `from`, and those with its key that began after it had
+ * failed. Returns `undefined` if `from` has not failed, or has no `key`.
+ */
+export function restOfItem(from: Entry, history: History): Entry[] | undefined {
+  const key = keyOf(from.step);
+  if (key === undefined || from.end?.kind !== "failed") return undefined;
+  return forgottenFrom(from, history).filter(({ step }) => keyOf(step) === key);
+}
+
+/**
+ * Whether an entry is a step with a `key` that has begun under its present `stepId`, and has no
+ * result. It may have had its effect all the same, as when only the answer of a service was lost.
+ */
+export function isUnfinishedItem(entry: Entry, { keptIds }: History): boolean {
+  const { kind, step, end } = entry;
+  if (kind !== "step" || keyOf(step) === undefined || end?.kind === "done") return false;
+  return hasBegun(entry) || keptIds.has(step);
+}
+
+/**
  * Whether an entry is a failed child with a `key`. A retry from such a child lets it go on at its
  * own failed step, and only a forced retry starts it anew.
  */
@@ -127,21 +147,36 @@ export function isGoneItem(entry: Entry): boolean {
  * - No other item has finished work since the failure, so there is nothing to keep.
  * - The item itself has finished work since the failure, which may be its clean-up.
  *
- * If `from` is a child whose error the workflow has caught, later steps without a key count as the
- * work of other items too. Otherwise the user could not continue such a child: dropping those later
- * steps needs `force`, and a forced retry also starts the child anew, which repeats its finished
- * steps.
+ * If the workflow has caught the error of `from`, later steps without a key count as the work of
+ * other items too, so that the last item before a summary is repaired like the earlier ones. That
+ * holds for a step only if its name occurs with other keys: after a lone step, a clean-up is more
+ * likely than a summary. It holds for any child, since a forced retry would start the child anew.
  */
 export function forgottenByRepair(from: Entry, history: History): Entry[] | undefined {
-  const key = keyOf(from.step);
-  if (key === undefined || from.end?.kind !== "failed") return undefined;
+  const item = restOfItem(from, history);
+  if (item === undefined || isGoneItem(from)) return item;
   const later = forgottenFrom(from, history).filter((one) => one !== from);
-  const own = later.filter(({ step }) => keyOf(step) === key);
-  if (isGoneItem(from)) return [from, ...own];
-  const isCaughtChild = from.kind === "child" && from.step !== history.end?.culprit;
-  const others = isCaughtChild ? later : later.filter(({ step }) => keyOf(step) !== undefined);
+  const own = item.filter((one) => one !== from);
+  const isCaught = from.step !== history.end?.culprit;
+  const keepsAll = isCaught && (from.kind === "child" || hasSiblings(from, history));
+  const others = keepsAll ? later : later.filter(({ step }) => keyOf(step) !== undefined);
   if (!others.some(hasFinishedWork) || own.some(hasFinishedWork)) return undefined;
-  return from.kind === "child" ? own : [from, ...own];
+  return from.kind === "child" ? own : item;
+}
+
+/** Whether the name of a step with a `key` occurs with another key, as in a loop over items. */
+function hasSiblings({ step }: Entry, { entries }: History): boolean {
+  const prefix = step.slice(0, step.indexOf("=", step.lastIndexOf("#")) + 1);
+  return entries.keys().some((other) => other !== step && other.startsWith(prefix));
+}
+
+/**
+ * The finished steps that `retry({ from, onlyItem: true })` would run again; `undefined` if `from`
+ * is no failed item.
+ */
+export function repeatedOfItem(from: Entry, history: History): string[] | undefined {
+  const item = restOfItem(from, history);
+  return item && repeatedOf(item.filter((one) => one !== from));
 }
 
 /** The finished steps that a retry from an entry would run again, besides that entry. */

@@ -118,7 +118,7 @@ export class OpenAttempts {
   begin(step: string, code: StepCode, group: number | undefined, permit?: RatePermit): Attempt {
     const { journal } = this.#run;
     const { services } = this.#run.env;
-    const { entries, start, generations } = journal.history;
+    const { entries, start, generations, keptIds } = journal.history;
     const attempts = services.service(NodeAttempts);
     const id = { step, nodeId: services.nodeId, token: attempts.nextToken() };
     const { saves, callee } = code.options;
@@ -138,7 +138,7 @@ export class OpenAttempts {
         withAsciiKey(step)
       }`,
       attempt: entry.attempts,
-      isRepeat: entry.history.length > 1,
+      isRepeat: entry.history.length > 1 || keptIds.has(step),
       firstFailedAt: entry.firstFailedAt,
       outputLength: journal.outputLength,
       user: start?.user,

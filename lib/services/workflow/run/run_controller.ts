@@ -49,7 +49,7 @@ import {
 } from "./run_lifecycle.ts";
 import { RunLoader } from "./run_loader.ts";
 import type { RunReader } from "./run_reader.ts";
-import { obstacleToRetryFrom, retryRunFrom } from "./run_retries.ts";
+import { obstacleToRetryFrom, retryOnlyItem, retryRunFrom } from "./run_retries.ts";
 
 /** Identifies a call of `start` in all its tries. */
 export interface StartCall {
@@ -253,12 +253,13 @@ export class RunController implements BackgroundWork {
     return Promise.reject(wrongState("retry", this.env.label, `it is "${state}", not "failed"`));
   }
 
-  /** Reopens a failed or done run at one of its steps, for `retry({ from })`. */
-  retryFrom(step: string, mode: ForceMode): Promise<void> {
+  /** Reopens a failed or done run at one of its steps, for `retry({ from, onlyItem })`. */
+  retryFrom(step: string, mode: ForceMode, scope?: "onlyItem"): Promise<void> {
     const obstacle = obstacleToRetryFrom(this.env, this.fields.state);
     if (obstacle) return Promise.reject(wrongState("retry", this.env.label, obstacle));
     this.#loader.current?.unload(); // reload the results of steps, which were dropped from memory
-    return this.#loader.change("retry", (run) => retryRunFrom(run, step, mode));
+    const retry = scope === "onlyItem" ? retryOnlyItem : retryRunFrom;
+    return this.#loader.change("retry", (run) => retry(run, step, mode));
   }
 
   /**

@@ -10,12 +10,16 @@
  * `refund`: going on at `ship` would send goods that are no longer paid for. A retry `from` an
  * earlier step needs `force` if it would run other finished steps again.
  *
+ * A dropped step gets a new `stepId`, since it is meant to act again. An unfinished step with a
+ * `key` is meant to act once, so without `force` it keeps its id; see `admitKeptId`.
+ *
  * Like those of `run_changes.ts`, these functions work in memory. `RunLoader.change` loads the run
  * before it calls one of them, and continues and stores the run afterwards.
  *
  * @module
  */
 
+import { isPulsingError } from "../../../base/errors.ts";
 import { needsRelease } from "../../../base/releases.ts";
 import { childIsGone, mayBeUndone, runAgain, wrongState } from "../errors.ts";
 import type { Entry, History } from "../journal/history.ts";
@@ -23,6 +27,7 @@ import {
   admitFormat3,
   RUN_VERSION_SINCE_0_3,
   RUN_VERSION_SINCE_0_6,
+  RUN_VERSION_SINCE_0_7,
 } from "../journal/journal_format.ts";
 import {
   askerOf,
@@ -31,11 +36,15 @@ import {
   forgottenFrom,
   isFailedChildItem,
   isGoneItem,
+  isUnfinishedItem,
   repeatedAfter,
   repeatedOf,
+  repeatedOfItem,
+  restOfItem,
 } from "../journal/retry_rules.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import { TroubledRuns } from "../troubled_runs.ts";
+import { WARNINGS } from "../warnings.ts";
 import type { LoadedRun } from "./loaded_run.ts";
 import { type Change, type ForceMode, RESUME } from "./run_changes.ts";
 import type { RunSummary } from "./run_fields.ts";
@@ -43,6 +52,8 @@ import { shrinksArguments } from "./stored_arguments.ts";
 
 /** The name of `retry({ from })` in error messages. */
 export const RETRY_FROM = 'the option "from" of retry';
+/** The name of `retry({ onlyItem })` in error messages. */
+export const ONLY_ITEM = 'the option "onlyItem" of retry';
 
 /**
  * Reopens a failed run or a cancelled child. Unless the retry is forced, it throws if a step began
@@ -109,24 +120,24 @@ export function obstacleToRetryFrom(
 export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Change {
   const { journal, env: { label } } = run;
   const { history } = journal;
-  const from = history.entries.get(step);
-  if (from === undefined) {
-    throw wrongState("retry", label, `it has no step "${step}", use an id that status() shows`);
-  }
+  const from = chosenEntry(run, step, mode);
   // An item is a step or child with a `key`, and a gone one is a failed child that was deleted. A
   // repair runs one failed item again, and keeps the results of the other items.
-  if (mode === "usual" && isGoneItem(from)) throw childIsGone(`"${step}" of ${label}`, step);
   const ofItem = mode === "usual" || isGoneItem(from)
     ? forgottenByRepair(from, history)
     : undefined;
-  if (ofItem !== undefined) return repairItem(run, from, ofItem);
+  if (ofItem !== undefined) return repairItem(run, from, ofItem, mode);
   const repeated = repeatedAfter(from, history);
   // Without `force`, a failed child with a `key` is not started anew. It goes on at its own failed
   // step.
   const childGoesOn = mode === "usual" && isFailedChildItem(from);
   if (mode === "usual" && repeated.length > 0) {
     const ofChild = childGoesOn ? ", which also runs the finished steps of that child again" : "";
-    const advice = `check that and add force: true${ofChild}`;
+    const own = repeatedOfItem(from, history);
+    const forItem = own === undefined
+      ? ""
+      : `onlyItem: true, which keeps the steps without its key and runs ${runAgain(own)}, or add `;
+    const advice = `check that and add ${forItem}force: true${ofChild}`;
     const why = `going on from "${step}" would run ${runAgain(repeated)}; ${advice}`;
     throw wrongState("retry", label, why);
   }
@@ -134,16 +145,40 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   else admitFormat3(run, RETRY_FROM);
   const culprit = culpritBeside(from, history);
   const abortIndex = from.end?.index ?? history.length;
-  const drafts = history.lastDrafts.flatMap((draft) => history.entries.get(draft) ?? []);
-  const forgotten = new Set([...forgottenFrom(from, history), ...drafts]);
+  const forgotten = withDrafts(forgottenFrom(from, history), history);
   // `rewound` marks the record as a `retry({ from })`, and names a failed step to reopen as well.
   const rewound = culprit === undefined || forgotten.has(culprit) ? {} : { culprit: culprit.step };
   if (childGoesOn) forgotten.delete(from);
-  // Adding a record changes the history that `forgetting` reads, so all are made first.
-  const records = [...forgotten].map((entry) => forgetting(entry, history));
-  for (const record of records) journal.add(record);
+  forget(run, forgotten, mode);
   journal.add({ kind: "retry", abortIndex, rewound, ...(childGoesOn && { repaired: step }) });
   return resumed(run);
+}
+
+/**
+ * Retries one failed item with the later entries of its key, even if those have finished. This is
+ * `retry({ from, onlyItem: true })`.
+ */
+export function retryOnlyItem(run: LoadedRun, step: string, mode: ForceMode): Change {
+  const { journal, env: { entity, label } } = run;
+  if (!entity.hosts.allHave("0.7.0")) throw needsRelease("0.7.0", `use ${ONLY_ITEM}`);
+  const from = chosenEntry(run, step, mode);
+  const item = restOfItem(from, journal.history);
+  if (item === undefined) {
+    const why = `"${step}" is no failed step or child with a key, name one or leave out onlyItem`;
+    throw wrongState("retry", label, why);
+  }
+  const childGoesOn = mode === "usual" && isFailedChildItem(from);
+  return repairItem(run, from, childGoesOn ? item.filter((one) => one !== from) : item, mode);
+}
+
+/** Returns the entry that `from` names. Throws if there is none, or if it cannot go on. */
+function chosenEntry({ journal, env: { label } }: LoadedRun, step: string, mode: ForceMode): Entry {
+  const from = journal.history.entries.get(step);
+  if (from === undefined) {
+    throw wrongState("retry", label, `it has no step "${step}", use an id that status() shows`);
+  }
+  if (mode === "usual" && isGoneItem(from)) throw childIsGone(`"${step}" of ${label}`, step);
+  return from;
 }
 
 /**
@@ -152,13 +187,11 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
  *
  * @param ofItem The entries of that item that have to run anew.
  */
-function repairItem(run: LoadedRun, from: Entry, ofItem: readonly Entry[]): Change {
+function repairItem(run: LoadedRun, from: Entry, ofItem: Entry[], mode: ForceMode): Change {
   const { journal } = run;
-  const { lastDrafts, length } = journal.history;
   admitRepair(run, from);
-  const abortIndex = from.end?.index ?? length;
-  const forgotten = new Set([...ofItem.map(({ step }) => step), ...lastDrafts]);
-  for (const step of forgotten) journal.add({ kind: "forgotten", step });
+  const abortIndex = from.end?.index ?? journal.history.length;
+  forget(run, withDrafts(ofItem, journal.history), mode);
   journal.add({ kind: "retry", abortIndex, rewound: {}, repaired: from.step });
   return resumed(run);
 }
@@ -182,6 +215,38 @@ function admitRepair({ env: { entity, label } }: LoadedRun, { step }: Entry): vo
 function culpritBeside(from: Entry, { entries, end }: History): Entry | undefined {
   const failed = entries.get(end?.culprit ?? "");
   return failed?.end !== undefined && failed.end.index > from.begunIndex ? failed : undefined;
+}
+
+/** Adds the steps that have saved a draft because of the failure, which every retry drops. */
+function withDrafts(forgotten: readonly Entry[], { entries, lastDrafts }: History): Set<Entry> {
+  return new Set([...forgotten, ...lastDrafts.flatMap((draft) => entries.get(draft) ?? [])]);
+}
+
+/** Drops entries, so that they run again. */
+function forget(run: LoadedRun, entries: Set<Entry>, mode: ForceMode): void {
+  const { journal } = run;
+  // Adding a record changes the history that the others are made from, so all are made first.
+  const records = [...entries].map((entry) => ({
+    ...forgetting(entry, journal.history),
+    ...(mode === "usual" && admitKeptId(run, entry) && { keepsId: true } as const),
+  }));
+  for (const record of records) journal.add(record);
+}
+
+/**
+ * Decides whether a dropped step keeps its `stepId`, and if so marks the run, so that 0.6.0 refuses
+ * to load it. Beside a host of 0.6.0, which would ignore the kept id, it only warns.
+ *
+ * A business error is a clear refusal. A service would answer the same id with that refusal again.
+ */
+function admitKeptId({ journal, env: { entity, values } }: LoadedRun, entry: Entry): boolean {
+  if (!isUnfinishedItem(entry, journal.history)) return false;
+  const error = entry.end?.kind === "failed" && entry.error && values.decodeError(entry.error);
+  if (isPulsingError(error, "business")) return false;
+  const canKeep = entity.hosts.allHave("0.7.0");
+  if (canKeep) entity.raiseVersion(RUN_VERSION_SINCE_0_7);
+  else entity.warn(WARNINGS.newStepId, { step: entry.step });
+  return canKeep;
 }
 
 /**
