@@ -83,7 +83,7 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
     // call instead of ignoring the option.
     cancel: (given) => asking(given?.force === true ? "forceCancel" : "cancel")(),
     retry: (given) =>
-      given?.from === undefined
+      given?.from === undefined && !given?.onlyItem
         ? asking(given?.force === true ? "forceRetry" : "retry")()
         : asking("retryFrom")(given),
     output<T>(given?: { readonly from?: number }) {

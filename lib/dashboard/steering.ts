@@ -49,6 +49,7 @@ interface RunCommand {
   readonly force: boolean;
   /** The step from which a retry goes on. */
   readonly from?: string;
+  readonly onlyItem?: boolean;
 }
 
 interface EventCommand extends Pick<RunCommand, "workflow" | "id"> {
@@ -122,7 +123,7 @@ async function changeHolds(system: ActorSystem, command: HoldCommand): Promise<s
 }
 
 async function changeRun(system: ActorSystem, command: RunCommand): Promise<string> {
-  const { kind, id } = command;
+  const { kind, id, from, onlyItem = false } = command;
   const run = {
     workflow: command.workflow,
     id: parseKey(id),
@@ -130,7 +131,7 @@ async function changeRun(system: ActorSystem, command: RunCommand): Promise<stri
     timeoutMs: TIMEOUT_MS,
     signal: hostOf(system).ended,
   };
-  if (kind === "retryRun") return await retryRun(system, { ...run, from: command.from });
+  if (kind === "retryRun") return await retryRun(system, { ...run, from, onlyItem });
   const paused = await cancelRun(system, run);
   return `Cancelled run "${id}".${paused ? ` ${CANCEL_IS_KEPT}` : ""}`;
 }

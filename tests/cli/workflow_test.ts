@@ -5,6 +5,7 @@ import { runReport } from "../../lib/cli/text/run_report.ts";
 import { NO_RUNS } from "../../lib/services/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
+import { NotedBatch } from "../workflow/noted_batch.ts";
 import { declareOrders } from "../workflow/paused_orders.ts";
 import { inThisProcess } from "./running_command.ts";
 
@@ -307,6 +308,23 @@ test("pulsing workflow shows the next time of a schedule", async () => {
   const text = pulsing("workflow --text");
   await text.code;
   assert.match(text.stdout, /NEXT RUN\n.*\nyearly .* \d{4}-01-01T00:00:00\.000Z$/m);
+});
+
+test("pulsing workflow --retry --from --only-item repeats one item, and needs --from", async () => {
+  await using system = await node();
+  const batch = new NotedBatch();
+  const handle = pul.workflow("batch", batch.body, { system, backend: "memory" }).at("a");
+  await handle.start();
+  await handle.result();
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const run = (words: string) => pulsing(`workflow batch ${words}`);
+  for (const words of ["a --retry", "--retry --state failed --yes"]) {
+    assert.match((await run(`${words} --only-item`).error(2)).message, /--from/);
+  }
+  assert.equal((await run("a --retry --from charge#=ann").error(1)).kind, "wrong-state");
+  await run("a --retry --from charge#=ann --only-item").values();
+  await handle.result();
+  assert.deepEqual(batch.charged, ["bob", "ann"]);
 });
 
 test("pulsing workflow --retry --from runs a step again, and lists what needs --force", async () => {

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { test } from "../harness.ts";
+import { NotedBatch } from "../workflow/noted_batch.ts";
 import { DAY, fail, Rig } from "../workflow/rig.ts";
 import { unescaped, viewerOf } from "./viewer.ts";
 
@@ -92,4 +93,19 @@ test("the button of a failed item retries it without force, and repeats no other
   await viewer.press(page, "Retry from here");
   await run.result();
   assert.deepEqual(charged, ["bob", "ann"]);
+});
+
+test("an item whose failure was noted under its key has a button that repeats only that item", async () => {
+  const batch = new NotedBatch();
+  await using rig = await Rig.start(batch.body);
+  const viewer = viewerOf(rig.cluster);
+  const page = "view=workflows&name=w&key=r";
+  const run = await rig.started();
+  await run.result();
+  const question = /keep all steps without its key\? That would run the finished step "note#=ann"/;
+  assert.match(unescaped(await viewer.html(page)), question);
+  await viewer.press(page, "Retry only this item");
+  await run.result();
+  assert.deepEqual(batch.charged, ["bob", "ann"]);
+  assert.doesNotMatch(await viewer.text(page), /Retry only this item/);
 });

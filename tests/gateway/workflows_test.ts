@@ -8,6 +8,7 @@ import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { systemClock } from "../../lib/base/platform/clock.ts";
 import { eventually, test } from "../harness.ts";
+import { NotedBatch } from "../workflow/noted_batch.ts";
 import { declareOrders } from "../workflow/paused_orders.ts";
 import { startRelay } from "./relay.ts";
 import { brief, by, byToken, startSite } from "./site.ts";
@@ -129,6 +130,28 @@ test("gateway: force needs its own operation to be exposed, and allow sees that 
   for (const id of ["plain", "client"]) {
     assert.equal((await site.Echo.at(id).status()).state, "cancelled");
   }
+});
+
+test("gateway: onlyItem needs from, and both retryFrom and forceRetry", async () => {
+  const options = { from: "charge#=ann", onlyItem: true };
+  await using unforced = await startEcho({ workflows: { echo: ["retry", "retryFrom"] } });
+  assert.equal(await unforced.call("r/retryFrom", [options]), "403 forbidden");
+
+  await using site = await startEcho({
+    workflows: { batch: ["retry", "retryFrom", "forceRetry"] },
+  });
+  const batch = new NotedBatch();
+  const Batch = pul.workflow("batch", batch.body, { backend: "memory", system: site.system });
+  await Batch.at("r").start();
+  await Batch.at("r").result();
+  const alone = await brief(site.post("/workflows/batch/r/retry", [{ onlyItem: true }]));
+  assert.equal(alone, "400 invalid-message");
+  await using client = await connect(site.url);
+  const run = client.workflow("batch").at("r");
+  await assert.rejects(run.retry({ onlyItem: true }), { kind: "invalid-message" });
+  await run.retry(options);
+  await Batch.at("r").result();
+  assert.deepEqual(batch.charged, ["bob", "ann"]);
 });
 
 test("gateway: a retry from a step needs retryFrom, and with force forceRetry too", async () => {

@@ -61,7 +61,7 @@ interface Found extends Invocation {
 const ACTIONS = {
   send: { run: send, words: 2, flags: ["send", "value", "event-id"] },
   cancel: { run: cancel, words: 2, flags: ["cancel", "force", "yes"] },
-  retry: { run: retry, words: 2, flags: ["retry", "from", "force", "yes"] },
+  retry: { run: retry, words: 2, flags: ["retry", "from", "only-item", "force", "yes"] },
   delete: { run: remove, words: 2, flags: ["delete", "yes"] },
   counts: { run: count, words: 1, flags: ["counts", "prefix"], isReading: true },
   show: { run: show, words: 2, flags: ["limit", "full"], isReading: true },
@@ -106,6 +106,10 @@ export const workflow: Command = {
       value: "step",
       help:
         "With --retry and an id: run this step of a failed or done run again, with all that began after it, or only this item of a batch if it has failed; needs --force if other finished steps would run again, and lists them",
+    },
+    "only-item": {
+      help:
+        "With --from and a failed step or child that has a key: run it again with the later steps of that key, even finished ones, and keep all others",
     },
     force: {
       help:
@@ -185,6 +189,9 @@ function wanted(classes: readonly string[], name: string | undefined): readonly 
 function actionOf(invocation: Invocation): Action<Found>["run"] {
   const { args, words } = invocation;
   const nouns = ["a workflow", "run id"] as const;
+  if (args.has("only-item") && !args.has("from")) {
+    throw new CommandError("usage", "Cannot use --only-item alone: name the failed item in --from");
+  }
   const verb = BULK_VERBS.find((one) => args.has(one));
   if (verb === undefined || words.length !== 1) {
     return chooseAction<Found>(ACTIONS, invocation, nouns).run;
@@ -299,6 +306,7 @@ async function retry(found: Found): Promise<void> {
   const outcome = await retryRun(found.system, {
     ...steered(found),
     from: found.args.text("from"),
+    onlyItem: found.args.has("only-item"),
   });
   await output.result({ retried: parseKey(id) }, () => [[outcome]]);
 }

@@ -39,7 +39,8 @@ export function retryButtons({ location }: Scene, { state, paused, forcedRetry }
 /**
  * The button that retries a run from a step. `retryFrom` names the finished steps that would run
  * again. If there are any, the confirmation lists them, and the retry is forced. A repair
- * (`isRepair`) runs only one failed item of a loop again, and keeps the work on the others.
+ * (`isRepair`) runs only one failed item of a loop again, and keeps the work on the others. If
+ * a failed item needs the option `onlyItem` for that, it gets a second button.
  */
 export function retryFromButton({ location }: Scene, step: InspectedStep): Part {
   const { step: from, retryFrom } = step;
@@ -53,13 +54,15 @@ export function retryFromButton({ location }: Scene, step: InspectedStep): Part 
     from,
     force,
   } as const;
-  return button(
-    "Retry from here",
-    command,
-    `Run "${from}" again, with ${
-      retryFrom.isRepair ? "no other item" : "all that followed it"
-    }?${more}`,
-  );
+  const scope = retryFrom.isRepair ? "no other item" : "all that followed it";
+  const usual = button("Retry from here", command, `Run "${from}" again, with ${scope}?${more}`);
+  if (retryFrom.onlyItem === undefined) return usual;
+  const question =
+    `Run "${from}" again, and keep all steps without its key? That would run ${retryFrom.onlyItem.text}.`;
+  return [
+    usual,
+    button("Retry only this item", { ...command, force: false, onlyItem: true }, question),
+  ];
 }
 
 /** A forced cancel is offered only when the usual one has not ended the run. */

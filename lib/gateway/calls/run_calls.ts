@@ -49,7 +49,7 @@ const STATUS_OPTIONS = {
 const OUTPUT_OPTIONS = { from: integer(0), progress: boolean };
 
 const RETRIES = ["retry", "forceRetry", "retryFrom"];
-const RETRY_FROM_OPTIONS = { from: required(nonEmptyText), force: boolean };
+const RETRY_FROM_OPTIONS = { from: required(nonEmptyText), force: boolean, onlyItem: boolean };
 
 /** Whether a call lasts as long as a run. */
 export function followsRun({ kind, method }: Target): boolean {
@@ -64,13 +64,14 @@ export function firstIndexOf([options]: readonly unknown[]): number {
 
 /**
  * The operations that a call needs. The progress in an output is a part of the run's status. With
- * `force` or `from`, a cancel or a retry is another operation.
+ * `force` or `from`, a cancel or a retry is another operation. `onlyItem` counts as `force`, since
+ * it too repeats finished steps, and goes on after a clean-up.
  */
 export function operationsOf(method: string, args: readonly unknown[]): string[] {
   if (method === "output" && hasProgress(args)) return [method, "status"];
   if (method === "cancel" && isForced(method, args)) return ["forceCancel"];
   if (!RETRIES.includes(method)) return [method];
-  const forced = isForced(method, args) ? ["forceRetry"] : [];
+  const forced = isForced(method, args) || isOnlyItem(args) ? ["forceRetry"] : [];
   if (hasFrom(method, args)) return ["retryFrom", ...forced];
   return forced.length > 0 ? forced : [method];
 }
@@ -83,9 +84,14 @@ function isForced(method: string, [options]: readonly unknown[]): boolean {
   return method.startsWith("force") || propertiesOf(options)["force"] === true;
 }
 
-function hasFrom(method: string, [options]: readonly unknown[]): boolean {
-  const isGiven = RETRIES.includes(method) && propertiesOf(options)["from"] !== undefined;
-  return isGiven || method === "retryFrom";
+function isOnlyItem([options]: readonly unknown[]): boolean {
+  return propertiesOf(options)["onlyItem"] === true;
+}
+
+/** Whether a call is a retry that has the option `from`, or needs it. */
+function hasFrom(method: string, args: readonly unknown[]): boolean {
+  const isGiven = propertiesOf(args[0])["from"] !== undefined;
+  return method === "retryFrom" || (RETRIES.includes(method) && (isGiven || isOnlyItem(args)));
 }
 
 /** @throws {HttpError} 400: the arguments do not fit the operation. */
@@ -125,7 +131,7 @@ export function callRun(
     const force = isForced(method, args);
     if (!RETRIES.includes(method)) return await run.cancel({ force });
     const { from } = propertiesOf(args[0]);
-    return await run.retry({ force, ...(isText(from) && { from }) });
+    return await run.retry({ force, onlyItem: isOnlyItem(args), ...(isText(from) && { from }) });
   }).catch((error) => Promise.reject(refusalOf(error) ?? error));
 }
 

@@ -46,6 +46,8 @@ export interface SteeredRun extends RunAddress {
   readonly force: boolean;
   /** The step from which a retry goes on. */
   readonly from?: string | undefined;
+  /** Whether a retry repeats only the item of `from`. */
+  readonly onlyItem?: boolean;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
 }
@@ -54,7 +56,7 @@ export interface SteeredRun extends RunAddress {
 export type Verb = ConditionalChange["verb"];
 
 /** A change of many runs, and the filter that has listed them. */
-export interface BulkChange extends Omit<SteeredRun, "id" | "from" | "signal"> {
+export interface BulkChange extends Omit<SteeredRun, "id" | "from" | "onlyItem" | "signal"> {
   readonly verb: Verb;
   readonly filter: { readonly state: readonly RunState[]; readonly paused?: true | undefined };
 }
@@ -172,8 +174,9 @@ async function steer(
   run: SteeredRun,
   method: "retry" | "cancel",
 ): Promise<RunSummary> {
-  const { force, from } = run;
-  await handleOf(system, run)[method]({ force, ...(from !== undefined && { from }) });
+  const { force, from, onlyItem } = run;
+  const options = { force, ...(from !== undefined && { from }), ...(onlyItem && { onlyItem }) };
+  await handleOf(system, run)[method](options);
   return await afterReplay(system, run);
 }
 

@@ -19,6 +19,7 @@ import {
   isGoneItem,
   repeatedAfter,
   repeatedOf,
+  repeatedOfItem,
 } from "../journal/retry_rules.ts";
 import type { Tokens } from "../journal/tokens.ts";
 import type { RunStatus, StepStatus } from "../workflow_types.ts";
@@ -42,6 +43,8 @@ export interface Repetition {
    * the work on the other keys. See `forgottenByRepair` in `journal/retry_rules.ts`.
    */
   readonly isRepair?: true;
+  /** For a failed item that is not repaired so: what the option `onlyItem` would run again. */
+  readonly onlyItem?: Repetition;
 }
 
 /** A step without its values. */
@@ -157,7 +160,11 @@ export async function detailsOf(
 function repetitionFrom(entry: Entry, history: History): Repetition {
   // This is defined if the retry would run only this failed step with a `key` again (a repair).
   const ofItem = forgottenByRepair(entry, history);
-  if (ofItem === undefined) return repetitionOf(repeatedAfter(entry, history));
+  if (ofItem === undefined) {
+    const all = repetitionOf(repeatedAfter(entry, history));
+    const own = all.count > 0 ? repeatedOfItem(entry, history) : undefined;
+    return { ...all, ...(own && { onlyItem: repetitionOf(own) }) };
+  }
   // A repair repeats no finished work, unless it has to start a child anew that was deleted.
   return { ...repetitionOf(isGoneItem(entry) ? repeatedOf(ofItem) : []), isRepair: true };
 }
