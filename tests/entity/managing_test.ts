@@ -405,3 +405,32 @@ test("entity keys: a backend without them is refused by name, and a static metho
   );
   assert.equal(own.keys(), "mine");
 });
+
+test("entity import: a failed sweep speaks of a crashed import only if it has found one", async () => {
+  const outage = new pul.PulsingRuntimeError("down", { kind: "storage-failed", retryable: true });
+  const cases = [
+    { found: [], error: outage, warned: [] },
+    {
+      found: [],
+      error: new Error("denied"),
+      warned: ["the storage cannot be searched for unused items"],
+    },
+    { found: ['"a"'], error: outage, warned: ["the items of a crashed import cannot be removed"] },
+  ];
+  for (const { found, error, warned } of cases) {
+    const warnings: string[] = [];
+    const warn = (message: string, fields?: pul.LogFields) =>
+      void (fields?.["entity"] && warnings.push(message));
+    await using cluster = await TestCluster.start(1, { logger: { ...pul.silentLogger, warn } });
+    const storage = Object.assign(new MemoryStorage(), {
+      *stagedKeys() {
+        yield* found;
+        throw error;
+      },
+    });
+    const chats = pul.entity(Chat, { system: cluster.at(0).system, backend: () => storage });
+    await cluster.run(chats.at("a").say("hello"));
+    await cluster.advance(120_000);
+    assert.deepEqual(warnings, warned);
+  }
+});

@@ -245,12 +245,16 @@ export function importEntities(
 export async function sweepStaged(host: ExportHost): Promise<void> {
   const { storage, owners, services: { clock } } = host;
   const before = clock.wallTime() - ABANDONED_MS;
+  const noted = new Map<string, Set<string>>();
   const report = (error: unknown) => {
     if (host.closed.aborted || isPulsingError(error, "not-owner")) return;
-    host.warn("the items of a crashed import cannot be removed", { error });
+    if (noted.size > 0) host.warn("the items of a crashed import cannot be removed", { error });
+    // The scan for timers reports an outage, and the next sweep searches again.
+    else if (!isPulsingError(error) || !error.retryable) {
+      host.warn("the storage cannot be searched for unused items", { error });
+    }
   };
   try {
-    const noted = new Map<string, Set<string>>();
     for await (const key of storage.stagedKeys?.(before) ?? []) {
       if (owners.isOwn(key)) noted.set(key, new Set(await storage.stagedCollections?.(key)));
     }
