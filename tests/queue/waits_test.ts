@@ -155,3 +155,21 @@ test("a record that arrives at the moment of an abort is not lost", async () => 
   seen.push(...await reader.get());
   assert.equal(seen.length, 100);
 });
+
+test("a put that has waited behind others reports its whole timeout", async () => {
+  let isDown = false;
+  pul.registerBackend("silent in an outage", (opening) => {
+    if (isDown) throw new pul.PulsingTimeoutError("connect", 1);
+    return stuck(opening);
+  });
+  await using cluster = await TestCluster.start(2, { logger: pul.silentLogger });
+  const options = { backend: "silent in an outage", numBuckets: 1, batchSize: 1 };
+  const first = await cluster.run(cluster.at(0).system.queue.write("q", options));
+  const { buckets } = await cluster.run(first.stats());
+  const owner = cluster.nodes.findIndex(({ system }) => system.nodeId === buckets[0]!.nodeId);
+  const writer = await cluster.run(cluster.at(1 - owner).system.queue.write("q", options));
+  isDown = true;
+  cluster.kill(owner);
+  const puts = [1, 2, 3].map((id) => writer.put({ id }).catch((error) => error.durationMs));
+  assert.deepEqual(await cluster.run(Promise.all(puts)), [30_000, 30_000, 30_000]);
+});

@@ -69,6 +69,8 @@ export interface BucketCall<R> {
   readonly operation: string;
   /** How long to look for the bucket, in milliseconds. */
   readonly timeoutMs: number;
+  /** When that time is over, if it has begun before this call. */
+  readonly deadline?: number;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -135,13 +137,13 @@ export class BucketClient {
    * `"storage-in-use"`.
    * @throws Errors of the call itself.
    */
-  async run<R>({ call, operation, timeoutMs, signal }: BucketCall<R>): Promise<R> {
+  async run<R>({ call, operation, timeoutMs, deadline, signal }: BucketCall<R>): Promise<R> {
     const { clock, ended } = this.#host;
     const turn = this.turn();
     if (turn !== undefined) await turn;
     // The signals are combined only for a wait: most calls have none, and combining is expensive.
     const either = () => signal === undefined ? ended : AbortSignal.any([signal, ended]);
-    const deadline = clock.now() + timeoutMs;
+    deadline ??= clock.now() + timeoutMs;
     let heldSince: number | undefined;
     let hint: NodeId | undefined;
     let mayBeDone = false;

@@ -73,6 +73,7 @@ export class BucketWriter {
   /** The size of the records that belong to a `put`. */
   #length = 0;
   #deadline = 0;
+  #timeoutMs = 0;
   #sealed: SealedBatch[] = [];
   /** The last batch that was closed, until it is stored or has failed. */
   #last: SealedBatch | undefined = undefined;
@@ -162,7 +163,11 @@ export class BucketWriter {
     this.#count = this.#added;
     this.#length = this.#records.length;
     const { clock, batchSize } = this.#options;
-    this.#deadline = Math.max(this.#deadline, clock.now() + timeoutMs);
+    const deadline = clock.now() + timeoutMs;
+    if (deadline >= this.#deadline) {
+      this.#deadline = deadline;
+      this.#timeoutMs = timeoutMs;
+    }
     if (this.#count >= batchSize || this.#records.length >= this.#batchBytes) this.#seal();
     // Sending begins in a later microtask: all records that are put until then travel together.
     this.#sending ??= runInBackground(() => this.#send());
@@ -178,6 +183,7 @@ export class BucketWriter {
       bytes,
       count: this.#count,
       deadline: this.#deadline,
+      timeoutMs: this.#timeoutMs,
       puts: this.#puts,
       waiters: [],
     };
@@ -243,10 +249,10 @@ export class BucketWriter {
     return pause !== undefined && deadline - clock.now() > AMPLE_MS ? pause : undefined;
   }
 
-  #put({ bytes, count, deadline, puts }: Batch): Promise<PutReply> {
+  #put({ bytes, count, deadline, timeoutMs, puts }: Batch): Promise<PutReply> {
     const { clock, durability } = this.#options;
     const operation = this.#operation;
-    const timeoutMs = Math.max(0, deadline - clock.now());
+    const patienceMs = Math.max(0, deadline - clock.now()) * WAIT_SHARE;
     const labels = labelsOf(puts, count);
     let mustFlush = false;
     const stored = this.#client.run({
@@ -258,12 +264,13 @@ export class BucketWriter {
         const from = this.#earliestIn(bucket);
         // This throws if the bucket's node is too old for job ids and delays.
         if (kindOf(labels?.[0]) !== "plain") this.#client.withJobs("put a job into", bucket);
-        const plain = { bytes, count, patienceMs: timeoutMs * WAIT_SHARE };
+        const plain = { bytes, count, patienceMs };
         const request = labels === undefined ? plain : { ...plain, labels };
         return bucket.actor.put(mayBeDone ? { ...request, from } : request);
       },
       operation,
       timeoutMs,
+      deadline,
     });
     if (durability !== "always") return stored;
     return stored.then(async (offset) => {

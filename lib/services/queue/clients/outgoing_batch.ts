@@ -15,6 +15,8 @@ export interface Batch {
   readonly count: number;
   /** When the last caller that waits for the batch gives up. */
   readonly deadline: number;
+  /** The whole timeout of that caller, which an error reports. */
+  readonly timeoutMs: number;
   readonly puts: readonly PendingPut[];
 }
 
@@ -34,7 +36,7 @@ export interface PendingPut {
  *
  * @returns Two batches whose headers are still to be written; `undefined` if there is only one put.
  */
-export function halvesOf({ bytes, count, deadline, puts }: Batch): [Batch, Batch] | undefined {
+export function halvesOf({ bytes, count, puts, ...times }: Batch): [Batch, Batch] | undefined {
   const cut = puts.length >> 1;
   const middle = puts[cut];
   if (cut === 0 || middle === undefined) return undefined;
@@ -44,8 +46,8 @@ export function halvesOf({ bytes, count, deadline, puts }: Batch): [Batch, Batch
   });
   const copy = (from: number, to?: number) => new Uint8Array(bytes.subarray(from, to));
   return [
-    { bytes: copy(0, middle.start), count: middle.index, deadline, puts: puts.slice(0, cut) },
-    { bytes: copy(shift), count: count - middle.index, deadline, puts: later },
+    { ...times, bytes: copy(0, middle.start), count: middle.index, puts: puts.slice(0, cut) },
+    { ...times, bytes: copy(shift), count: count - middle.index, puts: later },
   ];
 }
 
