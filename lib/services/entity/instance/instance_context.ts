@@ -18,6 +18,7 @@ import type {
 } from "../../../actors/actor/entity_context.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { LogFields } from "../../../base/platform/logger.ts";
+import { IN_SECONDS, isInSeconds } from "../../hosting/times_in_seconds.ts";
 import { loadCron, warnOfAwsCron } from "../cron.ts";
 import {
   checkSchedule,
@@ -130,6 +131,7 @@ export class InstanceContext implements EntityScope {
     const { node: { clock }, state: phase } = this.#cell;
     const state = this.#stateFor("schedule");
     const now = clock.wallTime();
+    if (isInSeconds(schedule, now)) this.warn(IN_SECONDS, { timer: call.name });
     const setting = { now, isFixed: schedule.at !== undefined, isInStart: phase === "starting" };
     const timer = { ...call, ...planOf(schedule, now), failures: 0 };
     state.timers = withTimer(state.timers, timer, setting);

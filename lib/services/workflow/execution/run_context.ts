@@ -12,6 +12,7 @@
 
 import { keyText } from "../../entity/key.ts";
 import { captureScopes } from "../../../base/platform/async_scope.ts";
+import { IN_SECONDS, isInSeconds } from "../../hosting/times_in_seconds.ts";
 import { childKey } from "../children/child_commands.ts";
 import type { Entry } from "../journal/history.ts";
 import { CONTROL, type RunControl } from "../run_control.ts";
@@ -80,7 +81,14 @@ export function runContext(
         return new Step(run, id, { body, options, inScopes: captureScopes() });
       }, given?.key),
     sleep: (name, options) =>
-      ask("sleep", name, () => checkSleepOptions(name, options, now()), options?.key),
+      ask("sleep", name, (step) => {
+        const checked = checkSleepOptions(name, options, now());
+        // A replay finds the sleep in the journal, and does not warn again.
+        if (isInSeconds(options, now()) && !run.journal.history.entries.has(step)) {
+          run.env.entity.warn(IN_SECONDS, { step });
+        }
+        return checked;
+      }, options?.key),
     waitFor: <T>(events: string | readonly string[], options?: WaitForOptions) => {
       const name = isList(events) ? nameOfList(events) : events;
       return ask<T>("wait", name, () => {
