@@ -62,8 +62,9 @@ export async function serveModel(provider: Provider, turns: readonly Turn[]): Pr
   const baseURL = `http://127.0.0.1:${Object(server.address()).port}`;
   let ids = 0;
   const settings = { baseURL, apiKey: "unused", generateId: () => `id${ids++}` };
+  const modelOf: (id: string) => Model = create(settings);
   return {
-    model: create(settings)(id),
+    model: modelOf(id),
     requests,
     async [Symbol.asyncDispose]() {
       const closed = once(server.close(), "close");
