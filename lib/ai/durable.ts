@@ -67,7 +67,12 @@ export interface DurableOptions<Tools extends ToolSet> {
    * @default "model"
    */
   readonly name?: string;
-  /** The tools, as the SDK takes them. */
+  /**
+   * The tools, as the SDK takes them.
+   *
+   * Include those of the provider. With Anthropic's `wait` among them, the model waits for each
+   * async tool as for any other. If only the SDK gets `wait`, a replay can take another path.
+   */
   readonly tools?: Tools;
   /**
    * Which calls of tools need an approval, as in the SDK. `needsApproval` works too.

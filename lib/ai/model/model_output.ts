@@ -17,6 +17,7 @@ import {
 import type { Generated, Model, ModelPart, ModelRequest } from "../model_parts.ts";
 import { plainInput } from "../plain_data.ts";
 import type { EmitChunk } from "../steps.ts";
+import { waitFieldsOf } from "../tools/async_tools.ts";
 import { DeltaShortcut } from "./delta_shortcut.ts";
 import { mergeDeltas, type MergePlan, ReadFailure } from "./merged_deltas.ts";
 
@@ -108,9 +109,16 @@ function withoutToolCalls(emitChunk: EmitChunk): EmitChunk {
   return (chunk) => "toolCallId" in chunk ? Promise.resolve() : emitChunk(chunk);
 }
 
-/** Returns a tool without its code: enough for the SDK to check a call and to describe it. */
-function declarationOf({ type, id, args, inputSchema, title, metadata }: Tool): Tool {
-  return { type, id, args, inputSchema, title, metadata } as Tool; // all are from one kind of tool
+/**
+ * Returns a tool without its code: enough for the SDK to check a call and to describe it.
+ *
+ * The call of a wait tool gets no step that could emit its result. That result is always the same
+ * (`../tools/async_tools.ts`), so the inner `streamText` gives it, and the model's step emits it.
+ */
+function declarationOf(tool: Tool): Tool {
+  const { type, id, args, inputSchema, title, metadata } = tool;
+  const declaration = { type, id, args, inputSchema, title, metadata, ...waitFieldsOf(tool) };
+  return declaration as Tool; // all fields are from one kind of tool
 }
 
 /** Makes a model that only hands over an answer which another model has given. */

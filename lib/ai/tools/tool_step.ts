@@ -18,6 +18,7 @@
 
 import type { ProviderMetadata, Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
 import { PulsingRuntimeError } from "../../base/errors.ts";
+import { propertiesOf } from "../../base/properties.ts";
 import { type Callee, CALLS, controlOf, SAVES } from "../../services/workflow/run_control.ts";
 import type {
   StepContext,
@@ -26,6 +27,7 @@ import type {
 } from "../../services/workflow/workflow_types.ts";
 import { AsyncScope } from "../../base/platform/async_scope.ts";
 import type { Approvals, Decided } from "./approvals.ts";
+import { withoutBackgroundCalls } from "./async_tools.ts";
 import { reportTool, reportToolAtOnce } from "../telemetry/operation.ts";
 import { plainData, plainInput } from "../plain_data.ts";
 import { modelOutputOf } from "../plain_forms.ts";
@@ -94,6 +96,8 @@ interface CallView {
 }
 
 const WRAP_MODEL = "wrap the model of prepareStep as durable(run, { model, tools }).model";
+const MAY_RUN_AGAIN =
+  'a tool can run again despite replay: "never", so use its stepId as an idempotency key';
 
 /**
  * Tells a sub-agent which agent it runs in. While a tool in `inWorkflow` runs, this has the step
@@ -108,11 +112,15 @@ export function isInToolOf(run: WorkflowContext): boolean {
 }
 
 /** Wraps the schema of a tool, and its `execute` if it has one. */
-export function durableTool(tool: Tool, plan: ToolPlan): Tool {
+export function durableTool(declared: Tool, plan: ToolPlan): Tool {
+  const { run } = plan.steps;
+  const tool = withoutBackgroundCalls(declared, run);
   const { execute } = tool;
   // This schema accepts and refuses a stored call's input as its verdict says.
   const inputSchema = plan.verdicts.schemaOf(plan.name);
   if (execute === undefined) return { ...tool, inputSchema };
+  const { replay } = propertiesOf(tool); // older versions of the SDK lack this field
+  if (replay === "never") controlOf(run).warnOnce(MAY_RUN_AGAIN, { tool: plan.name });
   const call = plan.isInWorkflow ? callInWorkflow : callInStep;
   return {
     ...tool,

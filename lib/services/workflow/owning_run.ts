@@ -19,7 +19,10 @@ import type { RunEnvironment } from "./run_environment.ts";
 /** The parts of a run's environment that an execution uses. */
 export interface ExecutionEnvironment extends Omit<RunEnvironment, "services" | "entity"> {
   readonly services: Pick<RunEnvironment["services"], "clock" | "service">;
-  readonly entity: Pick<RunEnvironment["entity"], "key" | "envelope" | "hosts" | "warn">;
+  readonly entity: Pick<
+    RunEnvironment["entity"],
+    "key" | "envelope" | "hosts" | "warn" | "warnOnce"
+  >;
 }
 
 /** The interface of a run for its execution. `checkReplay` implements it without a node. */

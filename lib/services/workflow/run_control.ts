@@ -170,6 +170,8 @@ export interface RunControl {
    */
   isAbortReason(error: unknown): boolean;
   warn(message: string, fields?: LogFields): void;
+  /** Logs a warning, unless this node has logged that message for the workflow before. */
+  warnOnce(message: string, fields: LogFields): void;
   /**
    * Calls back at the next tick at which the steps of this node emit their buffered output. The
    * timer outlives the execution.
@@ -200,6 +202,7 @@ const WITHOUT_RUN: RunControl = {
   takeOutput: () => Promise.resolve([]),
   isAbortReason: () => false,
   warn: () => {},
+  warnOnce: () => {},
   onNextTick: (callback) => systemClock.setTimer(callback, 0),
   clock: systemClock,
   currentCall: () => undefined,

@@ -230,7 +230,9 @@ type Compared =
     | "supportsDeferredResults"
   >;
 /** The options that only the manual's list of differences covers. */
-type Listed = Words<"maxRetries download steering toolCallers toolApprovalSecret onInputDelta">;
+type Listed = Words<
+  "maxRetries download steering toolCallers toolApprovalSecret onInputDelta replay"
+>;
 type Alias = Words<
   "system onFinish onStepFinish onToolCallStart onToolCallFinish includeRawChunks"
 >;

@@ -98,6 +98,10 @@ export class ExecutionControl implements RunControl {
     this.#run.env.entity.warn(message, fields);
   }
 
+  warnOnce(message: string, fields: LogFields): void {
+    this.#run.env.entity.warnOnce(message, fields);
+  }
+
   readonly onNextTick = (callback: () => void): Timer =>
     this.#run.env.services.service(OutputTicks).onNext(callback);
 
