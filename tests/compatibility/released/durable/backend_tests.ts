@@ -341,7 +341,7 @@ function repairChecks(release: Release): Checks {
       (storage) => continueRepairs(release, "today", storage),
     ],
     rollBackRepairs: [
-      `${release} goes on with batches in which today has repaired an item`,
+      `${release} goes on with batches in which today has repaired a declined item`,
       (storage) => continueRepairs("today", release, storage),
     ],
     storedPortions: [

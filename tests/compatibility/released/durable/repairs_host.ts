@@ -88,7 +88,8 @@ export class BatchHost {
     return this.system.shutdown();
   }
 
+  /** After a business error a repair takes a new `stepId`, so the run stays in format 4. */
   #check(): void {
-    if (this.#isDown) throw new Error("the service is down");
+    if (this.#isDown) throw new pul.PulsingBusinessError("down", "The service is down");
   }
 }

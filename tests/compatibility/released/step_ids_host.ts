@@ -1,0 +1,84 @@
+/**
+ * A node of `step_ids_test.ts`. Today and the releases since 0.6.0 run this same file.
+ *
+ * @module
+ */
+
+import type { ActorSystem, RetryOptions, Workflow } from "../../../mod.ts";
+import { pul, startSystem } from "./package.ts";
+
+/** One request to the bank for Bob. */
+export interface Charge {
+  readonly run: string;
+  readonly stepId: string;
+  readonly isRepeat: boolean;
+}
+
+/** What `startNode` calls. */
+export async function start(storagePath: string, seeds: string[]): Promise<BankHost> {
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
+  return new BankHost(await startSystem({ seeds, logger }), storagePath, warnings);
+}
+
+/** One node with a batch of three customers. The bank's answers for Bob are always lost. */
+export class BankHost {
+  readonly system: ActorSystem;
+  readonly #runs: Workflow<[], void>;
+  readonly #warnings: string[];
+  readonly #charges: Charge[] = [];
+
+  constructor(system: ActorSystem, storagePath: string, warnings: string[]) {
+    this.system = system;
+    this.#warnings = warnings;
+    this.#runs = pul.workflow("batch", async (run) => {
+      let failures = 0;
+      for (const key of ["ann", "bob", "cy"]) {
+        await run.step("read", () => {});
+        await run.step("charge", ({ stepId, isRepeat }) => {
+          if (key !== "bob") return;
+          this.#charges.push({ run: `${run.id}`, stepId, isRepeat });
+          throw new Error("the answer was lost");
+        }, { key, attempts: 1 }).catch(() => failures++);
+      }
+      if (failures > 0) throw new Error("a charge has failed");
+    }, { backend: "sqlite", storagePath, system, version: 1 });
+  }
+
+  /** Starts a run, and waits until it has failed. */
+  async fail(id: string): Promise<void> {
+    await this.#runs.at(id).start();
+    await this.#runs.at(id).result().catch(() => {});
+  }
+
+  /** Retries a run, and waits until it has failed again. */
+  async retry(id: string, options: RetryOptions): Promise<void> {
+    await this.#runs.at(id).retry(options);
+    await this.#runs.at(id).result().catch(() => {});
+  }
+
+  async stateOf(id: string): Promise<string> {
+    return (await this.#runs.at(id).status()).state;
+  }
+
+  /** Waits until this node knows that another one hosts the workflow too. */
+  async awaitHost(nodeId: string): Promise<void> {
+    await this.system.resolve("system/entities/workflow-batch", { nodeId, timeoutMs: 60_000 });
+  }
+
+  nodeId(): string {
+    return this.system.nodeId;
+  }
+
+  takeCharges(): Charge[] {
+    return this.#charges.splice(0);
+  }
+
+  hasWarnedOfIds(): boolean {
+    return this.#warnings.some((message) => message.includes("new stepId"));
+  }
+
+  leave(): Promise<void> {
+    return this.system.shutdown();
+  }
+}

@@ -1,0 +1,32 @@
+/** Stored runs. Every later version must open the files in `fixtures/` unchanged. */
+
+import assert from "node:assert/strict";
+import { cpSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
+
+const VERSION_5 = fileURLToPath(new URL("./fixtures/version_5", import.meta.url));
+
+// In the file, Bob's charge has failed, and has failed again after a retry from it.
+test("a run of version 5 goes on with its kept stepId, and its sleeps and waits with keys", async () => {
+  await using folder = await temporaryFolder();
+  cpSync(VERSION_5, folder.path, { recursive: true });
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const charges: string[] = [];
+  const run = pul.workflow("batch", async (run) => {
+    const notes: unknown[] = [];
+    for (const key of ["ann", "bob", "cy"]) {
+      await run.sleep("pace", { afterMs: 1, key });
+      const note = await run.waitFor("approval", { key });
+      await run.step("charge", ({ stepId }) => void charges.push(stepId), { key, attempts: 1 })
+        .then(() => notes.push(note), () => {});
+    }
+    if (notes.length < 3) throw new Error("a charge has failed");
+    return notes;
+  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  await run.retry();
+  assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
+  assert.deepEqual(charges, ["68ed71b5e983960caf52a882875655c7/charge#=bob"]);
+});
