@@ -7,6 +7,13 @@
  */
 
 import { type ErrorKind, isPulsingError, type PulsingError } from "./errors.ts";
+import { propertiesOf } from "./properties.ts";
+
+/**
+ * The `code` in the `cause` of a storage's error, if its connection was lost during a commit whose
+ * outcome it then could not find out. This is SQL's code for "transaction resolution unknown".
+ */
+export const COMMIT_CUT_OFF = "08007";
 
 /** What a kind says about the call that failed with it. */
 interface KindFacts {
@@ -83,16 +90,19 @@ const IS_REPEATED_BY: Readonly<Record<RepeatingCaller, (error: PulsingError) => 
    */
   "chat.poll": (error) => error.retryable,
 
-  /** `start` repeats if the run's host has died before the answer. The run recognizes the call. */
-  "run.start": (error) => hasCause(error, "cut-off"),
+  /**
+   * `start` repeats if the run's host has died before the answer, or its commit was cut off. The
+   * run recognizes the call.
+   */
+  "run.start": (error) => hasCause(error, "cut-off") || isCommitCutOff(error),
   /** So does `send`, but only for an event with an id. */
-  "run.send": (error) => hasCause(error, "cut-off"),
+  "run.send": (error) => hasCause(error, "cut-off") || isCommitCutOff(error),
   /** `output` and `result`. They wait as long as the run lasts, also while its host shuts down. */
   "run.stream": (error) => error.retryable || isReceiverLost(error) || error.kind === "shutdown",
   /** `status` repeats only if the instance that was asked has ended. It reports outages at once. */
   "run.status": (error) => hasCause(error, "gone", "moved", "cut-off"),
-  /** `cancel` repeats if the run's host has died before the answer. A second cancel is harmless. */
-  "run.cancel": (error) => hasCause(error, "cut-off"),
+  /** `cancel` repeats in the same cases as `start`. A second cancel is harmless. */
+  "run.cancel": (error) => hasCause(error, "cut-off") || isCommitCutOff(error),
   /**
    * `delete` is repeated while the run still has messages to deliver, but not if it may have taken
    * effect.
@@ -159,6 +169,12 @@ export function isLasting(error: unknown): boolean {
 /** Whether a kind tells the client of a gateway that its request did nothing. */
 export function isRefusalKind(kind: ErrorKind): boolean {
   return KIND_FACTS[kind]?.isRefusal === true;
+}
+
+/** Whether a call's write may have been stored; see {@link COMMIT_CUT_OFF}. */
+export function isCommitCutOff(error: unknown): boolean {
+  return isPulsingError(error, "storage-failed") &&
+    propertiesOf(error.cause)["code"] === COMMIT_CUT_OFF;
 }
 
 /** Whether the call did not find its receiver, or lost it before the answer. */

@@ -15,6 +15,8 @@ export class Endpoint implements AsyncDisposable {
   refusal: { code: string; message: string } | "hang up" | undefined;
   /** Makes it close a connection that sends this text, as a proxy may that cannot handle it. */
   hangsUpAt: string | undefined;
+  /** Makes it close the next connection that sends this text, before the server gets it. */
+  hangsUpOnceAt: string | undefined;
   /** How fast the requests of new connections travel to the server. */
   bytesPerMs: number = Infinity;
   /** The round trips so far, apart from logins. Each is what the client has sent, with its SQL. */
@@ -85,6 +87,11 @@ export class Endpoint implements AsyncDisposable {
       this.#servers.add(server.on("close", () => this.#servers.delete(server)));
       const uplink = this.bytesPerMs === Infinity ? client : client.pipe(slowedTo(this.bytesPerMs));
       client.setNoDelay();
+      client.on("data", (piece: Buffer) => {
+        if (this.hangsUpOnceAt === undefined || !piece.includes(this.hangsUpOnceAt)) return;
+        this.hangsUpOnceAt = undefined;
+        server.destroy();
+      });
       uplink.pipe(server.setNoDelay()).pipe(client);
       client.on("data", (piece: Buffer) => {
         if (this.hangsUpAt !== undefined && piece.includes(this.hangsUpAt)) client.destroy();

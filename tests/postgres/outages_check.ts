@@ -15,6 +15,8 @@ import { Relay } from "../nats/relay.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { isLong } from "../tools/test_length.ts";
 import { freeAddress } from "../transports/loopback.ts";
+import { Endpoint } from "./endpoint.ts";
+import { Nodes, storageAt } from "./nodes.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
 import { PostgresSetup } from "./setup.ts";
 import { fails, record, serverTest as test, type Storage, Storages } from "./storages.ts";
@@ -123,6 +125,38 @@ test("postgres: a commit whose answer is lost is confirmed, or unknown, but neve
   await changeOf(other, "0", last);
   relay.reset();
   await deleting;
+});
+
+test("postgres: a start whose commit loses its connection is repeated, from any node", async () => {
+  await using server = await PostgresProcess.start();
+  await using endpoint = await Endpoint.to(server);
+  await using nodes = new Nodes();
+  const [host, other] = [await nodes.start(), await nodes.join()];
+  const charged: unknown[] = [];
+  const body = (run: pul.WorkflowContext, _: string) =>
+    run.step("charge", () => void charged.push(run.id));
+  const Order = pul.workflow("order", body, { ...storageAt(endpoint.url, PATIENT), system: host });
+  for (const [id, system] of Object.entries({ host, other })) {
+    const run = Order.at(id, { system });
+    endpoint.hangsUpOnceAt = "this commit is cut";
+    assert.equal(await run.start("this commit is cut"), true);
+    assert.equal(endpoint.hangsUpOnceAt, undefined);
+    await run.result();
+  }
+  assert.deepEqual(charged, ["host", "other"]);
+});
+
+test("postgres: a start that cannot be repeated still says that it may have been stored", async () => {
+  await using server = await PostgresProcess.start();
+  await using endpoint = await Endpoint.to(server);
+  await using nodes = new Nodes();
+  const options = { ...storageAt(endpoint.url, PATIENT), system: await nodes.start() };
+  const Order = pul.workflow("order", (_, text: string) => text, options);
+  await Order.at("first").start("makes the tables");
+  // The repetition's write is refused, as by a full disk.
+  await server.sql("ALTER TABLE pulsing.entities ADD CHECK (false) NOT VALID");
+  endpoint.hangsUpOnceAt = "this commit is cut";
+  await fails(Order.at("a").start("this commit is cut"), /may have been stored/);
 });
 
 test("postgres: a node that stands still while it sends a large write blocks nobody", async () => {

@@ -14,7 +14,7 @@ import type { AnyProxy } from "../../actors/actor/classes/proxy.ts";
 import { captureSender, type Sender } from "../../actors/actor/current_call.ts";
 import { searchPauses } from "../entity/workflow_support.ts";
 import { asActorError, framesOf, isPulsingError, PulsingTimeoutError } from "../../base/errors.ts";
-import { isRefusalKind, isWorthRepeating } from "../../base/failed_calls.ts";
+import { isCommitCutOff, isRefusalKind, isWorthRepeating } from "../../base/failed_calls.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { sleep } from "../../base/platform/clock.ts";
@@ -213,6 +213,9 @@ export async function repeat<R>(
     } catch (error) {
       const isRefusal = isPulsingError(error) && isRefusalKind(error.kind);
       if (isRefusal && (method === "start" || method === "send")) break;
+      // The error of an outage would hide that the earlier write may have been stored.
+      const isOutage = isPulsingError(error, "storage-failed") && !isCommitCutOff(error);
+      if (isOutage && isCommitCutOff(failure)) break;
       failure = error;
       if (timeoutMs !== undefined && isPulsingError(error, "timeout")) {
         // Report the caller's whole timeout. The caught error has only the time that was left.

@@ -7,6 +7,7 @@
  * @module
  */
 
+import { COMMIT_CUT_OFF } from "../../../../base/failed_calls.ts";
 import type { PostgresClient } from "../../../../databases/postgres/client.ts";
 import { isLockedOut, Problem, RequestFailure } from "../../../../databases/postgres/failure.ts";
 import { nameOfBytes } from "../../../../databases/postgres/names.ts";
@@ -82,10 +83,8 @@ async function commitOnce(
   const recalled = await client.write(recallStatements(target, open, writeId), since)
     // The outcome of these writes stays unknown.
     .then(({ results }) => revisionsIn(results), () => undefined);
-  const unknown = new RequestFailure(
-    new Problem("passing", "has lost the connection during a commit"),
-    "unknown",
-  );
+  const problem = new Problem("passing", "has lost the connection during a commit");
+  const unknown = new RequestFailure(Object.assign(problem, { code: COMMIT_CUT_OFF }), "unknown");
   return new Map(
     writes.map(({ key }) => [key, revisions.get(key) ?? recalled?.get(key) ?? unknown]),
   );
