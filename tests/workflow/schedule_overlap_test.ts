@@ -1,7 +1,9 @@
 /** Schedules with `overlap: "skip"`. Their runs stay open until they get the event "go". */
 
 import assert from "node:assert/strict";
-import { test } from "../harness.ts";
+import * as pul from "../../mod.ts";
+import { viewerOf } from "../dashboard/viewer.ts";
+import { eventually, test } from "../harness.ts";
 import { type Body, DAY, never, pause } from "./rig.ts";
 import { AT_3, AT_4, Hosts, HOUR, iso, MINUTE } from "./schedule_rig.ts";
 
@@ -35,6 +37,36 @@ for (const kind of ["members", "replicas"]) {
     ]);
   });
 }
+
+test("a run that blocks its schedule is reported from the first skip to its end, also after a restart", async () => {
+  await using hosts = await Hosts.start(SKIP, { size: 2, body });
+  const alerts = async () => {
+    await hosts.cluster.advance(2 * MINUTE);
+    const overview = await viewerOf(hosts.cluster).text("view=overview");
+    return overview.match(/Blocked schedule .*? is still \w+/g) ?? [];
+  };
+  const alert = `Blocked schedule workflow w skips its times, because run ${
+    night(1)
+  } is still waiting`;
+  await hosts.skipToNoon(1);
+  assert.deepEqual(await alerts(), []);
+  await hosts.skipToNoon(2);
+  assert.deepEqual(await alerts(), [alert]);
+  for (const index of [0, 1]) await hosts.deploy(SKIP, index);
+  assert.deepEqual(await alerts(), [alert]);
+  await hosts.run(night(1)).send("go");
+  assert.deepEqual(await alerts(), []);
+});
+
+test("a metric counts the skipped times, and not as runs", async () => {
+  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  const scrape = async () => await (await fetch(`http://${system.addr}/metrics`)).text();
+  await scrape();
+  pul.workflow("w", body, { system, schedule: { cron: "* * * * * *", overlap: "skip" } });
+  const skips = /^pulsing_workflow_schedule_skips_total\{.*workflow="w".*\} [1-9]/m;
+  await eventually(async () => skips.test(await scrape()), { timeoutMs: 60_000 });
+  assert.doesNotMatch(await scrape(), /state="skipped"/);
+}, { tier: "slow" });
 
 test("a last run that has failed, was cancelled or deleted, or has expired, skips nothing", async () => {
   const body: Body = async (run) => assert.ok(await run.waitFor("go"));

@@ -99,11 +99,11 @@ export interface StepWork {
   readonly attributes: Readonly<Record<string, string | number>>;
 }
 
-/** The start or the end of a run of a workflow. */
+/** The start or the end of a run of a workflow, or a time that its schedule has skipped. */
 export interface RunChange {
   readonly kind: "run";
   readonly workflow: string;
-  readonly state: "started" | "done" | "failed" | "cancelled";
+  readonly state: "started" | "done" | "failed" | "cancelled" | "skipped";
   /** The time since its start. */
   readonly durationMs: number;
 }

@@ -461,6 +461,8 @@ export interface NodeReport extends ServiceFigures {
    * in a scheduled run.
    */
   readonly failedRuns?: NodeReport["pausedRuns"];
+  /** The same for the open runs for which a schedule with `overlap: "skip"` skips its times. */
+  readonly blockingRuns?: NodeReport["pausedRuns"];
   /** What this node fails to read or store, the latest first; absent if all is well. */
   readonly storageTroubles?: readonly {
     /**

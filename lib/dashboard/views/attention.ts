@@ -49,6 +49,7 @@ function locationOfLead(lead: Alert["lead"]): Partial<ViewLocation> {
   if (lead.kind === "log") return { view: "log" };
   if (lead.kind === "jobs") return { view: "queues", name: lead.queue, key: lead.group };
   if (lead.kind === "limited") return { view: "workflows", name: lead.workflow, state: "running" };
+  if (lead.kind === "schedule") return { view: "workflows", name: lead.workflow };
   if ("workflow" in lead) return { view: "workflows", name: lead.workflow, state: lead.kind };
   const run = lead.kind === "step" && locationOfRun(lead.actor);
   return run || { view: lead.kind === "actor" ? "actor" : "calls", name: lead.actor };

@@ -62,7 +62,7 @@ export interface Alert {
   readonly lead:
     | { readonly kind: "log" }
     | { readonly kind: "actor" | "running" | "step"; readonly actor: string }
-    | { readonly kind: "paused" | "failed" | "limited"; readonly workflow: string }
+    | { readonly kind: "paused" | "failed" | "limited" | "schedule"; readonly workflow: string }
     | { readonly kind: "jobs"; readonly queue: string; readonly group: string };
 }
 
@@ -86,6 +86,7 @@ export function alertsIn(snapshot: Snapshot, now: number): Alert[] {
     ...failedJobs(snapshot),
     ...failedRuns(snapshot),
     ...pausedRuns(snapshot),
+    ...blockedSchedules(snapshot),
     ...limitedSteps(snapshot, now),
     ...longRunning(snapshot),
   ].map((one) => ({ ...one, text: one.text.replace(/\s+/g, " ") })); // errors may have many lines
@@ -279,6 +280,16 @@ function pausedRuns(snapshot: Snapshot): Alert[] {
     subject: `workflow ${name}`,
     text: `${counted(runs, "run")}. ${runs > 1 ? "One of them: " : ""}${error}`,
     lead: { kind: "paused", workflow: name },
+  }));
+}
+
+function blockedSchedules(snapshot: Snapshot): Alert[] {
+  return runsIn(snapshot, "blockingRuns").map(({ name, error }) => ({
+    title: "Blocked schedule",
+    tone: "warn",
+    subject: `workflow ${name}`,
+    text: `skips its times, because ${error}`,
+    lead: { kind: "schedule", workflow: name },
   }));
 }
 

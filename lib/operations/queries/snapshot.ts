@@ -188,8 +188,11 @@ export function groupRows(queues: readonly QueueFigures[]): readonly GroupRow[] 
   );
 }
 
-/** The workflows that have paused runs, or failed ones, those with the most first. */
-export function runsIn({ nodes }: Snapshot, list: "pausedRuns" | "failedRuns"): RunFigures[] {
+/** The workflows that have paused, failed or blocking runs, those with the most first. */
+export function runsIn(
+  { nodes }: Snapshot,
+  list: `${"paused" | "failed" | "blocking"}Runs`,
+): RunFigures[] {
   return byName(located(nodes, (report) => report[list]))
     .map(([name, parts]) => ({
       name,

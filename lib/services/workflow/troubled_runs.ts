@@ -3,6 +3,8 @@
  * can include them without reading the storage. A run pauses when its code does not fit its stored
  * steps, usually after a deploy. Each run adds itself here when it pauses or fails.
  *
+ * A scheduler with `overlap: "skip"` adds itself while an open run blocks its schedule.
+ *
  * The node is not notified when a run changes on another node, so it counts each run only for a
  * limited time.
  *
@@ -18,7 +20,9 @@ import type { RunEnvironment } from "./run_environment.ts";
  */
 export const MAX_COUNTED = 20_000;
 
-type Trouble = "paused" | "failed";
+type Trouble = "paused" | "failed" | "blocking";
+
+type Owner = Pick<RunEnvironment, "workflow" | "entity">;
 
 interface CountedRun {
   readonly error: string;
@@ -26,7 +30,7 @@ interface CountedRun {
   readonly expiresAt: number;
 }
 
-/** The paused and the failed runs of all workflows of a node. */
+/** The paused, failed and blocking runs of all workflows of a node. */
 export class TroubledRuns {
   /**
    * The runs by workflow and key. A workflow stays in the map without runs, so that its gauge
@@ -35,16 +39,18 @@ export class TroubledRuns {
   readonly #counted: Record<Trouble, Map<string, Map<string, CountedRun>>> = {
     paused: new Map(),
     failed: new Map(),
+    blocking: new Map(),
   };
 
   constructor(services: ServiceHost) {
     services.addFigures(() => ({
       pausedRuns: this.#figures("paused", services.clock.wallTime()),
+      blockingRuns: this.#figures("blocking", services.clock.wallTime()),
       failedRuns: this.#figures("failed", services.clock.wallTime()),
     }));
   }
 
-  add(trouble: Trouble, { workflow, entity }: RunEnvironment, run: CountedRun): void {
+  add(trouble: Trouble, { workflow, entity }: Owner, run: CountedRun): void {
     const runs = this.#counted[trouble].get(workflow) ?? new Map<string, CountedRun>();
     this.#counted[trouble].set(workflow, runs);
     // Stop counting a run when this node deletes it, or replaces it by an import.

@@ -76,7 +76,8 @@ export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
  */
 export type ReadFigures = () =>
   & Partial<ServiceFigures>
-  & Pick<NodeReport, "models" | "downServers" | "pausedRuns" | "failedRuns" | "rateLimits">
+  & Pick<NodeReport, "models" | "downServers" | "rateLimits">
+  & Pick<NodeReport, "pausedRuns" | "failedRuns" | "blockingRuns">
   & {
     readonly workflows?: readonly SlotFigures[];
     readonly storageFailures?: number;

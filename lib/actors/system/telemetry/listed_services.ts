@@ -24,7 +24,13 @@ const FIGURE_BYTES = 96;
 /** The lists that a report has only if they are not empty. `NodeReport` explains each. */
 type OptionalFigures = Pick<
   NodeReport,
-  "models" | "downServers" | "pausedRuns" | "failedRuns" | "rateLimits" | "storageTroubles"
+  | "models"
+  | "downServers"
+  | "pausedRuns"
+  | "failedRuns"
+  | "blockingRuns"
+  | "rateLimits"
+  | "storageTroubles"
 >;
 
 interface Named {
@@ -73,6 +79,7 @@ export function listServices(
   const down = (all.downServers ?? []).filter((one) => one.models.includes(service));
   const paused = matching(all.pausedRuns ?? []).filter(({ runs }) => runs > 0);
   const failed = matching(all.failedRuns ?? []).filter(({ runs }) => runs > 0);
+  const blocking = matching(all.blockingRuns ?? []).filter(({ runs }) => runs > 0);
   const rateLimits = matching(all.rateLimits ?? []);
   const { storageTroubles = [] } = all;
   return {
@@ -82,6 +89,7 @@ export function listServices(
     ...down.length > 0 && { downServers: fitting(down, maxBytes) },
     ...paused.length > 0 && { pausedRuns: fitting(paused, maxBytes) },
     ...failed.length > 0 && { failedRuns: fitting(failed, maxBytes) },
+    ...blocking.length > 0 && { blockingRuns: fitting(blocking, maxBytes) },
     ...rateLimits.length > 0 && { rateLimits: fitting(rateLimits, maxBytes) },
     ...storageTroubles.length > 0 && { storageTroubles: fitting(storageTroubles, maxBytes) },
   };

@@ -25,6 +25,7 @@ export interface AllFigures extends ServiceFigures {
   readonly workflows: readonly SlotFigures[];
   readonly pausedRuns: readonly RunFigures[];
   readonly failedRuns: readonly RunFigures[];
+  readonly blockingRuns: readonly RunFigures[];
   readonly rateLimits: readonly RateLimitFigures[];
   readonly storageFailures: number;
   readonly storageTroubles: readonly StorageTrouble[];
@@ -46,6 +47,7 @@ export function readFigures(sources: Iterable<ReadFigures>): AllFigures {
     workflows: byName(all.flatMap(({ workflows = [] }) => workflows)).map(sum),
     pausedRuns: all.flatMap(({ pausedRuns = [] }) => pausedRuns),
     failedRuns: all.flatMap(({ failedRuns = [] }) => failedRuns),
+    blockingRuns: all.flatMap(({ blockingRuns = [] }) => blockingRuns),
     rateLimits: all.flatMap(({ rateLimits = [] }) => rateLimits),
     storageFailures: all.reduce((total, { storageFailures = 0 }) => total + storageFailures, 0),
     storageTroubles: all.flatMap(({ storageTroubles = [] }) => storageTroubles),

@@ -71,7 +71,9 @@ export class WorkMetrics {
   readonly loopDelay: Family;
   readonly #rpc: Readonly<Record<"served" | "answered" | "waited" | "handled", Family>>;
   readonly #messaging: Readonly<Record<"sending" | "processing" | "sent" | "consumed", Family>>;
-  readonly #workflow: Readonly<Record<"started" | "runs" | "steps" | "tokens" | "cached", Family>>;
+  readonly #workflow: Readonly<
+    Record<"started" | "skipped" | "runs" | "steps" | "tokens" | "cached", Family>
+  >;
   readonly #model: Readonly<Record<"requests" | "tokens" | "queued" | "firstToken", Family>>;
   readonly #errors: Family;
   readonly #methods = new SeriesCache();
@@ -105,6 +107,7 @@ export class WorkMetrics {
     };
     this.#workflow = {
       started: count("pulsing.workflow.starts", "Runs of workflows that have started."),
+      skipped: count("pulsing.workflow.schedule.skips", "Times skipped since a run was open."),
       runs: time("pulsing.workflow.run.duration", "Time from the start of a run to its end.", LONG),
       steps: time("pulsing.workflow.step.duration", "Time of each attempt of a step.", LONG),
       tokens: add(TOKEN_USAGE),
@@ -139,9 +142,10 @@ export class WorkMetrics {
   }
 
   #run({ workflow, state, durationMs }: RunChange): void {
-    const { started, runs } = this.#workflow;
+    const { started, skipped, runs } = this.#workflow;
     for (const state of RUN_ENDS) runs.series({ workflow, state }); // so that they begin at zero
     if (state === "started") started.series({ workflow }).add(1);
+    else if (state === "skipped") skipped.series({ workflow }).add(1);
     else runs.series({ workflow, state }).add(durationMs / 1_000);
   }
 

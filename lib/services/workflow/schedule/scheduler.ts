@@ -24,6 +24,7 @@ import {
 } from "../../entity/workflow_support.ts";
 import { admitFormat3 } from "../journal/journal_format.ts";
 import { callRun } from "../messages/run_calls.ts";
+import { TroubledRuns } from "../troubled_runs.ts";
 import type { RunState, RunStatus, WorkflowDefinition } from "../workflow_types.ts";
 import { planSchedule, previousTime, type StoredSchedule } from "./planned_times.ts";
 
@@ -32,6 +33,8 @@ const TIMER = "followSchedule";
 const FEATURE = 'the option "schedule"';
 const OPEN_STATES: readonly RunState[] = ["queued", "running", "waiting"];
 const SKIPPED = "a scheduled run is skipped because the last one has not ended";
+/** How long a blocking run is reported. The hosts call `follow` twice in this time. */
+const REPORTED_MS = 75_000;
 
 /** The part of the entity's state that only the scheduler has. */
 export interface SchedulerState {
@@ -98,21 +101,39 @@ export class Scheduler implements BackgroundWork {
     // may replace that schedule with another "cron".
     if (lastRunAt === undefined) state.lastRunAt = previousTime(stored);
     else if (lastRunAt >= stored.nextAt) await this.#start(lastRunAt);
+    // If a time has been skipped since the last run, keep reporting that run until it ends.
+    const hasSkipped = lastRunAt !== undefined && lastRunAt < (previousTime(stored) ?? 0);
+    if (plannedAt === undefined && hasSkipped) await this.#reportIfOpen(lastRunAt);
     if (plannedAt === undefined || plannedAt === lastRunAt) return;
     // The previous time may have a run that `lastRunAt` does not name, since a host of 0.5.0 or a
     // user has started it.
     for (const time of new Set([state.lastRunAt, previousTime(stored)])) {
       if (time === undefined) continue;
-      const status = await this.#call<RunStatus>(time, "status", 0);
-      if (!OPEN_STATES.includes(status.state)) continue;
+      const openState = await this.#reportIfOpen(time);
+      if (openState === undefined) continue;
       state.lastRunAt = time;
-      const openState = status.paused ? "paused" : status.state;
+      const skip = { kind: "run", workflow: this.#definition.name, state: "skipped" } as const;
+      this.#entity.services.observer()?.countRun({ ...skip, durationMs: 0 });
       const fields = { skipped: idOf(plannedAt), open: idOf(time), state: openState };
       return this.#entity.warn(SKIPPED, fields);
     }
     state.lastRunAt = plannedAt;
     await this.#entity.save();
     await this.#start(plannedAt);
+  }
+
+  /** If the run of a time is open, lists it in the node's reports, and returns its state. */
+  async #reportIfOpen(time: number): Promise<string | undefined> {
+    const status = await this.#call<RunStatus>(time, "status", 0);
+    if (!OPEN_STATES.includes(status.state)) return undefined;
+    const state = status.paused ? "paused" : status.state;
+    const { services } = this.#entity;
+    const owner = { workflow: this.#definition.name, entity: this.#entity };
+    services.service(TroubledRuns).add("blocking", owner, {
+      error: `run ${idOf(time)} is still ${state}`,
+      expiresAt: services.clock.wallTime() + REPORTED_MS,
+    });
+    return state;
   }
 
   async #start(plannedAt: number): Promise<void> {
