@@ -132,12 +132,7 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   // step.
   const childGoesOn = mode === "usual" && isFailedChildItem(from);
   if (mode === "usual" && repeated.length > 0) {
-    const ofChild = childGoesOn ? ", which also runs the finished steps of that child again" : "";
-    const own = repeatedOfItem(from, history);
-    const forItem = own === undefined
-      ? ""
-      : `onlyItem: true, which keeps the steps without its key and runs ${runAgain(own)}, or add `;
-    const advice = `check that and add ${forItem}force: true${ofChild}`;
+    const advice = `check that and ${waysPastRefusal(from, history)}`;
     const why = `going on from "${step}" would run ${runAgain(repeated)}; ${advice}`;
     throw wrongState("retry", label, why);
   }
@@ -152,6 +147,17 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   forget(run, forgotten, mode);
   journal.add({ kind: "retry", abortIndex, rewound, ...(childGoesOn && { repaired: step }) });
   return resumed(run);
+}
+
+/** Names the options with which a refused retry from an entry is accepted, and what each costs. */
+function waysPastRefusal(from: Entry, history: History): string {
+  const own = repeatedOfItem(from, history);
+  if (own === undefined) return "add force: true";
+  const ofItem = `keeps the steps without its key and runs ${runAgain(own)}`;
+  const ofForce = from.kind === "child"
+    ? "runs the finished steps of that child again"
+    : "gives each step a new stepId";
+  return `add onlyItem: true, which ${ofItem}, or add force: true, which also ${ofForce}`;
 }
 
 /**
