@@ -171,6 +171,7 @@ export function attachBackgroundWork(work: BackgroundWork): EntityInstance {
 export async function callEntity(
   services: ServiceHost,
   call: { className: string; key: EntityKey; method: string; args: unknown[] },
+  options?: CallOptions,
 ): Promise<unknown> {
   const { className, key, method, args: payload } = call;
   const router = routerOf(services, className);
@@ -178,7 +179,7 @@ export async function callEntity(
     key: JSON.stringify(key),
     method,
     payload,
-    options: undefined,
+    options,
     onRefused: undefined,
   });
 }

@@ -5,6 +5,7 @@
  * @module
  */
 
+import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../../base/errors.ts";
 import { needsRelease } from "../../base/releases.ts";
 import { type Entry, nameOf } from "./journal/history.ts";
@@ -42,8 +43,34 @@ export function wrongState(verb: string, label: string, why: string): Error {
 }
 
 /** The error that a cancel throws in the workflow, and with which `result` rejects. */
-export function cancelled(label: string): Error {
-  return new PulsingRuntimeError(`Cannot finish ${label}: it was cancelled`, { kind: "cancelled" });
+export function cancelled(label: string, how: string = "cancelled"): Error {
+  return new PulsingRuntimeError(`Cannot finish ${label}: it was ${how}`, { kind: "cancelled" });
+}
+
+/** The error of a run that `overlap: "skip"` has cancelled. */
+export function skippedFor(label: string, holder: EntityKey): Error {
+  return cancelled(label, `skipped, because run ${JSON.stringify(holder)} had its key`);
+}
+
+/** The error of a run that `overlap: "latest"` has cancelled. */
+export function replacedBy(label: string, successor: EntityKey): Error {
+  return cancelled(label, `replaced by the later run ${JSON.stringify(successor)}`);
+}
+
+/** The error of a `start` whose run is stored, but may have no place in the line of its key yet. */
+export function lacksPlace(label: string, cause: unknown): Error {
+  return new PulsingRuntimeError(
+    `Cannot confirm the place of ${label} in its queue: the run is stored, but a later one may ` +
+      "go first, call start() again",
+    { kind: "call-interrupted", retryable: true, cause },
+  );
+}
+
+/** The error that refuses a child whose parent or other ancestor has its concurrency key. */
+export function waitsForParent(label: string, key: string): Error {
+  const why = `it would wait for the key ${JSON.stringify(key)}, which a run above it keeps ` +
+    'until its end, let "concurrency.key" give the child another key';
+  return wrongState("start the child", label, why);
 }
 
 /** The error that aborts the steps that are open when their run ends. */

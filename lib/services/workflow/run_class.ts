@@ -28,7 +28,7 @@ import { LateModule } from "../../base/platform/late_module.ts";
 import type { AttemptId, Report } from "./attempt/reports.ts";
 import type { ChildCommand, ChildEnd } from "./children/child_commands.ts";
 import type { ConcurrencyLimiter } from "./limits/concurrency_limiter.ts";
-import type { RunTicket, RunTicketChange } from "./limits/tickets.ts";
+import type { Replacement, RunTicket, RunTicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, PackedOutput, StoredOutput } from "./journal/journal_records.ts";
 import type { StepCall } from "./rates/rate_messages.ts";
 import type { ConditionalChange } from "./run/run_condition.ts";
@@ -64,7 +64,7 @@ export const workflowCode: LateModule<typeof import("./node_workflows.ts")> = ne
 export function runClass(
   definition: WorkflowDefinition,
   runAt: (id: EntityKey, system: ActorSystem) => WorkflowRun,
-): new () => { status(...args: never[]): unknown } {
+): new () => Record<"status" | "hasClaim" | "holderOf", (...args: never[]) => unknown> {
   class Run {
     state: RunSummary & SchedulerState = { state: "not-started" };
     journal = storedList<JournalRecord>();
@@ -152,6 +152,13 @@ export function runClass(
     grant(ticket: RunTicket) {
       return this.#controller.grant(ticket);
     }
+    // Under `concurrency.overlap`; see `limits/key_lines.ts`.
+    hasClaim(ticket: RunTicket) {
+      return this.#controller.hasClaim(ticket);
+    }
+    replace(replacement: Replacement) {
+      return this.#controller.replace(replacement);
+    }
     // A rate limiter has room for steps that have waited for it.
     callSteps(calls: StepCall[]) {
       return this.#controller.callSteps(calls);
@@ -159,6 +166,12 @@ export function runClass(
     // The concurrency limiter's own methods: for the requests of runs, and for its timer.
     changeTickets(changes: RunTicketChange[]) {
       return this.#limiter.change(changes);
+    }
+    changeClaims(changes: RunTicketChange[]) {
+      return this.#limiter.changeClaims(changes);
+    }
+    holderOf(key: string) {
+      return this.#limiter.holderOf(key);
     }
     checkTickets() {
       return this.#limiter.check();
@@ -172,7 +185,7 @@ export function runClass(
       this.#controller.clearReplays(nodeId);
     }
     status(...args: Parameters<RunController["reader"]["status"]>) {
-      return this.#controller.reader.status(...args);
+      return this.#controller.status(...args);
     }
     async *output(from: number) {
       yield* this.#controller.reader.output(from);
@@ -197,6 +210,6 @@ export function runClass(
     [KEEP_SCHEDULE]: { value: definition.schedule && keepSchedule },
     // These methods skip the usual check, before a call, that the state in memory is the stored
     // one. The write or the check at their end finds a conflict, and the call is then repeated.
-    [SELF_CHECKING]: { value: new Set(["changeTickets", "grant"]) },
+    [SELF_CHECKING]: { value: new Set(["changeTickets", "changeClaims", "grant"]) },
   });
 }

@@ -123,7 +123,11 @@ const CONCURRENCY = {
     (one) => isLimit(one) || callback.accepts(one),
   ),
   total: check("an integer from 1 on", isLimit),
+  overlap: oneOf("allow", "wait", "skip", "latest"),
 } satisfies OptionTable<ConcurrencyOptions>;
+
+/** The methods of a workflow's entities that do not wait for a running call. */
+const READ_ONLY = ["status", "hasClaim", "holderOf"] as const;
 
 /** Marks the body of a chat's workflow, so that the checks of `production` call it a chat. */
 export const IS_CHAT: unique symbol = Symbol();
@@ -193,7 +197,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
     body: body as WorkflowDefinition["body"], // checked above
     keepMs,
     version,
-    concurrency: limits && readOptionBag(`the concurrency of ${what}`, limits, CONCURRENCY),
+    concurrency: limits && readConcurrency(what, limits),
     schedule: schedule && readSchedule(what, schedule),
   };
   checkTicksOnce();
@@ -202,13 +206,20 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
     what: IS_CHAT in definition.body ? `chat "${name}"` : what,
     missingOption: version === undefined ? "version: 1" : undefined,
   });
-  const hosted = entity(cls, { ...storage, name: cls.name, readOnly: ["status"] });
+  const hosted = entity(cls, { ...storage, name: cls.name, readOnly: READ_ONLY });
   const declared = {
     ...workflowsOf(name, hosted, storage.system),
     [Symbol.asyncDispose]: () => hosted[Symbol.asyncDispose](),
   };
   definitions.set(declared, definition);
   return declared;
+}
+
+function readConcurrency(what: string, given: ConcurrencyOptions): ConcurrencyOptions {
+  const limits = readOptionBag(`the concurrency of ${what}`, given, CONCURRENCY);
+  const { overlap = "allow", perKey } = limits;
+  if (overlap === "allow" || perKey === 1) return limits;
+  throw new TypeError(`Cannot use "overlap": "${overlap}" in ${what}: it needs "perKey": 1`);
 }
 
 /** Picks those options of a workflow that `entity` takes, to declare other entities beside it. */

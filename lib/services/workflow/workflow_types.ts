@@ -130,6 +130,21 @@ export interface ConcurrencyOptions<Args extends unknown[] = unknown[]> {
    * @default Infinity
    */
   readonly total?: number;
+  /**
+   * What a new run does while an earlier one of its key is open. Any value but `"allow"` needs
+   * `perKey: 1`, and lets a run keep its key until it ends, also while it sleeps or waits.
+   *
+   * - `"allow"`: it may work whenever the earlier run has no slot.
+   * - `"wait"`: it begins when the earlier ones have ended, in the order of their starts.
+   * - `"skip"`: it ends as cancelled before any of its code.
+   * - `"latest"`: it waits, and cancels the runs of its key that have not begun.
+   *
+   * A run follows the value with which it was started. A failed run frees its key, and waits for it
+   * again when it is retried.
+   *
+   * @default "allow"
+   */
+  readonly overlap?: "allow" | "wait" | "skip" | "latest";
 }
 
 /**
@@ -592,6 +607,11 @@ export interface RunStatus {
   readonly round?: number;
   /** The run that has started this one as its child. */
   readonly parent?: RunAddress;
+  /**
+   * The id of the run that has the key for which this one is queued, under `concurrency.overlap`.
+   * It is left out if the queue cannot be read within 2 s.
+   */
+  readonly blockedBy?: EntityKey;
   /** When the run was started; absent before that. */
   readonly startedAt?: number;
   /** When the run was first cancelled. It may still be cleaning up. */

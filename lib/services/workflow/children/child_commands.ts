@@ -56,6 +56,8 @@ export interface ChildCommand extends ChildId {
    * work. Versions up to 0.5.0 neither send nor read this field.
    */
   readonly earlier?: { readonly askedAt: number; readonly isCertain: boolean } | undefined;
+  /** See `RunSummary.ancestorKeys`. Versions up to 0.6.0 neither send nor read this field. */
+  readonly ancestorKeys?: readonly string[];
   /** The child's arguments; left out once the child is known to have started. */
   readonly args: Uint8Array | undefined;
   readonly user: string | undefined;

@@ -20,7 +20,7 @@ import { isPulsingError } from "../../../base/errors.ts";
 import { childNeedsUpgrade } from "../errors.ts";
 import { type Child, isCancel } from "../journal/child_table.ts";
 import type { Outbox } from "../messages/outbox.ts";
-import { callRun } from "../messages/run_calls.ts";
+import { callRun, exactId } from "../messages/run_calls.ts";
 import type { OwningRun } from "../owning_run.ts";
 import { WARNINGS } from "../warnings.ts";
 import {
@@ -41,6 +41,8 @@ const ENTRIES_PER_IDLE_TIME = 10;
 export class ChildRuns {
   readonly #run: OwningRun;
   readonly #outbox: Outbox;
+  /** The concurrency keys that the run and its ancestors keep. */
+  readonly #keys: readonly string[];
   /**
    * The commands whose child has answered `"replaceable"`: the run under its id cannot go on. They
    * are sent again without `earlier` (the hint that the child may have finished steps), so that the
@@ -52,9 +54,10 @@ export class ChildRuns {
   /** Whether a command to continue a cancelled child has been put into the outbox. */
   #hasRevived = false;
 
-  constructor(run: OwningRun, outbox: Outbox) {
+  constructor(run: OwningRun, outbox: Outbox, keys: readonly string[]) {
     this.#run = run;
     this.#outbox = outbox;
+    this.#keys = keys;
   }
 
   /**
@@ -163,7 +166,7 @@ export class ChildRuns {
     const { journal } = this.#run;
     const { workflow, entity } = this.#run.env;
     const { uid = "", user, traceparent } = journal.history.start ?? {};
-    const parent = { workflow, id: entity.key };
+    const parent = { workflow, ...exactId(entity.key) };
     const startArgs = phase === "unconfirmed" ? args : undefined;
     const askedAt = journal.history.entries.get(step)?.startedAt ?? 0;
     // `round` differs from `birth` once a retry has asked for the child again. `work` is `"void"`
@@ -178,6 +181,7 @@ export class ChildRuns {
       wish,
       wasCancelled,
       ...(mayHaveWork && { earlier: { askedAt, isCertain: work === "real" } }),
+      ...(this.#keys.length > 0 && { ancestorKeys: this.#keys }),
       args: startArgs,
       user,
       traceparent,

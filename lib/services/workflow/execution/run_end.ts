@@ -49,6 +49,8 @@ export interface Ending {
   readonly abortIndex?: number | undefined;
   /** Whether `cancel({ force: true })` ends the run. */
   readonly isForced?: true;
+  /** The error of a cancelled run, if it has more to say than that the run was cancelled. */
+  readonly cancelReason?: Error;
 }
 
 /**
@@ -74,13 +76,13 @@ export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): E
 function lastRecord(
   env: RunEnvironment,
   journal: Journal,
-  { outcome, culprit, abortIndex, isForced }: Ending,
+  { outcome, culprit, abortIndex, isForced, cancelReason }: Ending,
 ): RunRecord & { readonly kind: "end" } {
   const { entity, values, label } = env;
   const isReported = "error" in outcome && needsAttention(outcome.error, journal.history);
   if (isReported) entity.warn("a workflow has failed", { error: outcome.error });
   if (journal.history.cancel !== undefined) {
-    const error = values.encodeError(cancelled(label));
+    const error = values.encodeError(cancelReason ?? cancelled(label));
     return { kind: "end", state: "cancelled", error, ...(isForced && { isForced }) };
   }
   if ("error" in outcome) {

@@ -7,13 +7,17 @@
  * or free), and in `isTold` whether the limiter knows that phase. Until it does, the run repeats
  * its message, also after a crash.
  *
+ * Under an `overlap`, the run also has a _claim_ on its key, with the same three phases. It runs no
+ * code until the claim is held, and frees it only at its end. A retry makes a new claim.
+ *
  * @module
  */
 
-import { SLOTS_KEY } from "../../entity/key.ts";
+import { skippedFor } from "../errors.ts";
 import type { Outbox } from "../messages/outbox.ts";
-import { callInBatch } from "../messages/run_calls.ts";
+import { exactId } from "../messages/run_calls.ts";
 import type { OwningRun } from "../owning_run.ts";
+import { confirmClaim, sendChange } from "./limiter_calls.ts";
 import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
 
 /** The topic of the slot's messages in the outbox, which keeps only the latest of a topic. */
@@ -62,10 +66,15 @@ export class RunSlot {
 
   /**
    * Whether steps may begin. A cancelled run needs no slot, so that the steps in its `catch` and
-   * `finally` blocks do not queue behind other runs.
+   * `finally` blocks do not queue behind other runs. It does need its key.
    */
   get mayWork(): boolean {
-    return this.isGranted || this.#run.journal.history.cancel !== undefined;
+    return this.isGranted || (this.#run.journal.history.cancel !== undefined && !this.lacksKey);
+  }
+
+  /** Whether the run needs its key and does not have it. */
+  get lacksKey(): boolean {
+    return this.stored.claim !== undefined && this.stored.claim.phase !== "held";
   }
 
   /** Whether the run waits for its first slot, so that none of its code has run. */
@@ -81,8 +90,17 @@ export class RunSlot {
   /** Accepts the slot, if the run waits for the grant of the ticket with this number. */
   accept(number: number): void {
     if (this.stored.phase !== "queued" || this.stored.number !== number) return;
-    this.stored = { ...this.stored, phase: "held", isTold: true };
+    const claim = this.stored.claim && { ...this.stored.claim, phase: "held" as const };
+    this.stored = { ...this.stored, phase: "held", isTold: true, ...(claim && { claim }) };
     this.#outbox.drop(TOPIC);
+  }
+
+  /** Ends the run as cancelled in favour of another one of its key, unless it has begun. */
+  giveWay(reason: Error): void {
+    const { journal } = this.#run;
+    if (!this.awaitsFirstSlot || journal.history.end !== undefined) return;
+    journal.add({ kind: "cancel" });
+    this.#run.end({ outcome: { error: reason }, cancelReason: reason });
   }
 
   /**
@@ -93,39 +111,65 @@ export class RunSlot {
     this.stored = this.#next(activity);
     const { stored } = this;
     if (stored.isTold || stored === this.#sent) return;
-    const { services, workflow } = this.#run.env;
-    const change: RunTicketChange = {
-      kind: stored.phase === "queued" ? "request" : "return",
-      ticket: this.#ticket(),
-    };
     this.#sent = stored;
     this.#outbox.put(TOPIC, async () => {
-      const call = { to: { workflow, id: SLOTS_KEY }, method: "changeTickets", argument: change };
-      this.#queued = await callInBatch<number>(services, call);
-      if (this.stored === stored) this.stored = { ...stored, isTold: true };
+      await this.#send(stored);
       return "delivered";
     });
   }
 
+  /** Tells the limiter of the slot's state, which must be stored, without waiting for the outbox. */
+  async tell(): Promise<void> {
+    await this.#send(this.stored);
+    this.#outbox.drop(TOPIC);
+  }
+
+  async #send(stored: StoredRunSlot): Promise<void> {
+    const { env } = this.#run;
+    const change: RunTicketChange = {
+      kind: stored.phase === "queued" ? "request" : "return",
+      ticket: this.#ticket(stored),
+      ...(stored.claim?.phase === "free" && { isOver: true }),
+    };
+    let answer = await sendChange(env, change);
+    // The run that has the key may have ended, with its message to the limiter still on its way.
+    while (typeof answer !== "number") {
+      if (await confirmClaim(env, answer)) return this.giveWay(skippedFor(env.label, answer.id));
+      answer = await sendChange(env, change);
+    }
+    this.#queued = answer;
+    if (this.stored === stored) this.stored = { ...stored, isTold: true };
+  }
+
   #next(activity: Activity): StoredRunSlot {
     const { stored } = this;
-    const { key, phase, number } = stored;
-    if (phase === "free") {
-      if (activity !== "blocked" || this.mayWork) return stored;
-      const since = this.#run.env.services.clock.wallTime();
-      return { key, number: number + 1, since, phase: "queued", isTold: false };
+    const { phase, number, claim } = stored;
+    if (claim !== undefined && this.#run.journal.history.end !== undefined) {
+      if (claim.phase === "free") return stored;
+      return { ...stored, phase: "free", isTold: false, claim: { ...claim, phase: "free" } };
     }
+    if (claim?.phase === "free") {
+      return { ...this.#request(), claim: { ...claim, number: number + 1, phase: "queued" } };
+    }
+    if (phase === "free") return activity !== "blocked" || this.mayWork ? stored : this.#request();
     const isNeedless = activity === "idle" || (phase === "queued" && this.mayWork);
     return isNeedless ? { ...stored, phase: "free", isTold: false } : stored;
+  }
+
+  #request(): StoredRunSlot {
+    const { stored } = this;
+    const since = this.#run.env.services.clock.wallTime();
+    return { ...stored, number: stored.number + 1, since, phase: "queued", isTold: false };
   }
 
   /**
    * Builds the latest ticket. `key` is the run's concurrency key, `since` the time of the request,
    * and `uid` tells this run from a deleted one with the same id; see `tickets.ts`.
    */
-  #ticket(): RunTicket {
-    const { key, number, since } = this.stored;
+  #ticket({ key, number, since, claim }: StoredRunSlot): RunTicket {
     const { uid = "", at: startedAt = 0 } = this.#run.journal.history.start ?? {};
-    return { id: this.#run.env.entity.key, uid, number, key, startedAt, since };
+    const ticket = { ...exactId(this.#run.env.entity.key), uid, number, key, startedAt, since };
+    if (claim === undefined) return ticket;
+    return { ...ticket, claim: claim.number, ...(number === 1 && { overlap: claim.overlap }) };
   }
 }

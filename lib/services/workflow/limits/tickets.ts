@@ -10,14 +10,21 @@
  * example, a late copy of an old request makes the limiter grant that ticket again. The run no
  * longer waits for the ticket and declines the grant, which frees the slot.
  *
+ * With an `overlap` other than `"allow"`, a run also needs its concurrency key, and keeps it until
+ * it ends. A _claim_ is its request for the key. The claim travels with the run's tickets, and the
+ * first grant brings both the key and a slot; see `key_lines.ts`.
+ *
  * @module
  */
 
 import type { EntityKey } from "../../../actors/actor/entity_context.ts";
+import type { ExactId } from "../messages/run_calls.ts";
+
+/** What a new run does while another one has its key. */
+export type Overlap = "wait" | "skip" | "latest";
 
 /** One request of one run for a slot. Tickets are stored and sent, so their fields are fixed. */
-export interface RunTicket {
-  readonly id: EntityKey;
+export interface RunTicket extends ExactId {
   /** The random id of the run's start. A later run with the same `id` has another one. */
   readonly uid: string;
   /** Counts the tickets of the run from 1. */
@@ -28,12 +35,30 @@ export interface RunTicket {
   readonly startedAt: number;
   /** The wall time at which the run has created this ticket. */
   readonly since: number;
+  /** The number of the ticket with which the run has asked for its key; absent if it needs none. */
+  readonly claim?: number;
+  /** Only the first ticket has it, so a run that is retried waits, whatever the option says. */
+  readonly overlap?: Overlap;
 }
 
 /** A run's message to the limiter. Both kinds also return the run's previous ticket. */
 export interface RunTicketChange {
   readonly kind: "request" | "return";
   readonly ticket: RunTicket;
+  /** Whether a return also ends the ticket's claim. */
+  readonly isOver?: true;
+}
+
+/**
+ * The limiter's answer to a change: the number of queued runs, or 0 if the ticket holds a slot. A
+ * request with `"skip"` whose key is taken gets the ticket of the run that has the key.
+ */
+export type TicketAnswer = number | RunTicket;
+
+/** The limiter's message to a run that a later one with `"latest"` replaces. */
+export interface Replacement {
+  readonly ticket: RunTicket;
+  readonly by: EntityKey;
 }
 
 /** The latest ticket of a run and its phase, as the run stores them. */
@@ -41,6 +66,8 @@ export interface StoredRunSlot extends Pick<RunTicket, "key" | "number" | "since
   readonly phase: "queued" | "held" | "free";
   /** Whether the limiter knows of this phase. The name is stored, and so is fixed. */
   readonly isTold: boolean;
+  /** The run's latest claim, and the `overlap` with which it has started. It needs version 5. */
+  readonly claim?: Pick<StoredRunSlot, "number" | "phase"> & { readonly overlap: Overlap };
 }
 
 /** Returns a name that is unique among the tickets of a workflow. */

@@ -13,7 +13,9 @@
  * @module
  */
 
+import type { CallOptions } from "../../../actors/actor/calls/call_options.ts";
 import { outsideCalls } from "../../../actors/actor/current_call.ts";
+import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 import { WORKFLOW_PREFIX } from "../../entity/key.ts";
 import { callEntity } from "../../entity/workflow_support.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
@@ -23,9 +25,16 @@ const MAX_BATCH_ITEMS = 256;
 /** The most bytes in one batch. A larger item travels alone. */
 const MAX_BATCH_BYTES = 262_144;
 
+/** The id of a run, in a form that survives messages and storages. */
+export interface ExactId {
+  readonly id: EntityKey;
+  /** The id as JSON, only if it has half of a surrogate pair, which the codec would replace. */
+  readonly idJson?: string | undefined;
+}
+
 /** A call of a method that takes one argument. */
 export interface RunCall<Argument> {
-  readonly to: RunAddress;
+  readonly to: RunAddress & ExactId;
   readonly method: string;
   readonly argument: Argument;
 }
@@ -43,13 +52,23 @@ class NodeBatches {
   readonly waiting = new Map<string, Item[]>();
 }
 
+/** Returns the fields by which another entity can call a run back. */
+export function exactId(id: EntityKey): ExactId {
+  const isIntact = typeof id === "string"
+    ? id.isWellFormed()
+    : id.every((one) => one.isWellFormed());
+  return isIntact ? { id } : { id, idJson: JSON.stringify(id) };
+}
+
 /** Calls a method of another run's entity, which returns an `Answer`. */
 export function callRun<Answer>(
   services: ServiceHost,
   { to, method, argument }: RunCall<unknown>,
+  options?: CallOptions,
 ): Promise<Answer> {
-  const call = { className: WORKFLOW_PREFIX + to.workflow, key: to.id, method, args: [argument] };
-  return callEntity(services, call) as Promise<Answer>; // as the caller says
+  const key = to.idJson === undefined ? to.id : JSON.parse(to.idJson);
+  const call = { className: WORKFLOW_PREFIX + to.workflow, key, method, args: [argument] };
+  return callEntity(services, call, options) as Promise<Answer>; // as the caller says
 }
 
 /**
@@ -64,7 +83,7 @@ export function callInBatch<Answer>(
   bytes = 0,
 ): Promise<Answer> {
   const { waiting } = services.service(NodeBatches);
-  const name = JSON.stringify([call.to.workflow, call.to.id, call.method]);
+  const name = JSON.stringify([call.to.workflow, call.to.idJson ?? call.to.id, call.method]);
   const item = { argument: call.argument, bytes, ...Promise.withResolvers() };
   const items = waiting.get(name);
   if (items !== undefined) items.push(item);

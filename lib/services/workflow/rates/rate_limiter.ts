@@ -216,7 +216,7 @@ export class RateLimiter implements BackgroundWork {
     const { services } = this.#entity;
     const { name } = this.#rule;
     const argument: StepCall = { step, rateLimit: name, place };
-    const to = { workflow: run.workflow, id: typeof run.id === "string" ? run.id : [...run.id] };
+    const to = { ...run, id: typeof run.id === "string" ? run.id : [...run.id] };
     const lastTryAt = services.clock.wallTime() + CALL_MS;
     this.#outbox.put(`${place}`, async () => {
       if (services.clock.wallTime() > lastTryAt) return "delivered";

@@ -15,10 +15,11 @@
 
 import { ChildRuns } from "../children/child_runs.ts";
 import { ParentReport } from "../children/parent_report.ts";
-import { RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
+import { RUN_VERSION_SINCE_0_3, RUN_VERSION_SINCE_0_7 } from "../journal/journal_format.ts";
 import { type Activity, RunSlot } from "../limits/run_slot.ts";
 import { Outbox, RESEND_MS } from "../messages/outbox.ts";
 import type { OwningRun } from "../owning_run.ts";
+import { keysAbove } from "./overlap.ts";
 import type { RunSummary } from "./run_fields.ts";
 
 /** The children, the parent and the slot of one run, which share one outbox. */
@@ -35,16 +36,18 @@ export class Relations {
    * a child. `link` identifies the parent's request for this child, and says whether the parent has
    * received the child's outcome; see `children/child_commands.ts`.
    */
-  constructor(run: OwningRun, { parent, link, slot }: RunSummary) {
+  constructor(run: OwningRun, summary: RunSummary) {
+    const { parent, link, slot } = summary;
     const outbox = new Outbox(run.env.entity, () => run.writeSoon());
     this.#run = run;
     this.outbox = outbox;
-    this.children = new ChildRuns(run, outbox);
+    this.children = new ChildRuns(run, outbox, keysAbove(summary, run.env.workflow));
     this.parent = parent && link && new ParentReport(run, outbox, {
       parent: { ...parent, id: typeof parent.id === "string" ? parent.id : [...parent.id] },
       link: { ...link },
     });
-    this.slot = slot && new RunSlot(run, outbox, { ...slot });
+    const claim = slot?.claim && { claim: { ...slot.claim } };
+    this.slot = slot && new RunSlot(run, outbox, { ...slot, ...claim });
   }
 
   /**
@@ -57,7 +60,9 @@ export class Relations {
   store(state: RunSummary, activity: Activity): number {
     const { outbox, parent, slot } = this;
     this.#run.env.entity.raiseVersion(RUN_VERSION_SINCE_0_3);
-    this.children.sendChanges();
+    if (slot?.stored.claim) this.#run.env.entity.raiseVersion(RUN_VERSION_SINCE_0_7);
+    // A retried run that waits for its key does not let its children go on yet.
+    if (!slot?.lacksKey || this.#run.journal.history.end) this.children.sendChanges();
     parent?.sendChanges();
     slot?.sendChanges(activity);
     if (parent !== undefined) state.link = parent.link;

@@ -20,7 +20,7 @@ import { NodeAttempts } from "../attempt/node_attempts.ts";
 import type { AttemptId, Receipt, Report } from "../attempt/reports.ts";
 import type { ChildCommand, ChildEnd, ChildId, CommandAnswer } from "../children/child_commands.ts";
 import { cancelled, deleted, ended, wrongState } from "../errors.ts";
-import type { RunTicket } from "../limits/tickets.ts";
+import type { Replacement, RunTicket } from "../limits/tickets.ts";
 import type { CallAnswer, StepCall } from "../rates/rate_messages.ts";
 import { takeCall } from "../rates/step_throttle.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
@@ -28,6 +28,7 @@ import type { WorkflowDefinition } from "../workflow_types.ts";
 import { replicaLease, type StoredLease } from "./lease.ts";
 import type { LoadReason } from "./load_permits.ts";
 import type { LoadedRun } from "./loaded_run.ts";
+import { awaitsKey, hasClaim, replaceRun, whenPlaced, withHolder } from "./overlap.ts";
 import { obeyParent } from "./parent_commands.ts";
 import {
   acceptSlot,
@@ -123,12 +124,17 @@ export class RunController implements BackgroundWork {
   }
 
   /**
-   * Starts the run. Returns `false` if it has been started before.
+   * Starts the run. Returns `false` if it has been started before. Under an `overlap`, it answers
+   * only when the run has its place in the line of its key.
    *
    * @param mark `NEW_RUN` if the call comes from `startNew`, whose caller has just made up the id.
    */
-  start(args: unknown[], mark: unknown, origin: Pick<Start, "plannedAt" | "callId">): boolean {
-    if (this.fields.state.state !== "not-started") return false;
+  start(
+    args: unknown[],
+    mark: unknown,
+    origin: Pick<Start, "plannedAt" | "callId">,
+  ): boolean | Promise<boolean> {
+    if (this.fields.state.state !== "not-started") return whenPlaced(this.#loader, false);
     const { services, values, label } = this.env;
     const start = {
       args: values.encode(checkArgument("args", args, list), `the arguments of ${label}`),
@@ -140,7 +146,7 @@ export class RunController implements BackgroundWork {
     // `beginWithAttempts` saves a write, by storing the start together with the first steps.
     if (mark === NEW_RUN) run.beginWithAttempts();
     else run.begin();
-    return true;
+    return whenPlaced(this.#loader, true);
   }
 
   /**
@@ -157,7 +163,24 @@ export class RunController implements BackgroundWork {
       return mayHaveExpired ? undefined : this.start(args, undefined, { callId: id });
     }
     const first = await journal.at(firstIndexOf(state));
-    return first?.kind === "start" && first.callId !== undefined ? first.callId === id : undefined;
+    const callId = first?.kind === "start" ? first.callId : undefined;
+    return whenPlaced(this.#loader, callId === undefined ? undefined : callId === id);
+  }
+
+  /** Returns the run's status. Only the limiter knows which run has the key of a queued one. */
+  status(...args: Parameters<RunReader["status"]>): ReturnType<RunReader["status"]> {
+    const reading = this.reader.status(...args);
+    return awaitsKey(this.fields.state) ? withHolder(this.#loader, reading) : reading;
+  }
+
+  /** Whether the run has its key or waits for it, with the claim of this ticket. */
+  hasClaim(ticket: RunTicket): Promise<boolean> {
+    return hasClaim(this.#loader, ticket);
+  }
+
+  /** Cancels the run for a later one of its key, unless it has begun. */
+  replace(replacement: Replacement): Promise<void> {
+    return replaceRun(this.#loader, replacement);
   }
 
   /** Carries out the command of a parent. */

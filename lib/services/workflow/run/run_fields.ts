@@ -14,6 +14,7 @@ import type { Digest } from "../journal/digest.ts";
 import type { History } from "../journal/history.ts";
 import type { JournalRecord, PackedOutput, StoredOutput } from "../journal/journal_records.ts";
 import type { StoredRunSlot } from "../limits/tickets.ts";
+import type { ExactId } from "../messages/run_calls.ts";
 import type { RunAddress, RunPause, RunState } from "../workflow_types.ts";
 import type { StoredLease } from "./lease.ts";
 
@@ -55,7 +56,7 @@ export interface RunSummary {
    * The run that has started this one as its child. The fields from here on need entity version 2,
    * which keeps older releases from loading the run; see `journal/journal_format.ts`.
    */
-  parent?: RunAddress;
+  parent?: RunAddress & ExactId;
   /** The parent's command that this child follows, and whether the parent has its outcome. */
   link?: ParentLink;
   /**
@@ -63,6 +64,11 @@ export interface RunSummary {
    * is set if the workflow had the option `concurrency` when the run started.
    */
   slot?: StoredRunSlot;
+  /**
+   * The concurrency keys that the ancestors of a child keep under an `overlap`, each as
+   * `<workflow>/<key>`; absent if there are none. Releases before 0.7.0 ignore it.
+   */
+  ancestorKeys?: readonly string[];
   /**
    * Whether the run has undelivered messages for its parent, its children or the concurrency
    * limiter. The run is not deleted before they arrive.

@@ -55,7 +55,7 @@ export interface WriteFacts {
   readonly isPaused: boolean;
   /** Whether the run waits for a slot. */
   readonly isQueued: boolean;
-  /** Whether the run has never had a slot, so that none of its code has run. */
+  /** Whether the run has never had a slot, or waits for its key. None of its code runs then. */
   readonly awaitsFirstSlot: boolean;
   /** When undelivered messages are sent again; `Infinity` if there are none. */
   readonly resendAt: number;

@@ -1,0 +1,96 @@
+/**
+ * Answers the calls of a workflow run that concern its concurrency key, under an `overlap` other
+ * than `"allow"`. `limits/key_lines.ts` explains the claims, and `limits/run_slot.ts` keeps a run's
+ * own.
+ *
+ * @module
+ */
+
+import { SLOTS_KEY } from "../../entity/key.ts";
+import { lacksPlace, replacedBy } from "../errors.ts";
+import type { RunSlot } from "../limits/run_slot.ts";
+import type { Replacement, RunTicket } from "../limits/tickets.ts";
+import { callRun } from "../messages/run_calls.ts";
+import type { RunStatus } from "../workflow_types.ts";
+import type { RunDetails } from "./inspection.ts";
+import { RESUME, UNCHANGED } from "./run_changes.ts";
+import { firstIndexOf, type RunSummary } from "./run_fields.ts";
+import type { RunLoader } from "./run_loader.ts";
+
+/** How long `status` waits for the limiter, before it answers without `blockedBy`. */
+const HOLDER_MS = 2_000;
+
+/**
+ * Returns the answer of a `start`, once the limiter has stored the run's place in its line. Without
+ * that wait, a later start could get there first.
+ *
+ * @throws Kind `"call-interrupted"` if the limiter does not answer, so that the handle repeats the
+ * call. The run stays stored, and goes on asking by itself.
+ */
+export function whenPlaced<Answer>(loader: RunLoader, answer: Answer): Answer | Promise<Answer> {
+  const { state } = loader.fields;
+  const isUnplaced = awaitsKey(state) && state.slot?.number === 1 && !state.slot.isTold;
+  return isUnplaced ? takePlace(loader).then(() => answer) : answer;
+}
+
+/** The run's outbox cannot send this request, because it waits for the end of the current call. */
+async function takePlace(loader: RunLoader): Promise<void> {
+  const { entity, label } = loader.env;
+  await entity.save();
+  const run = await loader.load("start");
+  loader.keep(run);
+  const slot = run.relations?.slot as RunSlot; // the run is stored with one
+  const telling = slot.tell().then(() => ({ isTold: true }), (cause) => ({ cause }));
+  const outcome = await loader.unlessMoving(telling);
+  if (outcome === undefined || "cause" in outcome) throw lacksPlace(label, outcome?.cause);
+  run.resume();
+}
+
+/** Whether the stored run has the claim of a ticket, and so has its key or waits for it. */
+export async function hasClaim({ fields }: RunLoader, ticket: RunTicket): Promise<boolean> {
+  const { claim } = fields.state.slot ?? {};
+  if (claim === undefined || claim.number !== ticket.claim || claim.phase === "free") return false;
+  const first = await fields.journal.at(firstIndexOf(fields.state));
+  // If `continueWith` has just deleted that record, the limiter asks again in its next audit.
+  return first?.kind !== "start" || first.uid === ticket.uid;
+}
+
+/** Cancels a run for a later one with `"latest"`, unless it has begun. */
+export async function replaceRun(loader: RunLoader, { ticket, by }: Replacement): Promise<void> {
+  const { state } = loader.fields;
+  if (!awaitsKey(state) || state.slot?.number !== 1) return;
+  await loader.changeNow("replace", (run) => {
+    if (run.journal.history.start?.uid !== ticket.uid) return UNCHANGED;
+    run.relations?.slot?.giveWay(replacedBy(loader.env.label, by));
+    return RESUME;
+  });
+}
+
+/** Adds to a status the run that has the key for which this one waits. */
+export async function withHolder(
+  loader: RunLoader,
+  reading: Promise<RunStatus | RunDetails>,
+): Promise<RunStatus | RunDetails> {
+  const status = await reading;
+  if (!("state" in status) || status.state !== "queued") return status;
+  const { services, workflow, entity } = loader.env;
+  const to = { workflow, id: SLOTS_KEY };
+  const call = { to, method: "holderOf", argument: loader.fields.state.slot?.key };
+  const holder = await callRun<RunTicket | undefined>(services, call, { timeoutMs: HOLDER_MS })
+    .catch(() => undefined); // the rest of the status is most needed during an outage
+  if (holder === undefined) return status;
+  const idJson = holder.idJson ?? JSON.stringify(holder.id);
+  return idJson === JSON.stringify(entity.key) ? status : { ...status, blockedBy: holder.id };
+}
+
+/** Whether a stored run waits for its key. */
+export function awaitsKey({ slot }: RunSummary): boolean {
+  return slot?.claim?.phase === "queued";
+}
+
+/** Names the keys that a run and its ancestors have, for which its children must not wait. */
+export function keysAbove({ slot, ancestorKeys = [] }: RunSummary, workflow: string): string[] {
+  return slot?.claim === undefined
+    ? [...ancestorKeys]
+    : [...ancestorKeys, `${workflow}/${slot.key}`];
+}
