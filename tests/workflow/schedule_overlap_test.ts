@@ -62,7 +62,8 @@ test("a metric counts the skipped times, and not as runs", async () => {
   await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
   const scrape = async () => await (await fetch(`http://${system.addr}/metrics`)).text();
   await scrape();
-  pul.workflow("w", body, { system, schedule: { cron: "* * * * * *", overlap: "skip" } });
+  const schedule = { cron: "* * * * * *", overlap: "skip" } as const;
+  pul.workflow("w", body, { system, schedule, backend: "memory" });
   const skips = /^pulsing_workflow_schedule_skips_total\{.*workflow="w".*\} [1-9]/m;
   await eventually(async () => skips.test(await scrape()), { timeoutMs: 60_000 });
   assert.doesNotMatch(await scrape(), /state="skipped"/);
