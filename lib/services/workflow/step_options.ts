@@ -90,9 +90,9 @@ const SLEEP = {
   signal: abortSignal,
 } satisfies OptionTable<SleepOptions>;
 const WAIT = {
-  key: anything,
   timeoutMs: withDefault(duration, Infinity),
   signal: abortSignal,
+  key: anything,
 } satisfies OptionTable<WaitForOptions>;
 const CHILD = { args: withDefault(list, []), ...WAIT };
 
