@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "../harness.ts";
-import { DAY, Rig } from "./rig.ts";
+import { type Body, DAY, Rig } from "./rig.ts";
 
 test("a key names a sleep or a wait instead of its count, and not its event", async () => {
   await using rig = await Rig.start(async (run) => {
@@ -54,4 +54,26 @@ test("a sleep or a wait throws for a key that is used twice, or is no text", asy
     return outcomes.map((one) => one.status === "rejected" && one.reason instanceof TypeError);
   });
   assert.deepEqual(await (await rig.started()).result(), [true, true, true]);
+});
+
+test("adding or removing the key of a wait pauses a run without a version", async () => {
+  const bodyOf = (hasKeys: boolean): Body => async (run) => {
+    const answers = [];
+    for (const key of ["ann", "bob"]) {
+      answers.push(await run.waitFor("approve", hasKeys ? { key } : {}));
+    }
+    return answers;
+  };
+  for (const hasKeys of [false, true]) {
+    await using rig = await Rig.start(bodyOf(hasKeys));
+    const run = await rig.started();
+    await run.send("approve", "ann");
+    await rig.cluster.advance(1_000);
+    await rig.deploy(bodyOf(!hasKeys));
+    await run.send("approve", "bob");
+    await rig.cluster.advance(1_000);
+    assert.match(`${(await run.status()).paused?.error}`, /adding or removing "key"/);
+    await rig.deploy(bodyOf(hasKeys));
+    assert.deepEqual(await run.result(), ["ann", "bob"]);
+  }
 });

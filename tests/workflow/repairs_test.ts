@@ -198,7 +198,7 @@ test("a repaired item does not take the event of a later item", async () => {
   billing.declined.clear();
   await run.retry({ from: "charge#=bob" });
   await rig.cluster.advance(1_000);
-  assert.match(`${(await run.status()).error}`, /asks for "approval#2" before "charge#=cy"/);
+  assert.deepEqual((await run.status()).waitingFor, ["approval"]);
 });
 
 test("a repair that has met the step of a later item goes on once its own has another name", async () => {

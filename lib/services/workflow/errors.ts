@@ -177,6 +177,17 @@ export function takesLaterStep(label: string, { step, kind, follows }: Entry): E
 }
 
 /**
+ * The error that fails a run if a retried item would go on with the event of a wait that may be the
+ * next item's. `doubtAbout` in `execution/wait_matcher.ts` has an example.
+ */
+export function takesNextWait(label: string, asked: string, wait: string): Error {
+  const why = `it asks for "${asked}" after "${wait}", which began after the item had failed, so ` +
+    "the retried item could get the event of a later one; deploy code that gives this wait " +
+    "another name for the retried item only, and call retry()";
+  return wrongState("retry", label, why);
+}
+
+/**
  * Returns the advice that is added to a run's error if its retry ran no step, and it failed again.
  * That happens in a batch of steps with keys: a plain retry leaves a failed one alone if a later
  * step may have cleaned up after it.

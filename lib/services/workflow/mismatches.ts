@@ -62,9 +62,9 @@ export function leftUnasked(label: string, entry: Entry, instead: string | undef
 }
 
 /**
- * The code has added the option `key` to a step or child, or has removed it.
+ * The code has added the option `key` to a step, sleep, wait or child, or has removed it.
  *
- * @param change The id of the stored step or child, and the id that the code has in its place.
+ * @param change The id of the stored entry, and the id that the code has in its place.
  */
 export function changedKey(label: string, change: { stored: string; asked: string }): Mismatch {
   const message =

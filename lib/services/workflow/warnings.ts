@@ -17,6 +17,7 @@ type Mistake =
   | "continueIgnored"
   | "idleRetry"
   | "newStepId"
+  | "countedWaits"
   | "childRefused"
   | "untaken";
 
@@ -40,6 +41,8 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
     "retry({ from })",
   newStepId: "a retry gives a failed item a new stepId, since a host is older than 0.7.0: if its " +
     "earlier attempts have taken effect, it takes effect twice",
+  countedWaits: "a retry matches sleeps and waits by their count, since a host is older than " +
+    "0.7.0: a retried item may get the finished sleep or the event of another",
   childRefused: "a child has refused the retry of its parent, and stays failed",
   untaken: "a run has ended with events that no waitFor() has taken",
 };

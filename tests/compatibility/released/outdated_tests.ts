@@ -233,6 +233,15 @@ const V0_5_0: readonly OutdatedTests[] = [
   },
 ];
 
+const V0_6_0: readonly OutdatedTests[] = [
+  URL_IS_A_VALUE,
+  STRAY_IS_LOGGED,
+  {
+    reason: "a repaired item waits for an event of its own, and no longer fails the run",
+    tests: ["a repaired item does not take the event of a later item"],
+  },
+];
+
 /** Any other failure means that a released program may break. */
 export const OUTDATED: Readonly<
   Record<"first" | "0.2.0" | "0.3.0" | "0.4.0" | "0.5.0" | "0.6.0", readonly OutdatedTests[]>
@@ -242,5 +251,5 @@ export const OUTDATED: Readonly<
   "0.3.0": V0_3_0,
   "0.4.0": V0_4_0,
   "0.5.0": V0_5_0,
-  "0.6.0": [URL_IS_A_VALUE, STRAY_IS_LOGGED],
+  "0.6.0": V0_6_0,
 };

@@ -112,7 +112,7 @@ export class EntryOpener {
     }
     const { entries, replay, blame, warnings } = this.#target;
     try {
-      const id = replay.nextId(checkName(kind, name), checkKey(kind, name, key));
+      const id = replay.nextId(kind, checkName(kind, name), checkKey(kind, name, key));
       const { promise, resolve, reject } = StepPromise.pending();
       // Entries that are asked for together, as in a `Promise.race`, get the same `iteration`.
       const pending = { id, iteration: entries.settledCount, promise, resolve, reject };
@@ -168,7 +168,9 @@ export class EntryOpener {
     // After a retry of one failed item of a batch, a step of that item could get the recorded
     // result of a later item. `Replay.checkRecorded` detects that from where the workflow stands.
     const point = { lastSettled: gate.lastSettled, pending: entries.byId };
-    const refusal = entry ? replay.checkRecorded(entry, kind, point) : this.#checkNewEntry(kind);
+    const refusal = entry === undefined
+      ? replay.checkNew(pending.id) ?? this.#checkNewEntry(kind)
+      : replay.checkRecorded(entry, kind, point);
     if (refusal !== undefined) return this.#target.fail(refusal);
     const isNewKey = entry === undefined && keyOf(pending.id) !== undefined;
     if (isNewKey && !this.#admitsKey(kind)) return;
@@ -236,7 +238,7 @@ export class EntryOpener {
 
   /** Records a sleep or a wait unless the journal has it as open, and watches its time or event. */
   #openWait(kind: "sleep" | "wait", step: string, { dueAt, names }: CheckedWaitOptions): void {
-    const { entries, gate, warnings } = this.#target;
+    const { entries, gate, replay, warnings } = this.#target;
     const { dueAt: recorded, isSkipped } = this.#entry(step) ?? {};
     const watch = () => this.#watch(step);
     // `isSkipped`: an earlier replay ran code that did not ask for this wait, so the journal no
@@ -249,10 +251,13 @@ export class EntryOpener {
       const earlier = (names ?? [nameOf(step)]).map((name) => entries.waits.oldest(name));
       warnings.checkWait(step, earlier.find(Boolean));
     }
+    const hasKey = keyOf(step) !== undefined;
+    const follows = hasKey ? undefined : replay.waits.follows;
     gate.hold(() => {
       const { journal } = this.#run;
-      if (keyOf(step) !== undefined) journal.hasFormat5 = true;
-      journal.add({ kind, step, dueAt: recorded ?? dueAt, ...(names && { names }) });
+      if (hasKey) journal.hasFormat5 = true;
+      const fields = { ...(names && { names }), ...(follows && { follows }) };
+      journal.add({ kind, step, dueAt: recorded ?? dueAt, ...fields });
       watch();
     });
   }

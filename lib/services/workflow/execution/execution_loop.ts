@@ -167,12 +167,13 @@ export class ExecutionLoop {
   /** Notifies the parts of the execution that an entry is settled, and settles its promise. */
   #settle(pending: PendingEntry): void {
     const { journal } = this.#run;
-    const { blame, gate, warnings, output, cancellation } = this.#parts;
+    const { blame, gate, replay, warnings, output, cancellation } = this.#parts;
     const entry = journal.history.entries.get(pending.id) as Entry; // its end has made it ready
     blame.onSettled(entry);
     // A later execution counts this result as replayed; see `ExecutionControl.isReplaying`.
     journal.firstUnseen = Math.max(journal.firstUnseen, (entry.end?.index ?? 0) + 1);
     gate.onSettled(entry);
+    replay.waits.onSettled(entry);
     warnings.onSettled(pending, entry);
     output.onEnded(entry);
     cancellation.onSettled(entry);

@@ -1,11 +1,12 @@
 /**
- * Detects in a replay that a deploy has added the option `key` to a workflow's step or child, or
- * has removed it. `ReplayGate` then pauses the run.
+ * Detects in a replay that a deploy has added the option `key` to a workflow's step, sleep, wait or
+ * child, or has removed it. `ReplayGate` then pauses the run.
  *
  * The key is part of the id by which a replay finds a recorded result. If the step `"send"` gains a
  * key, the workflow asks for `"send#=alice"` where the journal has `"send#1"`, and would send all
- * its mails again. So this file looks for a new id beside a recorded one that the workflow has left
- * out, where both have the same name and only one has a key.
+ * its mails again. A finished item would wait again, and take the event of the next one. So this
+ * file looks for a new id beside a recorded one that the workflow has left out, where both have the
+ * same name and only one has a key.
  *
  * @module
  */
@@ -15,36 +16,38 @@ import { keyOf } from "../journal/step_keys.ts";
 import type { Replay } from "./replay.ts";
 import { isBinding } from "./replay_rules.ts";
 
+/** An entry that the workflow asks for, or has recorded. */
+export type Call = Pick<Entry, "step" | "kind">;
+
 /** Compares the new steps of one execution with the recorded ones that it has left out. */
 export class KeyChanges {
   /**
-   * The recorded ids that the workflow had left out when this object was made, which is when the
+   * The entries that the workflow had left out when this object was made, which is when the
    * replay had no recorded result left to give. They are grouped by {@link formOf}.
    */
-  readonly #leftOut: Map<string, string[]>;
+  readonly #leftOut: Map<string, Entry[]>;
   readonly #replay: Replay;
 
   constructor(history: History, replay: Replay) {
-    const ids = expectedOf(replay.unasked(), history).map(({ step }) => step);
-    this.#leftOut = Map.groupBy(ids, formOf);
+    this.#leftOut = Map.groupBy(expectedOf(replay.unasked(), history), formOf);
     this.#replay = replay;
   }
 
   /**
-   * Returns the recorded ids that a new id replaces: those of the same name that differ from it in
-   * having a key, and that the workflow has not asked for. No id is returned twice.
+   * Returns the entries that a new one replaces: those of the same name that differ from it in
+   * having a key, and that the workflow has not asked for. None is returned twice.
    */
-  replacedBy(id: string): string[] {
+  replacedBy(asked: Call): Entry[] {
     if (this.#leftOut.size === 0) return [];
-    const otherForm = otherFormOf(id);
+    const otherForm = otherFormOf(asked);
     const others = this.#leftOut.get(otherForm) ?? [];
     this.#leftOut.delete(otherForm);
-    return others.filter((other) => !this.#replay.hasAsked(other));
+    return others.filter(({ step }) => !this.#replay.hasAsked(step));
   }
 }
 
 /**
- * Picks the recorded steps and children that the workflow would ask for, had its code not changed.
+ * Picks the recorded entries that the workflow would ask for, had its code not changed.
  * That is certain for those that pass `isBinding` of `replay_rules.ts`: they began after the run's
  * last retry and before any cancel, and no replay has left them out.
  *
@@ -60,27 +63,30 @@ export class KeyChanges {
 function expectedOf(unasked: readonly Entry[], history: History): Entry[] {
   if (unasked.length === 0) return [];
   const lastBegun = new Map(
-    history.entries.values().map((one) => [formOf(one.step), one.begunIndex]),
+    history.entries.values().map((one) => [formOf(one), one.begunIndex]),
   );
-  return unasked.filter(hasEffects).filter((entry) => {
+  return unasked.filter((entry) => {
     if (isBinding(entry, history)) return true;
     if (history.cancel !== undefined || history.retry === "forced") return false;
-    const otherIndex = lastBegun.get(otherFormOf(entry.step));
+    const otherIndex = lastBegun.get(otherFormOf(entry));
     if (otherIndex === undefined) return true;
     return !entry.isAhead && (!entry.isSkipped || otherIndex < entry.begunIndex);
   });
 }
 
-/** Whether two ids have the same name, and only one of them has a key. */
-export function differInKeyUse(one: string, other: string): boolean {
+/** Whether two entries have the same name, and only one of them has a key. */
+export function differInKeyUse(one: Call, other: Call): boolean {
   return formOf(one) === otherFormOf(other);
 }
 
-/** The form of an id, which is its name and whether it has a key: `"send#"` or `"send#="`. */
-function formOf(id: string): string {
-  return nameOf(id) + (keyOf(id) === undefined ? "#" : "#=");
+/**
+ * The form of an entry: its name, whether it has a key, and whether it does work. A sleep may well
+ * have the name of a step.
+ */
+function formOf(call: Call): string {
+  return `${keyOf(call.step) !== undefined} ${hasEffects(call)} ${nameOf(call.step)}`;
 }
 
-function otherFormOf(id: string): string {
-  return nameOf(id) + (keyOf(id) === undefined ? "#=" : "#");
+function otherFormOf(call: Call): string {
+  return `${keyOf(call.step) === undefined} ${hasEffects(call)} ${nameOf(call.step)}`;
 }

@@ -6,7 +6,8 @@
  *
  * Entries are matched by id, and not by position. The third call of `run.step("add", …)` gets the
  * id `"add#3"`, whatever else the workflow has asked for in between. An entry with the option `key`
- * has that key in place of the count.
+ * has that key in place of the count. After the retry of a batch, `WaitMatcher` finds the sleeps and
+ * waits that have none.
  *
  * `replay_rules.ts` decides about recorded entries that the code no longer asks for, and this file
  * records those decisions.
@@ -14,7 +15,7 @@
  * @module
  */
 
-import { changedKind, keyIsUsed, leftOut, takesLaterStep } from "../errors.ts";
+import { changedKind, keyIsUsed, leftOut, takesLaterStep, takesNextWait } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
 import { countIn, idInRound } from "../journal/rounds.ts";
 import { keyedId, keyOf } from "../journal/step_keys.ts";
@@ -26,6 +27,7 @@ import {
   type ReplayMoment,
   type ReplayProgress,
 } from "./replay_rules.ts";
+import { WaitMatcher } from "./wait_matcher.ts";
 
 /** Where an execution stands when its workflow asks for an entry. */
 export interface AskingPoint {
@@ -40,15 +42,17 @@ export interface AskingPoint {
  * caller has to end the run with that error.
  */
 export class Replay {
+  readonly waits: WaitMatcher;
   readonly #run: ReplayableRun;
-  /** How often the workflow has asked for each name. */
+  /** The highest count that the workflow has asked for under each name. */
   readonly #counts = new Map<string, number>();
-  /** The ids of the entries with a `key` that the workflow has asked for. */
-  readonly #keyed = new Set<string>();
+  /** The ids that the workflow has asked for, of the entries that do not go by their count. */
+  readonly #uncounted = new Set<string>();
   #isOver = false;
 
   constructor(run: ReplayableRun) {
     this.#run = run;
+    this.waits = new WaitMatcher(run.journal.history, (id) => this.hasAsked(id));
   }
 
   /**
@@ -56,20 +60,21 @@ export class Replay {
    *
    * @throws {TypeError} The workflow has used the key under this name before.
    */
-  nextId(name: string, key?: string): string {
+  nextId(kind: Entry["kind"], name: string, key?: string): string {
     // Each `continueWith` restarts the function in a new round. From the second round on, ids
     // include its number, so that none occurs twice.
     const { round } = this.#run.journal.history;
-    if (key === undefined) return idInRound(`${name}#${this.#countOf(name) + 1}`, round);
+    if (key === undefined) return this.waits.find(kind, name) ?? this.#countedId(name, round);
     const id = idInRound(keyedId(name, key), round);
-    if (this.#keyed.has(id)) throw keyIsUsed(name, key);
+    if (this.#uncounted.has(id)) throw keyIsUsed(name, key);
     return id;
   }
 
   /** Notes that the workflow has asked for an entry. `id` is what `nextId` returned for `name`. */
   count(name: string, id: string): void {
-    if (keyOf(id) === undefined) this.#counts.set(name, this.#countOf(name) + 1);
-    else this.#keyed.add(id);
+    if (this.#isCounted(id)) this.#counts.set(name, countIn(id));
+    else this.#uncounted.add(id);
+    this.waits.onAsked(id);
   }
 
   /** The recorded entries that the workflow has not asked for. */
@@ -80,7 +85,7 @@ export class Replay {
   }
 
   hasAsked(id: string): boolean {
-    if (keyOf(id) !== undefined) return this.#keyed.has(id);
+    if (!this.#isCounted(id)) return this.#uncounted.has(id);
     return countIn(id) <= this.#countOf(nameOf(id));
   }
 
@@ -101,11 +106,18 @@ export class Replay {
     const { env: { label }, journal: { history } } = this.#run;
     if (entry.kind !== kind) return changedKind(label, entry, kind);
     if (entry.follows === undefined || this.hasAsked(entry.follows)) return undefined;
+    if (!this.#isCounted(entry.step)) return undefined;
     const repairs = history.repairs.filter(({ step }) => this.hasAsked(step));
     const isOtherBranch = repairs.some(({ step }) => point.pending.has(step));
     const isAfterItem = keyOf(point.lastSettled?.step ?? "") !== undefined;
     if (repairs.length === 0 || (isOtherBranch && !isAfterItem)) return undefined;
     return takesLaterStep(label, entry);
+  }
+
+  /** Returns an error if a new entry of a retried item would go on with the next item's event. */
+  checkNew(id: string): Error | undefined {
+    const wait = this.waits.doubtAbout(id);
+    return wait === undefined ? undefined : takesNextWait(this.#run.env.label, id, wait);
   }
 
   /**
@@ -154,6 +166,18 @@ export class Replay {
     for (const { step } of forget) journal.add({ kind: "forgotten", step });
     for (const { step } of skip) journal.add({ kind: "skipped", step });
     return undefined;
+  }
+
+  /** The id with the next count of a name. It leaves out those that `WaitMatcher` gives out. */
+  #countedId(name: string, round: number): string {
+    for (let count = this.#countOf(name) + 1;; count++) {
+      const id = idInRound(`${name}#${count}`, round);
+      if (this.#isCounted(id)) return id;
+    }
+  }
+
+  #isCounted(id: string): boolean {
+    return keyOf(id) === undefined && !this.#run.journal.history.places.beforeRetry.has(id);
   }
 
   #countOf(name: string): number {

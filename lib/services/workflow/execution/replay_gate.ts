@@ -11,12 +11,12 @@
  *
  * Only two things pause the run after the gate has opened. One is a model's answer that does not
  * fit the code, since a model step may end on a node with other code; see `refuseResult`. The other
- * is a step that has gained or lost its `key`, since its finished calls would be repeated.
+ * is an entry that has gained or lost its `key`, since its finished calls would be repeated.
  *
  * @module
  */
 
-import { type Entry, hasEffects } from "../journal/history.ts";
+import type { Entry } from "../journal/history.ts";
 import {
   changedKey,
   leftUnasked,
@@ -27,7 +27,7 @@ import {
   threwEarly,
 } from "../mismatches.ts";
 import type { ReplayableRun } from "../owning_run.ts";
-import { differInKeyUse, KeyChanges } from "./key_changes.ts";
+import { type Call, differInKeyUse, KeyChanges } from "./key_changes.ts";
 import type { Replay } from "./replay.ts";
 import { firstMissed, isBinding } from "./replay_rules.ts";
 import type { Outcome } from "./run_end.ts";
@@ -53,10 +53,8 @@ export class ReplayGate {
   #lastSettled: Entry | undefined = undefined;
   /** The recorded entries that the workflow has asked for since an entry was last settled. */
   readonly #justAsked: Entry[] = [];
-  /** The first id that the workflow has asked for and the journal does not have. */
-  #firstNew: string | undefined = undefined;
-  /** The new steps and children that the workflow has asked for while the gate was closed. */
-  readonly #newSteps: string[] = [];
+  /** The new entries that the workflow has asked for while the gate was closed. */
+  readonly #newCalls: Call[] = [];
   /** Detects steps that have gained or lost their `key`. `pass` creates it. */
   #keyChanges: KeyChanges | undefined = undefined;
 
@@ -105,7 +103,7 @@ export class ReplayGate {
   /** Notes that the workflow asks for an entry, and checks its kind against the recorded kind. */
   checkAsk(id: string, kind: Entry["kind"]): Mismatch | undefined {
     const entry = this.#run.journal.history.entries.get(id);
-    if (entry === undefined) return this.#onNew(id, kind);
+    if (entry === undefined) return this.#onNew({ step: id, kind });
     if (entry.kind !== kind) return this.#onOtherKind(entry, kind);
     this.#justAsked.push(entry);
     return undefined;
@@ -137,8 +135,8 @@ export class ReplayGate {
     const mismatch = this.#findMissed(outcome);
     if (mismatch !== undefined && !this.#skipByForce(this.#bindingUnasked())) return mismatch;
     this.#keyChanges = new KeyChanges(this.#run.journal.history, this.#replay);
-    for (const id of this.#newSteps.splice(0)) {
-      const change = this.#checkKey(id);
+    for (const call of this.#newCalls.splice(0)) {
+      const change = this.#checkKey(call);
       if (change !== undefined) return change;
     }
     this.#isOpen = true;
@@ -146,24 +144,19 @@ export class ReplayGate {
     return undefined;
   }
 
-  #onNew(id: string, kind: Entry["kind"]): Mismatch | undefined {
-    this.#firstNew ??= id;
-    // Only steps and children do work that could be repeated. Sleeps and waits have no effects.
-    if (!hasEffects({ kind })) return undefined;
-    if (this.#isOpen) return this.#checkKey(id);
-    this.#newSteps.push(id);
+  #onNew(call: Call): Mismatch | undefined {
+    if (this.#isOpen) return this.#checkKey(call);
+    this.#newCalls.push(call);
     return undefined;
   }
 
-  /** Returns a mismatch if a new step is a recorded one that has gained or lost its `key`. */
-  #checkKey(asked: string): Mismatch | undefined {
+  /** Returns a mismatch if a new entry is a recorded one that has gained or lost its `key`. */
+  #checkKey(asked: Call): Mismatch | undefined {
     const replaced = this.#keyChanges?.replacedBy(asked) ?? [];
     const [stored] = replaced;
     if (stored === undefined) return undefined;
-    const { env: { label }, journal: { history } } = this.#run;
-    const entries = replaced.flatMap((step) => history.entries.get(step) ?? []);
-    const isSkipped = this.#skipByForce(entries.filter((one) => !one.isSkipped));
-    return isSkipped ? undefined : changedKey(label, { stored, asked });
+    if (this.#skipByForce(replaced.filter((one) => !one.isSkipped))) return undefined;
+    return changedKey(this.#run.env.label, { stored: stored.step, asked: asked.step });
   }
 
   /**
@@ -196,11 +189,9 @@ export class ReplayGate {
     });
     if (missed === undefined) return undefined;
     if (failure !== undefined) return threwEarly(label, missed, failure.error);
-    const asked = this.#newSteps.find((id) =>
-      hasEffects(missed) && differInKeyUse(id, missed.step)
-    );
+    const asked = this.#newCalls.find((call) => differInKeyUse(call, missed))?.step;
     if (asked !== undefined) return changedKey(label, { stored: missed.step, asked });
-    return leftUnasked(label, missed, this.#firstNew);
+    return leftUnasked(label, missed, this.#newCalls[0]?.step);
   }
 
   /**

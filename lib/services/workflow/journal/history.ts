@@ -21,6 +21,7 @@ import { lackingEvents } from "./lacking_events.ts";
 import { failedItems, hasBegun, itemEndsAfter, mayUndo } from "./retry_rules.ts";
 import { keyOf } from "./step_keys.ts";
 import { sumOfTokens, type Tokens } from "./tokens.ts";
+import { WaitPlaces } from "./wait_places.ts";
 
 /** How many attempts of one step `status` shows. */
 const SHOWN_ATTEMPTS = 20;
@@ -178,6 +179,8 @@ export class History {
   children: ChildTable | undefined = undefined;
   /** The model tokens that the run had used before its last `continueWith`. */
   earlierTokens: Tokens | undefined = undefined;
+  /** Where the sleeps and waits without a `key` stood among the items of a batch. */
+  readonly places: WaitPlaces = new WaitPlaces();
 
   constructor(firstIndex = 0) {
     this.firstIndex = firstIndex;
@@ -186,13 +189,14 @@ export class History {
 
   apply(record: JournalRecord): void {
     if (record.kind === "childState") this.#onChildState(record);
-    else if ("step" in record) this.#applyToEntry(this.#entryFor(record), record);
+    else if ("step" in record) this.#onStepRecord(record);
     else if (record.kind === "start") this.#start(record);
     else if (record.kind === "eventIds") record.ids.forEach((id) => this.eventIds.add(id));
     else if (record.kind === "leftChild") this.#inheritChild(record);
     else if (record.kind === "event") this.#receive({ ...record, index: this.length });
     else if (record.kind === "cancel") this.#cancel(record);
     else if (record.kind === "end") this.#end(record);
+    else if (record.kind === "matchByItem") this.places.matchesByItem = true;
     else this.#retry(record);
     this.length++;
     if ("args" in record) this.valueBytes += record.args.length;
@@ -268,6 +272,12 @@ export class History {
       ...(ended ? { endedAt: ended.at } : dueAt !== undefined && dueAt < Infinity && { dueAt }),
       history,
     };
+  }
+
+  #onStepRecord(record: StepRecord & { step: string; at: number }): void {
+    const entry = this.#entryFor(record);
+    this.#applyToEntry(entry, record);
+    this.places.onRecord(entry, record, this);
   }
 
   #entryFor({ step, kind: first, at }: StepRecord & { step: string; at: number }): Entry {
@@ -521,6 +531,7 @@ export class History {
     this.end = undefined;
     this.retry = isForced ? "forced" : "usual";
     this.retryIndex = this.length;
+    this.places.onRetry();
     if (repaired !== undefined) this.repairs.push({ step: repaired, index: this.length });
     const kept = repaired === undefined ? undefined : this.#keepAfter(abortIndex);
     for (const entry of this.entries.values()) {
@@ -529,7 +540,9 @@ export class History {
         entry.end = undefined;
         entry.error = undefined;
       }
-      if (entry.begunIndex > firstItem) entry.isAhead = true;
+      // A retry from an earlier entry has kept the finished waits after it; see `keepsEvent`.
+      const isKeptWait = rewound && entry.kind === "wait" && entry.begunIndex > abortIndex;
+      if (entry.begunIndex > firstItem || isKeptWait) entry.isAhead = true;
       // A step has failed concurrently with the culprit if no step or child has begun since.
       const isBeside = culprit !== undefined && end?.kind === "failed" &&
         end.index >= lastBegunIndex;

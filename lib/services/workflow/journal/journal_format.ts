@@ -9,8 +9,9 @@
  * Format 4 and entity version 4 came with 0.6.0. They protect in the same way a retry of one failed
  * step or child with a `key`, which keeps the results of the other keys; see `retry_rules.ts`.
  *
- * Format 5 and entity version 5 came with 0.7.0. They protect a sleep or a wait with a `key`, and
- * a step that a retry has dropped without changing its `stepId`; see `run/run_retries.ts`.
+ * Format 5 and entity version 5 came with 0.7.0. They protect a sleep or a wait with a `key`, a
+ * step that a retry has dropped without changing its `stepId`, and a retried batch whose sleeps and
+ * waits are matched by item; see `run/run_retries.ts`.
  *
  * A journal format says which kinds and fields of records a release understands. It is not stored.
  * What is stored is the version of the run's entity, which a node checks before it loads the run.

@@ -94,6 +94,11 @@ export type RunRecord =
     /** Whether a forced cancel has ended the run. The children are then cancelled by force too. */
     readonly isForced?: true;
   }
+  /**
+   * In format 5: from the next retry on, sleeps and waits without a `key` are matched by their item
+   * instead of their count; see `wait_places.ts`.
+   */
+  | { readonly kind: "matchByItem" }
   /** The run goes on after its end. Since format 2, a retry can also undo a cancel. */
   | {
     readonly kind: "retry";
@@ -143,8 +148,17 @@ export interface ChildRecord {
 
 /** A record about one step, sleep, wait or child. */
 export type StepRecord =
-  /** In format 3, a wait with `names` is for the first of these events. */
-  | { readonly kind: "sleep" | "wait"; readonly dueAt: number; readonly names?: readonly string[] }
+  | {
+    readonly kind: "sleep" | "wait";
+    readonly dueAt: number;
+    /** In format 3: the wait is for the first of these events. */
+    readonly names?: readonly string[];
+    /**
+     * For an entry without a `key`: the last entry with one that its branch of the workflow had
+     * awaited; see `wait_places.ts`. Releases before 0.7.0 ignore this.
+     */
+    readonly follows?: string;
+  }
   | { readonly kind: "child"; readonly workflow: string; readonly args: Uint8Array }
   /**
    * In format 2: a child's timeout begins, at its start or after a retry. Older hosts ignore this

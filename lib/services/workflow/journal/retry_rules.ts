@@ -214,6 +214,15 @@ export function itemLeftByIdleRetry({ entries, retryIndex }: History): Entry | u
 }
 
 /**
+ * Whether an entry is a finished wait of a batch, which a retry keeps instead of dropping it. The
+ * workflow gets the event again either way, but from the inbox any item could take it.
+ */
+export function keepsEvent(entry: Entry, history: History): boolean {
+  if (entry.kind !== "wait" || entry.end?.kind !== "done" || askerOf(entry, history)) return false;
+  return history.places.matchesByItem || keyOf(entry.step) !== undefined;
+}
+
+/**
  * If the entry waits for the approval of a tool call, returns the step that has asked for it. Such
  * waits come from `durable` in `lib/ai`, which runs an agent's model and tool calls as steps. It
  * puts the id of the asking step into the name of the event.

@@ -37,6 +37,7 @@ import {
   isFailedChildItem,
   isGoneItem,
   isUnfinishedItem,
+  keepsEvent,
   repeatedAfter,
   repeatedOf,
   repeatedOfItem,
@@ -80,6 +81,7 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const forgotten = new Set(canForget ? [...outdated.map(({ step }) => step), ...lastDrafts] : []);
   // Version 0.2.0 would treat forgotten steps as done.
   if (mode === "forced" || forgotten.size > 0) entity.raiseVersion(RUN_VERSION_SINCE_0_3);
+  admitMatchByItem(run);
   for (const step of forgotten) journal.add({ kind: "forgotten", step });
   // A failing workflow may abort its other steps and waits, as in a `finally`. The retry undoes the
   // aborts from the journal index `abortIndex` on.
@@ -144,6 +146,7 @@ export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Cha
   // `rewound` marks the record as a `retry({ from })`, and names a failed step to reopen as well.
   const rewound = culprit === undefined || forgotten.has(culprit) ? {} : { culprit: culprit.step };
   if (childGoesOn) forgotten.delete(from);
+  admitMatchByItem(run, from);
   forget(run, forgotten, mode);
   journal.add({ kind: "retry", abortIndex, rewound, ...(childGoesOn && { repaired: step }) });
   return resumed(run);
@@ -197,6 +200,7 @@ function repairItem(run: LoadedRun, from: Entry, ofItem: Entry[], mode: ForceMod
   const { journal } = run;
   admitRepair(run, from);
   const abortIndex = from.end?.index ?? journal.history.length;
+  admitMatchByItem(run, from);
   forget(run, withDrafts(ofItem, journal.history), mode);
   journal.add({ kind: "retry", abortIndex, rewound: {}, repaired: from.step });
   return resumed(run);
@@ -211,6 +215,21 @@ function admitRepair({ env: { entity, label } }: LoadedRun, { step }: Entry): vo
     throw needsRelease("0.6.0", `retry only the item "${step}" of ${label}`);
   }
   entity.raiseVersion(RUN_VERSION_SINCE_0_6);
+}
+
+/**
+ * Lets the run match its sleeps and waits by item, if the retry could otherwise mix them up; see
+ * `journal/wait_places.ts`. Beside a host of 0.6.0, which goes by their count, it only warns.
+ */
+function admitMatchByItem({ journal, env: { entity } }: LoadedRun, from?: Entry): void {
+  const { entries, places } = journal.history;
+  const retried = entries.values().filter((one) => one === from || one.end?.kind === "failed");
+  const index = retried.reduce((first, { end }) => Math.min(first, end?.index ?? first), Infinity);
+  const step = places.matchesByItem ? undefined : places.firstAfter(index);
+  if (step === undefined) return;
+  if (!entity.hosts.allHave("0.7.0")) return entity.warn(WARNINGS.countedWaits, { step });
+  entity.raiseVersion(RUN_VERSION_SINCE_0_7);
+  journal.add({ kind: "matchByItem" });
 }
 
 /**
@@ -232,7 +251,7 @@ function withDrafts(forgotten: readonly Entry[], { entries, lastDrafts }: Histor
 function forget(run: LoadedRun, entries: Set<Entry>, mode: ForceMode): void {
   const { journal } = run;
   // Adding a record changes the history that the others are made from, so all are made first.
-  const records = [...entries].map((entry) => ({
+  const records = [...entries].filter((one) => !keepsEvent(one, journal.history)).map((entry) => ({
     ...forgetting(entry, journal.history),
     ...(mode === "usual" && admitKeptId(run, entry) && { keepsId: true } as const),
   }));

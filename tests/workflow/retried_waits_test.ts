@@ -1,0 +1,309 @@
+/** After a retry, no item of a batch gets the sleep, the wait or the event of another. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { type Body, DAY, ONCE, pause, Rig } from "./rig.ts";
+
+type Run = pul.WorkflowContext;
+type Item = (run: Run, key: string) => Promise<unknown>;
+
+const KEYS = ["ann", "bob", "cy", "di"];
+const from = "ask#=bob";
+const RETRIES: pul.RetryOptions[] = [
+  {},
+  { force: true },
+  { from },
+  { from, onlyItem: true },
+  { from, force: true },
+];
+
+/** A batch whose steps fail while they are `down`. It throws at its end if an item has failed. */
+class Batch {
+  down = new Set(["ask bob"]);
+  /** The time and the value of each step that has succeeded, by such as `"ask bob"`. */
+  readonly done = new Map<string, { at: number; value: unknown }>();
+  /** How long a step takes. */
+  readonly ms = new Map<string, number>();
+
+  async work(name: string, value?: unknown): Promise<void> {
+    await pause(this.ms.get(name) ?? 0);
+    assert.ok(!this.down.has(name), "down");
+    this.done.set(name, { at: Date.now(), value });
+  }
+
+  step(run: Run, name: string, key: string, value?: unknown): Promise<void> {
+    return run.step(name, () => this.work(`${name} ${key}`, value), { ...ONCE, key });
+  }
+
+  body(item: Item, { lanes = 1, after }: { lanes?: number; after?: Body } = {}): Body {
+    return async (run, child?: string) => {
+      if (child) return await run.step("work", () => this.work(child), ONCE);
+      const keys = [...KEYS];
+      let failures = 0;
+      await Promise.all(Array.from({ length: lanes }, async () => {
+        for (let key = keys.shift(); key; key = keys.shift()) {
+          await item(run, key).catch(() => failures++);
+        }
+      }));
+      const result = await after?.(run);
+      if (failures > 0) throw new Error("some items have failed");
+      return result;
+    };
+  }
+
+  /** Starts the run, sends it events of one name, and ends the outage once the run has failed. */
+  async fail(rig: Rig, name = "", values: readonly string[] = []): Promise<pul.WorkflowRun> {
+    const run = await rig.started();
+    for (const value of values) await run.send(name, value);
+    await assert.rejects(run.result(), /some items/);
+    this.down.clear();
+    return run;
+  }
+
+  valuesOf(name: string): unknown[] {
+    return KEYS.map((key) => this.done.get(`${name} ${key}`)?.value);
+  }
+
+  daysBetween(first: string, second: string): number[] {
+    const at = (name: string) => this.done.get(name)?.at ?? NaN;
+    return KEYS.map((key) => Math.round((at(`${second} ${key}`) - at(`${first} ${key}`)) / DAY));
+  }
+}
+
+async function expectWait(rig: Rig, name: string): Promise<void> {
+  await rig.cluster.advance(1_000);
+  const { state, waitingFor } = await rig.at().status();
+  assert.deepEqual({ state, waitingFor }, { state: "waiting", waitingFor: [name] });
+}
+
+function warningsOf(rig: Rig): string[] {
+  return rig.warnings.filter((text) => /replay|count/.test(text));
+}
+
+for (const hasKey of [false, true]) {
+  const form = hasKey ? "with a key" : "without a key";
+  const own = (key: string) => hasKey ? { key } : {};
+
+  test(`a retried item has its own sleep ${form}, after any retry and a crash`, async () => {
+    for (const [lanes, options] of [1, 2, 4].flatMap((n) => RETRIES.map((o) => [n, o] as const))) {
+      const batch = new Batch();
+      const body = batch.body(async (run, key) => {
+        await batch.step(run, "ask", key);
+        await run.sleep("grace", { afterMs: DAY, ...own(key) });
+        await batch.step(run, "close", key);
+      }, { lanes });
+      await using rig = await Rig.start(body, { version: 1 });
+      const run = await batch.fail(rig);
+      await run.retry(options);
+      await rig.cluster.advance(1_000);
+      await rig.crash();
+      await run.result();
+      assert.ok(batch.daysBetween("ask", "close").every((days) => days >= 1));
+      assert.equal(batch.daysBetween("ask", "close")[1], 1);
+      assert.equal((await rig.steps()).filter((step) => step.startsWith("grace")).length, 4);
+      assert.deepEqual(warningsOf(rig), []);
+    }
+  });
+
+  test(`a retried item has its own wait ${form}, after any retry and a crash`, async () => {
+    for (const options of RETRIES) {
+      const batch = new Batch();
+      const body = batch.body(async (run, key) => {
+        await batch.step(run, "ask", key);
+        const { value } = await run.waitFor(["approve", "reject"], own(key));
+        await batch.step(run, "pay", key, value);
+      });
+      await using rig = await Rig.start(body, { version: 1 });
+      const run = await batch.fail(rig, "approve", ["ann", "cy", "di"]);
+      await run.retry(options);
+      await rig.cluster.advance(1_000);
+      await rig.crash();
+      assert.deepEqual((await run.status()).waitingFor, ["approve", "reject"]);
+      await run.send("approve", "bob");
+      await run.result();
+      assert.deepEqual(batch.valuesOf("pay"), KEYS);
+      assert.deepEqual(warningsOf(rig), []);
+    }
+  });
+
+  test(`a wait ${form} in a catch keeps its event from the items that fail later`, async () => {
+    const batch = new Batch();
+    const decisions = new Map<string, unknown>();
+    const body = batch.body(async (run, key) => {
+      await batch.step(run, "ask", key);
+      await batch.step(run, "pay", key).catch(async (error) => {
+        decisions.set(key, await run.waitFor("decide", own(key)));
+        throw error;
+      });
+    });
+    await using rig = await Rig.start(body, { version: 1 });
+    batch.down = new Set(["pay ann", "pay bob", "ask di"]);
+    const run = await batch.fail(rig, "decide", ["ann", "bob"]);
+    await run.retry({ from: "pay#=ann" });
+    await assert.rejects(run.result(), /some items/);
+    batch.down.add("pay di");
+    await run.retry();
+    await expectWait(rig, "decide");
+    await run.send("decide", "di");
+    await assert.rejects(run.result(), /some items/);
+    assert.deepEqual([...decisions], [["ann", "ann"], ["bob", "bob"], ["di", "di"]]);
+  });
+}
+
+test("a retried child has its own wait, and does not get the timeout of another", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await run.child("ask", pul.workflow("w"), { key, args: [`ask ${key}`] });
+    const answer = await run.waitFor("approve", { timeoutMs: DAY }).catch(() => "nobody");
+    await batch.step(run, "pay", key, answer);
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  const run = await batch.fail(rig, "approve", ["ann"]);
+  await run.retry({ from });
+  await expectWait(rig, "approve");
+  await run.send("approve", "bob");
+  await run.result();
+  assert.deepEqual(batch.valuesOf("pay"), ["ann", "bob", "nobody", "nobody"]);
+});
+
+test("items keep their waits through several retries in any order", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key);
+    const answers = [await run.waitFor("approve"), await run.waitFor("approve")];
+    await batch.step(run, "pay", key, answers.join());
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  batch.down = new Set(["ask ann", "ask cy", "pay bob"]);
+  const run = await batch.fail(rig, "approve", ["bob", "bob", "di", "di"]);
+  batch.down.add("pay cy");
+  for (const key of ["cy", "ann"]) {
+    await run.retry({ from: `ask#=${key}`, onlyItem: true });
+    await expectWait(rig, "approve");
+    await run.send("approve", key);
+    await rig.crash();
+    await run.send("approve", key);
+    await assert.rejects(run.result(), /some items/);
+  }
+  batch.down.clear();
+  await run.retry();
+  await run.result();
+  assert.deepEqual(batch.valuesOf("pay"), KEYS.map((key) => `${key},${key}`));
+});
+
+test("a sleep that paces the loop runs again only after the retried item", async () => {
+  for (const isFirst of [true, false]) {
+    const batch = new Batch();
+    const body = batch.body(async (run, key) => {
+      if (isFirst) await run.sleep("pace", { afterMs: DAY });
+      await batch.step(run, "ask", key).finally(() =>
+        isFirst || run.sleep("pace", { afterMs: DAY })
+      );
+    });
+    await using rig = await Rig.start(body, { version: 1 });
+    const run = await batch.fail(rig);
+    await run.retry();
+    await run.result();
+    const { endedAt = NaN } = await run.status();
+    assert.equal(Math.round((endedAt - (batch.done.get("ask bob")?.at ?? NaN)) / DAY), 1);
+    assert.deepEqual(warningsOf(rig), []);
+  }
+});
+
+test("a wait before an item's first step stays with that item, in any number of lanes", async () => {
+  for (const lanes of [1, 2, 4]) {
+    const batch = new Batch();
+    const body = batch.body(async (run, key) => {
+      await batch.step(run, "ask", key, await run.waitFor(`approve:${key}`));
+    }, { lanes });
+    await using rig = await Rig.start(body, { version: 1 });
+    for (const key of KEYS) batch.ms.set(`ask ${key}`, key === "ann" ? 10 : 20);
+    batch.down = new Set(["ask ann", "ask bob"]);
+    const run = await rig.started();
+    for (const key of KEYS) await run.send(`approve:${key}`, key);
+    await assert.rejects(run.result(), /some items/);
+    batch.down.clear();
+    batch.ms.set("ask ann", 500);
+    await run.retry();
+    await run.result();
+    assert.deepEqual(batch.valuesOf("ask"), KEYS);
+  }
+});
+
+test("the wait after a parallel batch keeps its event, whichever item ends last", async () => {
+  for (const options of [{}, { from: "list#1", force: true }]) {
+    const batch = new Batch();
+    const items = batch.body((run, key) => batch.step(run, "ask", key), {
+      lanes: 4,
+      after: (run) => run.waitFor("publish"),
+    });
+    await using rig = await Rig.start((run) => run.step("list", () => {}).then(() => items(run)));
+    batch.down.add("ask cy");
+    batch.ms.set("ask cy", 100);
+    const run = await batch.fail(rig, "publish", ["yes"]);
+    batch.ms.set("ask bob", 500);
+    await run.retry(options);
+    assert.equal(await run.result(), "yes");
+    assert.deepEqual(warningsOf(rig), []);
+  }
+});
+
+test("the waits of a branch beside the batch keep their events", async () => {
+  const batch = new Batch();
+  const items = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key);
+    await run.sleep("grace", { afterMs: 100 });
+  });
+  await using rig = await Rig.start(async (run) => {
+    const notes: unknown[] = [];
+    const listen = async () => {
+      while (notes.length < 3) {
+        await run.sleep("rest", { afterMs: 70 });
+        notes.push(await run.waitFor("note"));
+      }
+    };
+    await Promise.all([listen(), items(run)]);
+    return notes;
+  }, { version: 1 });
+  const run = await batch.fail(rig, "note", ["1", "2", "3"]);
+  await run.retry();
+  assert.deepEqual(await run.result(), ["1", "2", "3"]);
+});
+
+test("a run stops if a retried item would go on with the next item's first event", async () => {
+  const batch = new Batch();
+  let nameForBob = "approve";
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key, await run.waitFor("approve"));
+    await batch.step(run, "pay", key, await run.waitFor(key === "bob" ? nameForBob : "approve"));
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  const run = await batch.fail(rig, "approve", ["ann", "ann", "bob", "cy", "cy", "di", "di"]);
+  for (const options of [{}, { force: true }]) {
+    await run.retry(options);
+    await assert.rejects(run.result(), /"pay#=bob" after "approve#4".*another name/);
+  }
+  nameForBob = "late";
+  await run.retry();
+  await run.send("late", "bob");
+  await run.result();
+  assert.deepEqual([batch.valuesOf("ask"), batch.valuesOf("pay")], [KEYS, KEYS]);
+});
+
+test("a retry from a wait with a key that has timed out repeats only its item", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    const answer = await run.waitFor(`approve:${key}`, { key, timeoutMs: DAY });
+    await batch.step(run, "pay", key, answer);
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  const run = await rig.started();
+  for (const key of ["ann", "cy", "di"]) await run.send(`approve:${key}`, key);
+  await assert.rejects(run.result(), /some items/);
+  batch.done.clear();
+  await run.retry({ from: "approve:bob#=bob" });
+  await run.send("approve:bob", "bob");
+  await run.result();
+  assert.deepEqual([...batch.done.keys()], ["pay bob"]);
+});
