@@ -252,6 +252,7 @@ export class AnswerQueue {
       body,
       ...summary !== undefined && { summary },
       ...cutMessages.length > 0 && { cutMessages },
+      ...history.omissions.length > 0 && { omissions: history.omissions },
       ...hasPortions && { portionCharacters: portionFor(bounds.characters) },
     };
   }

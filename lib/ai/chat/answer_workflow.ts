@@ -15,6 +15,7 @@ import { agentOf } from "../agent_state.ts";
 import { fitForModel } from "../answer/answer_message.ts";
 import { readAnswer } from "../answer/read_answer.ts";
 import { answerWithText } from "../answer/text_answer.ts";
+import { remainsOfTurn } from "../history/kept_messages.ts";
 import { modelFiles } from "../history/model_files.ts";
 import {
   toModelMessages,
@@ -22,8 +23,9 @@ import {
   withoutModelOutputs,
 } from "../history/model_outputs.ts";
 import type { Origin } from "../history/turn.ts";
-import { HistoryFit } from "../model/history_fit.ts";
+import { type FitPlan, HistoryFit } from "../model/history_fit.ts";
 import { refusalOf } from "../model/refusals.ts";
+import type { Prompt } from "../model_parts.ts";
 import type { ChatClient } from "../tools/client_tools.ts";
 import { tooLong } from "./answer_run.ts";
 import type { ChatAnswer, ChatOptions } from "./chat_types.ts";
@@ -39,7 +41,7 @@ import { nextSummary } from "./summary.ts";
 const MAX_RETRY_AFTER_MS = 60_000;
 
 /** The functions that the app has given to `chat`, and the chat's workflow and entities. */
-export interface ChatCode extends Pick<ChatOptions, "summarize"> {
+export interface ChatCode extends Pick<ChatOptions, "summarize" | "fitHistory"> {
   readonly answer: ChatAnswer<ai.UIMessage, string>;
   readonly parts: ChatParts;
 }
@@ -59,7 +61,8 @@ export async function answerIn(
     return await answerAndSave(run, input, code);
   } catch (error) {
     const isTooLong = refusalOf(error) === "too-long" && !isPulsingError(error, "business");
-    throw isTooLong ? tooLong(error) : error;
+    // Without a cut, nothing says that the question is to blame, and not its history.
+    throw isTooLong && code.fitHistory ? tooLong(error) : error;
   }
 }
 
@@ -68,7 +71,7 @@ async function answerAndSave(
   input: RunInput,
   code: ChatCode,
 ): Promise<ai.UIMessage> {
-  const { body } = input;
+  const { body, omissions = [] } = input;
   // A run stores only notes for its files, and usually gets the files back before this code runs
   // (`run_input.ts`). If not, as in the test helper `checkReplay`, they get placeholder URLs.
   const history = input.uiMessages.map(withStandIns);
@@ -86,11 +89,14 @@ async function answerAndSave(
     warn: (message, fields) => control.warn(message, fields),
   });
   const rules = { maxRetryAfterMs: MAX_RETRY_AFTER_MS, middleware };
-  agent.modelRules = { ...rules, fit: new HistoryFit([]) }; // a summary must not miss a message
+  // A summary must not miss a message for lack of room. `summary.ts` sends smaller portions then.
+  const summarized = [...input.cutMessages ?? [], ...history.slice(-1)];
+  const summaryFit = fitOf(run, code, { history: summarized, omissions, mayShorten: false });
+  agent.modelRules = { ...rules, fit: summaryFit };
   const summary = input.cutMessages ? await renewSummary(run, input, code) : input.summary;
 
-  // `fit` drops old messages and asks again if the model finds the history too long.
-  const fit = new HistoryFit(history);
+  // `fit` leaves out messages and asks again if the model refuses the history.
+  const fit = fitOf(run, code, { history, omissions, mayShorten: true });
   agent.modelRules = { ...rules, fit };
   const client: ChatClient = {};
   agent.client = client;
@@ -105,9 +111,9 @@ async function answerAndSave(
     author?: Origin,
   ): Promise<void> {
     const stored = await withModelOutputs(message, client.declaredTools ?? {});
-    // Record which messages the model had no room for, so that later histories leave them out.
-    const { lastCutId } = fit;
-    const origin = { ...author, ...lastCutId !== undefined && { lastCutId } };
+    // Record what the model has not got, so that later histories leave it out.
+    const wasRefused = author?.isFromApp && fit?.wasRefused;
+    const origin = { ...author, ...fit?.changes, wasRefused };
     const conversation = parts.conversations.at([user, chatId]);
     await retryInterrupted(servicesOf(undefined), () => conversation.save(stored, origin), signal);
   }
@@ -132,6 +138,24 @@ async function answerAndSave(
     },
   });
   return fitForModel(answered);
+}
+
+/** Returns the fit of a history, unless the chat has `fitHistory: false`. */
+function fitOf(
+  run: WorkflowContext,
+  { fitHistory, parts }: ChatCode,
+  plan: Omit<FitPlan, "remainsOf" | "log">,
+): HistoryFit | undefined {
+  const log: FitPlan["log"] = (changes) => {
+    const fields = { ...changes, workflow: parts.runs.name, key: run.id };
+    // A change that does not last may recur for each answer. The run logs that once a minute.
+    const logger = changes.isLasting ? servicesOf(undefined).logger : controlOf(run);
+    logger.warn("a model has refused the history of a chat, and gets less of it", fields);
+  };
+  // The remains have only the kinds of parts that the SDK passes on to a model as they are.
+  const remainsOf: FitPlan["remainsOf"] = async (turn, omission) =>
+    await toModelMessages(remainsOfTurn(turn, omission)) as Prompt;
+  return fitHistory ? new HistoryFit({ ...plan, remainsOf, log }) : undefined;
 }
 
 /** Adds the messages that were cut from the history to the chat's summary, and stores it. */

@@ -13,6 +13,7 @@ import { isPulsingError } from "../../base/errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import {
   anything,
+  boolean,
   callback,
   check,
   checkArgument,
@@ -73,6 +74,7 @@ const OPTIONS = {
   maxHistory: withDefault(integer(0), 50),
   maxHistoryCharacters: withDefault(integer(0), HISTORY_CHARACTERS),
   maxHistoryFileBytes: withDefault(integer(0), 16 * 1024 * 1024),
+  fitHistory: withDefault(boolean, true),
   summarize: callback,
   allowFileUrl: callback,
   maxBodyBytes: withDefault(integer(1), 8 * 1024 * 1024),
@@ -121,12 +123,12 @@ export function chat(
 ): Chat {
   checkArgument("answer", answer, callback);
   const read = readOptionBag(`chat "${name}"`, options, OPTIONS);
-  const { path, maxBodyBytes, summarize, allowFileUrl, ...others } = read;
+  const { path, maxBodyBytes, fitHistory, summarize, allowFileUrl, ...others } = read;
   const { maxHistory, maxHistoryCharacters, maxHistoryFileBytes, ...workflowOptions } = others;
   const storage = entityOptionsOf(workflowOptions);
 
   const body = (run: WorkflowContext, input: ChatInput) =>
-    answerIn(run, input, { answer, summarize, parts });
+    answerIn(run, input, { answer, summarize, fitHistory, parts });
   // A run stores no files: these rules make it read them from the conversation (`run_input.ts`).
   Reflect.set(body, ARGUMENT_RULES, inputRules(() => parts));
   Reflect.set(body, IS_CHAT, true);

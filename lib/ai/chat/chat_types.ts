@@ -96,15 +96,6 @@ export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedul
    * its text. It keeps its metadata only if that still fits. A history is also cut if it has more
    * than four such turns of 8 MB or 25 000 values each.
    *
-   * If the model still refuses a request as too long, earlier turns are cut. They are found by the
-   * text of their questions, so your code may extend those, but not replace or merge them.
-   * Instructions and examples before them stay. The cut for a call with `emit: false` or inside a
-   * tool is not stored.
-   *
-   * If the question and its tool results do not fit by themselves, your code gets the model's
-   * error, and can give another model the whole history. Otherwise later requests leave out that
-   * turn, even if its tools have run.
-   *
    * @default 200_000
    */
   readonly maxHistoryCharacters?: number;
@@ -115,6 +106,22 @@ export interface ChatOptions extends Omit<WorkflowOptions<[ChatInput]>, "schedul
    * @default 16_777_216 (16 MiB)
    */
   readonly maxHistoryFileBytes?: number;
+  /**
+   * Whether a request that the model refuses is repeated with a changed history: shorter, with
+   * alternating roles, or without the turns whose own answers were refused.
+   * `docs/reference/agents.md#refused-histories` has the rules.
+   *
+   * Earlier turns are found by the text of their questions, so your code may extend those, but not
+   * replace or merge them. Instructions and examples before them stay. A change for a call with
+   * `emit: false` or inside a tool is not stored.
+   *
+   * If the question and its tool results do not fit by themselves, your code gets the model's
+   * error, and can give another model the whole history. With `false`, it gets every refusal at
+   * once. What earlier answers have left out then stays out.
+   *
+   * @default true
+   */
+  readonly fitHistory?: boolean;
   /**
    * Workflow code that runs at each cut, before the answer. The answers up to the next cut get its
    * text as `summary`. Its steps emit nothing, and their names begin with `summarize:`.

@@ -15,6 +15,7 @@ import type { FileUIPart, TextUIPart, UIMessage } from "ai";
 import type { ArgumentRules } from "../../services/workflow/run_control.ts";
 import { hasFiles, noteFor, STAND_IN_URL, withoutFiles, withUrls } from "../history/file_parts.ts";
 import type { Transcript } from "../history/transcript.ts";
+import type { Omission } from "../model/history_fit.ts";
 import type { ChatInput, ChatOptions } from "./chat_types.ts";
 import type { ChatParts } from "./conversation.ts";
 import { ignoreMissingMethod, retryInterrupted, systemOf } from "./node_calls.ts";
@@ -30,6 +31,11 @@ export interface RunInput extends ChatInput {
    * the run's steps. Without it there is a single call, which is all that version 0.5.0 can replay.
    */
   readonly portionCharacters?: number;
+  /**
+   * What to leave out of the history if a provider refuses it. That changes no step, so releases
+   * before 0.7.0 can ignore it.
+   */
+  readonly omissions?: readonly Omission[];
 }
 
 /**

@@ -13,7 +13,7 @@ import type { WorkflowContext } from "../../services/workflow/workflow_types.ts"
 import { agentOf } from "../agent_state.ts";
 import { sizeOf } from "../history/json.ts";
 import { toModelMessages } from "../history/model_outputs.ts";
-import { refusalOf } from "../model/refusals.ts";
+import { refusalOf, REPLAYED_REFUSALS } from "../model/refusals.ts";
 import type { ChatOptions } from "./chat_types.ts";
 import type { RunInput } from "./run_input.ts";
 
@@ -67,7 +67,9 @@ export async function nextSummary(
       summary = await summarizeOnce(run, { summary, messages: portion.flat() }, summarize);
     } catch (error) {
       run.signal.throwIfAborted();
-      const mayGoOn = refusalOf(error) === "too-long" && refusalsLeft-- > 0;
+      // The model's step notes each refusal that its release knows. One that an older release did
+      // not know has ended the summary, and has to end it in a replay too.
+      const mayGoOn = refusalOf(error, REPLAYED_REFUSALS) === "too-long" && refusalsLeft-- > 0;
       if (mayGoOn && portion.length > 1) {
         room = sizeOf(portion.flat()) / 2;
         continue;

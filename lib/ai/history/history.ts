@@ -9,25 +9,28 @@
  * bound of 50 messages, a history that has grown to 52 is cut to 24.
  *
  * If the model of an earlier answer had no room for a turn, that turn and all older ones are cut
- * too.
+ * too. Whatever else such a model has not got stays out as well (`kept_messages.ts`).
  *
  * @module
  */
 
 import type { UIMessage } from "ai";
 import { fitForModel } from "../answer/answer_message.ts";
+import type { Omission } from "../model/history_fit.ts";
 import { fileBytesOf, hasFiles, withoutFiles } from "./file_parts.ts";
 import { countValues, sizeOf } from "./json.ts";
+import { remainsOfTurn, withShortResults } from "./kept_messages.ts";
 import { shortened } from "./shortened_message.ts";
-import { messagesOf, type PlacedTurn } from "./turn.ts";
+import { omissionsOf } from "./suspects.ts";
+import { isAnswered, messagesOf, type PlacedTurn } from "./turn.ts";
 
 /** The share of the history's characters that a shortened message may take, so its turn fits. */
 const MESSAGE_SHARE = 0.4;
 /** A message of up to this many characters is shortened only if its turn would not fit at all. */
 const HUGE_CHARACTERS = 80_000;
 /**
- * The most characters that a question counts for if the app has refused it, or if it was too long
- * for the model. No model gets such a question again, so its size must not push other turns out.
+ * The most characters that a message counts for if its turn is left out whole, as after a refusal.
+ * No model gets such a turn again, so its size must not push other turns out.
  */
 const REFUSED_CHARACTERS = 200;
 /**
@@ -40,6 +43,7 @@ const MAX_LOAD = 4;
 
 const MEASURES = ["messages", "characters", "fileBytes", "load"] as const;
 
+type Turns = AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>;
 type Size = Readonly<Record<typeof MEASURES[number], number>>;
 
 /** The upper bounds of a history. The files of the new question count toward `fileBytes` too. */
@@ -55,6 +59,8 @@ export interface HistoryBounds extends Omit<Size, "load"> {
 export interface History {
   /** The earlier messages, and then the question. */
   readonly messages: UIMessage[];
+  /** What to leave out if a provider refuses these messages or the cut ones; see `suspects.ts`. */
+  readonly omissions: Omission[];
   /**
    * Present if turns were cut. `lastId` is the id of the answer in the newest cut turn, and `start`
    * the position after that turn. `messages` are the newest cut messages, for the summary.
@@ -66,11 +72,19 @@ export interface History {
   };
 }
 
-interface MeasuredTurn {
-  readonly answerId: string;
-  readonly position: number;
+/** A turn, and what the answers after it have found out about it. */
+interface KeptTurn {
+  readonly turn: PlacedTurn;
+  readonly stored: UIMessage[];
+  /** What a model gets of the stored messages. It is the same array if that is all. */
+  readonly kept: UIMessage[];
   /** Whether the model of a later answer had no room for this turn. */
   readonly isTooOld: boolean;
+  /** Whether it is left out already, whole or after a provider's refusal. */
+  readonly isOmitted: boolean;
+}
+
+interface MeasuredTurn extends KeptTurn {
   /** The turn's messages in full, if they and all newer ones fit without being shortened. */
   readonly whole: UIMessage[] | undefined;
   /** The turn's messages, with the huge ones shortened. */
@@ -85,7 +99,7 @@ interface MeasuredTurn {
  * @param earlier The turns since the last cut, the newest first. Only the needed ones are read.
  */
 export async function historyOf(
-  earlier: AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>,
+  earlier: Turns,
   question: UIMessage,
   bounds: HistoryBounds,
 ): Promise<History> {
@@ -105,15 +119,17 @@ export async function historyOf(
   const [oldest] = kept;
   const form = oldest?.whole === undefined ? "short" : "whole";
   const messages = [...kept.flatMap((turn) => turn[form] ?? []), question];
-  const last = turns[kept.length];
-  if (last === undefined) return { messages };
+  const omissions = omissionsOf(turns.filter((one) => !one.isOmitted).map(({ turn }) => turn));
+  const last = turns[kept.length]?.turn;
+  if (last === undefined) return { messages, omissions };
 
   const end = (oldest?.total.characters ?? 0) + room.cutCharacters;
   const cut = turns.slice(kept.length).filter(({ total }) => total.characters <= end).reverse();
   return {
     messages,
+    omissions,
     cut: {
-      lastId: last.answerId,
+      lastId: last.answer.id,
       start: last.position + 1,
       messages: cut.flatMap(({ short }) => short).map(withoutFiles),
     },
@@ -138,19 +154,16 @@ function exceeds(size: Size, room: Size): boolean {
 }
 
 /** Yields the turns, the newest first, each with the running total of their sizes. */
-async function* measured(
-  turns: AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>,
-  maxCharacters: number,
-): AsyncGenerator<MeasuredTurn> {
+async function* measured(turns: Turns, maxCharacters: number): AsyncGenerator<MeasuredTurn> {
   const share = MESSAGE_SHARE * maxCharacters;
   let total: Size = { messages: 0, characters: 0, fileBytes: 0, load: 0 };
   let wholeCharacters = 0;
-  const cutIds = new Set<string | undefined>();
-  for await (const { turn, messages: whole } of usable(turns)) {
+  for await (const one of withChanges(turns)) {
+    // A turn that is left out still counts as a shortened one, since the bounds also limit how much
+    // is read for each answer.
+    const isRefused = one.kept.length === 0;
+    const whole = isRefused ? one.stored : one.kept;
     const characters = sizeOf(whole);
-    // A refused question is left out. It still counts as a shortened turn, since the bounds also
-    // limit how much is read for each answer.
-    const isRefused = turn.withheld === "question";
     const usual = characters > maxCharacters ? share : Math.max(share, HUGE_CHARACTERS);
     const longest = isRefused ? Math.min(usual, REFUSED_CHARACTERS) : usual;
     const short = characters > longest ? whole.map((one) => shortened(one, longest)) : whole;
@@ -159,25 +172,34 @@ async function* measured(
       messages: total.messages + short.length,
       characters: total.characters + (short === whole ? characters : sizeOf(short)),
       fileBytes: total.fileBytes + fileBytesOf(short),
-      load: total.load + (short === whole ? 0 : loadOf(whole, characters)),
+      load: total.load + (short === one.stored ? 0 : loadOf(one.stored)),
     };
     const given = (messages: UIMessage[]) => isRefused ? [] : messages;
-    // `lastCutId` is the newest message for which the model of this answer had no room.
-    if (!isRefused) cutIds.add(turn.lastCutId);
-    yield {
-      answerId: turn.answer.id,
-      position: turn.position,
-      isTooOld: cutIds.has(turn.question.id) || cutIds.has(turn.answer.id),
-      whole: wholeCharacters <= maxCharacters ? given(whole) : undefined,
-      short: given(short),
-      total,
-    };
+    const fits = wholeCharacters <= maxCharacters;
+    yield { ...one, whole: fits ? given(whole) : undefined, short: given(short), total };
   }
 }
 
-function loadOf(messages: readonly UIMessage[], characters: number): number {
+function loadOf(messages: readonly UIMessage[]): number {
   const values = countValues(messages, FULL_LOAD.values);
-  return Math.min(1, Math.max(characters / FULL_LOAD.characters, values / FULL_LOAD.values));
+  return Math.min(1, Math.max(sizeOf(messages) / FULL_LOAD.characters, values / FULL_LOAD.values));
+}
+
+/** Yields the turns, the newest first, with the changes that the answers after each have stored. */
+async function* withChanges(turns: Turns): AsyncGenerator<KeptTurn> {
+  const later: PlacedTurn[] = [];
+  let isShort = false;
+  for await (const { turn, messages: stored } of usable(turns)) {
+    const isOwn = (id?: string) => id === turn.question.id || id === turn.answer.id;
+    const omission = later.find((one) => one.omission?.ids.some(isOwn))?.omission;
+    const isTooOld = later.some(({ lastCutId }) => isOwn(lastCutId));
+    isShort ||= later.some(({ lastShortId }) => isOwn(lastShortId));
+    let kept = isShort ? withShortResults(stored) : stored;
+    if (omission || turn.withheld === "question") kept = remainsOfTurn(stored, omission);
+    yield { turn, stored, kept, isTooOld, isOmitted: omission !== undefined || kept.length === 0 };
+    const hasChanges = turn.lastCutId ?? turn.lastShortId ?? turn.omission;
+    if (hasChanges && turn.withheld !== "question") later.push(turn);
+  }
 }
 
 /**
@@ -189,15 +211,11 @@ function loadOf(messages: readonly UIMessage[], characters: number): number {
  * image and stops the answer, and the next question, "Why?", fails. Later histories then have a
  * note in place of the image.
  */
-async function* usable(
-  turns: AsyncIterable<PlacedTurn> | Iterable<PlacedTurn>,
-): AsyncGenerator<{ turn: PlacedTurn; messages: UIMessage[] }> {
+async function* usable(turns: Turns): AsyncGenerator<{ turn: PlacedTurn; messages: UIMessage[] }> {
   let isBlamed = false;
   for await (const turn of turns) {
-    // `isAppended` and `isFromApp` mark turns that no model has answered. `withheld` says what a
-    // failed answer keeps out of later histories; see `turn.ts`.
-    const isAnswered = !turn.isAppended && !turn.isFromApp && turn.answer.parts.length > 0;
-    if (isAnswered) isBlamed = false;
+    // `withheld` says what a failed answer keeps out of later histories; see `turn.ts`.
+    if (isAnswered(turn)) isBlamed = false;
     else if (turn.withheld === "files" && !hasFiles(turn.question)) isBlamed = true;
     const hasFailed = turn.failure !== undefined && turn.withheld !== "nothing";
     const stored = hasFailed || isBlamed ? messagesOf(turn).map(withoutFiles) : messagesOf(turn);

@@ -13,6 +13,7 @@
 import type { UIMessage } from "ai";
 import { urlsOf, withUrlLengths } from "./file_parts.ts";
 import { type History, type HistoryBounds, historyOf } from "./history.ts";
+import { hasCalls } from "./kept_messages.ts";
 import type { Transcript, TranscriptFields } from "./transcript.ts";
 import type { PlacedTurn, Turn } from "./turn.ts";
 
@@ -119,8 +120,9 @@ export class HistoryStart {
     if (state.cut?.lastId === removed.answer.id) {
       state.cut = { ...state.cut, lastId: empty.answer.id };
     }
-    // A question that was withheld from the model, as after a refusal, is in no summary.
-    const isCovered = removed.withheld !== "question" && empty.position < await this.#position();
+    // A question that was withheld from the model is in no summary, unless it has called tools.
+    const wasSent = removed.withheld !== "question" || hasCalls(removed.answer);
+    const isCovered = wasSent && empty.position < await this.#position();
     if (isCovered && state.cut?.summary !== undefined) state.cut = undefined;
   }
 

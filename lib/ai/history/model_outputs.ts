@@ -12,6 +12,7 @@
  */
 
 import * as ai from "ai";
+import { isObject } from "../../base/options.ts";
 import { deniedError } from "../decision.ts";
 import { fromStored, toStored } from "../model_parts.ts";
 import { modelOutputOf } from "../plain_forms.ts";
@@ -21,6 +22,9 @@ type ModelOutput = ai.ToolResultPart["output"];
 
 /** A part of a stored message. Only the call of a tool with `toModelOutput` has the added field. */
 type StoredPart = ai.UIMessage["parts"][number] & { readonly modelOutput?: ModelOutput };
+
+/** How the SDK's error for an invalid call begins. It is stored even without `exposeErrors`. */
+const INVALID_CALL = /^AI_(?:InvalidToolInput|NoSuchTool|ToolCallRepair)Error/;
 
 /** Stands in for a tool whose output has been converted already. */
 const AS_STORED = {
@@ -63,6 +67,7 @@ export async function toModelMessages(messages: ai.UIMessage[]): Promise<ai.Mode
     const parts = message.parts.map(({ modelOutput, ...part }: StoredPart) => {
       if (!ai.isToolUIPart(part)) return part;
       const call = JSON.parse(toJson(part)); // the SDK throws at a bigint
+      if (hasBrokenInput(part)) return { ...call, input: {} };
       if (part.state === "output-denied" && !part.providerExecuted) {
         return { ...call, ...deniedResult(part) };
       }
@@ -74,6 +79,15 @@ export async function toModelMessages(messages: ai.UIMessage[]): Promise<ai.Mode
   });
   // An appended message may have only data parts, and providers refuse an empty message.
   return (await Promise.all(converted)).flat().filter(({ content }) => content.length > 0);
+}
+
+/**
+ * Whether a model has written something other than an object as the input of a call, such as broken
+ * JSON. Ollama and Qwen's template refuse each request with such a call. The valid call of a tool
+ * whose input is free text does not count, even if the tool has failed.
+ */
+function hasBrokenInput({ input, errorText = "" }: ai.ToolUIPart | ai.DynamicToolUIPart): boolean {
+  return INVALID_CALL.test(errorText) && (!isObject(input) || Array.isArray(input));
 }
 
 /**

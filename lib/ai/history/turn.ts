@@ -8,6 +8,7 @@
 
 import type { UIMessage } from "ai";
 import { isObject } from "../../base/options.ts";
+import type { HistoryChanges } from "../model/history_fit.ts";
 
 /**
  * A message of a turn. The URLs of its files are stored apart (`file_parts.ts`). In place of its
@@ -23,19 +24,20 @@ export interface StoredMessage extends UIMessage {
 }
 
 /** How an answer has failed. */
-export interface Failure {
+export interface Failure extends Pick<Origin, "wasRefused"> {
   /** The text that the user may see. */
   readonly failure: string;
   /**
-   * What is left out of the history of later answers: the whole question, the turn's files, or
-   * nothing. This keeps whatever has caused the failure from failing those answers too. A failure
-   * that 0.4.0 has stored lacks this field, and its files are left out.
+   * What is left out of the history of later answers: the question, the turn's files, or nothing.
+   * This keeps whatever has caused the failure from failing those answers too. A question stays if
+   * its answer has called tools (`kept_messages.ts`). A failure that 0.4.0 has stored lacks this
+   * field, and its files are left out.
    */
   readonly withheld: "question" | "files" | "nothing";
 }
 
 /** Who has written an answer, and from which history. */
-export interface Origin {
+export interface Origin extends HistoryChanges {
   /**
    * Whether the app's code wrote the text, and not a model. Such an answer does not prove that a
    * model can read the files of its question. So those files are still suspected if a later answer
@@ -43,10 +45,10 @@ export interface Origin {
    */
   readonly isFromApp?: boolean;
   /**
-   * The id of the newest message that the model had no room for. Later histories begin after its
-   * turn. Version 0.5.0 stores this field as it gets it, and ignores it.
+   * Whether a provider has refused a request for good, so that the answer has failed or the app has
+   * written it instead; see `suspects.ts`. Releases before 0.7.0 neither set nor read it.
    */
-  readonly lastCutId?: string;
+  readonly wasRefused?: boolean | undefined;
 }
 
 /** A question and its answer, which is empty until it is saved. */
@@ -73,6 +75,11 @@ export interface PlacedTurn extends Turn {
 /** Returns the messages of a turn, without fillers. */
 export function messagesOf({ question, answer }: Turn): UIMessage[] {
   return [question, answer].filter(({ isAbsent }) => !isAbsent);
+}
+
+/** Whether a model has written something in a turn, and so has accepted its history. */
+export function isAnswered({ isAppended, isFromApp, answer }: Turn): boolean {
+  return !isAppended && !isFromApp && answer.parts.length > 0;
 }
 
 /** Merges fields into the metadata of a message. Metadata that is no object is replaced. */

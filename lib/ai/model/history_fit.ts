@@ -4,15 +4,17 @@
  * `chat/answer_workflow.ts` makes a `HistoryFit` for each answer, and `model_step.ts` sends the
  * model's requests through it.
  *
- * If the history is too long, the older half of its turns (questions with their answers) is cut
- * off, again and again until it fits. For example, a prompt with eight turns is sent with the
- * newest four, then with two, and then with the question alone. If the model demands that the user
- * and the assistant alternate, the history is rewritten.
+ * If the history is too long, its turns (questions with their answers) first lose the large results
+ * of their tools, the older half first. Then the older half of the turns is cut off, again and
+ * again until it fits. For example, a prompt with eight turns is sent with the newest four, then
+ * with two, and then with the question alone. If the model demands that the user and the assistant
+ * alternate, the history is rewritten. After any other refusal, the request is repeated without the
+ * turns whose own answers were refused (`history/suspects.ts`).
  *
  * All of these requests are within one attempt of the workflow step that calls the model. So the
  * app's code does not run again, and the journal has the same steps as without a refusal. The
- * step's result records how much was cut. Later model calls of the same answer begin with that cut,
- * and the chat stores it with the answer.
+ * step's result records the changes. Later model calls of the same answer begin with them, and the
+ * chat stores them with the answer.
  *
  * @module
  */
@@ -21,13 +23,53 @@ import type { UIMessage } from "ai";
 import type { Prompt } from "../model_parts.ts";
 import type { EmitChunk } from "../steps.ts";
 import { withAlternatingRoles } from "./alternating_roles.ts";
-import { nextCutCount, type TurnStart, turnStartsOf, withoutTurns } from "./prompt_turns.ts";
+import { hasLargeResults, withoutLargeResults } from "./large_results.ts";
+import { isRefusedForGood } from "./model_errors.ts";
+import { type PromptTurn, restOf, type SplitPrompt, splitPrompt } from "./prompt_turns.ts";
 import { refusalOf } from "./refusals.ts";
 
-/** What a model's step adds to its stored result. */
+/** Turns that are left out of a history. Runs and turns store it. */
+export interface Omission {
+  /** The ids of their questions and answers. */
+  readonly ids: readonly string[];
+  /** Whether the calls of their tools, which stay, keep their inputs. */
+  readonly keepsInputs: boolean;
+}
+
+/** What a model's step adds to its stored result. It adds nothing if the model has got all. */
 export interface Fitted {
-  /** How many of the history's oldest messages the model has not got. Absent if it has got all. */
-  readonly cutCount?: number;
+  /** How many of the history's oldest messages the model has not got. */
+  readonly cutCount?: number | undefined;
+  /** How many of the oldest messages it has got without the large results of their tools. */
+  readonly shortCount?: number;
+  /** How many of the history's omissions were tried. The last of them has worked. */
+  readonly omissionCount?: number;
+}
+
+/**
+ * What the model of an answer has not got of its history. The answer's turn stores it, and later
+ * histories lack the same. A release that does not know a field stores it too, and ignores it.
+ */
+export interface HistoryChanges {
+  /** The id of the newest message that it had no room for. Later histories begin after its turn. */
+  readonly lastCutId?: string | undefined;
+  /** The id of the newest message that it has got without large results, like all before it. */
+  readonly lastShortId?: string | undefined;
+  readonly omission?: Omission | undefined;
+}
+
+/** The history of one answer. */
+export interface FitPlan {
+  /** The earlier messages, and then the question. Only the earlier ones are ever changed. */
+  readonly history: readonly UIMessage[];
+  /** What to leave out after a refusal, in the order to try. Each includes the one before it. */
+  readonly omissions: readonly Omission[];
+  /** Whether a history that is too long may be shortened. */
+  readonly mayShorten: boolean;
+  /** Returns what the model gets in place of a question and its answer that are left out. */
+  remainsOf(turn: UIMessage[], omission: Omission): Promise<Prompt>;
+  /** Reports the changes that a model has accepted, and whether they hold for later answers. */
+  log(changes: HistoryChanges & { readonly isLasting: boolean }): void;
 }
 
 /** One attempt of a model's step. */
@@ -35,39 +77,46 @@ interface Attempt<Result> {
   readonly prompt: Prompt;
   /**
    * Whether the call writes the answer that the user sees. For any other call, such as one inside a
-   * tool, a cut is not remembered.
+   * tool, a change is not remembered.
    */
   readonly isAnswer: boolean;
   readonly emitChunk: EmitChunk;
   call(prompt: Prompt, emitChunk: EmitChunk): Promise<Result>;
 }
 
+const UNCHANGED: Fitted = Object.freeze({});
+
 /**
  * Fits the history of one answer to its models. Each call of the workflow's function makes a new
- * one, so a replay has to restore the cut with {@link follow}.
+ * one, so a replay has to restore the changes with {@link follow}.
  */
 export class HistoryFit {
-  readonly #history: readonly UIMessage[];
-  #cutCount = 0;
+  /** Whether the last failure of the answer's model was a provider's refusal for good. */
+  wasRefused = false;
+  readonly #plan: FitPlan;
+  #fitted = UNCHANGED;
 
-  /** @param history The earlier messages, and then the question. Only these are ever cut. */
-  constructor(history: readonly UIMessage[]) {
-    this.#history = history;
+  constructor(plan: FitPlan) {
+    this.#plan = plan;
   }
 
-  /** The id of the newest message that the answer's model had no room for. */
-  get lastCutId(): string | undefined {
-    return this.#history[this.#cutCount - 1]?.id;
+  /** What the answer's model has not got. */
+  get changes(): HistoryChanges {
+    return this.#describe(this.#fitted);
   }
 
-  /** Adopts the cut that a model's step has stored in its result, so that a replay has it too. */
-  follow({ cutCount = 0 }: Fitted): void {
-    this.#cutCount = Math.max(this.#cutCount, cutCount);
+  /** Adopts the changes that a model's step has stored in its result, so a replay has them too. */
+  follow(stored: Fitted): void {
+    for (const name of ["cutCount", "shortCount", "omissionCount"] as const) {
+      const count = stored[name] ?? 0;
+      if (count > (this.#fitted[name] ?? 0)) this.#fitted = { ...this.#fitted, [name]: count };
+    }
   }
 
-  /** Undoes the cut after the answer's model has failed, since a fallback may have more room. */
-  undoCut(): void {
-    this.#cutCount = 0;
+  /** Undoes the changes after the answer's model has failed, since a fallback may need none. */
+  onFailed(error: unknown): void {
+    this.wasRefused = isRefusedForGood(error);
+    this.#fitted = UNCHANGED;
   }
 
   /**
@@ -78,25 +127,78 @@ export class HistoryFit {
   async send<Result>(attempt: Attempt<Result>): Promise<Result & Fitted> {
     const { prompt, isAnswer } = attempt;
     const output = new SharedOutput(attempt.emitChunk);
-    let found: TurnStart[] | undefined;
-    const starts = () => found ??= turnStartsOf(this.#history, prompt);
-    let cutCount = isAnswer ? this.#cutCount : 0;
+    let found: SplitPrompt | undefined;
+    const split = () => found ??= splitPrompt(this.#plan.history, prompt);
+    const first = isAnswer ? this.#fitted : UNCHANGED;
+    let fitted = first;
     let mustAlternate = false;
     for (;;) {
-      const kept = cutCount > 0 ? withoutTurns(prompt, starts(), cutCount) : prompt;
+      const kept = fitted === UNCHANGED ? prompt : await this.#changed(split(), fitted);
       try {
         const sent = mustAlternate ? withAlternatingRoles(kept) : kept;
         const result = await attempt.call(sent, output.emitChunk);
-        return { ...result, ...isAnswer && cutCount > 0 && { cutCount } };
+        if (fitted === first) return { ...result, ...first };
+        // A cut that has made room for a large result of this answer does not last. The model has
+        // to read that result now, but the next answer can do without it.
+        const isForResult = fitted.cutCount !== first.cutCount && hasLargeResults(split().current);
+        this.#plan.log({ ...this.#describe(fitted), isLasting: isAnswer && !isForResult });
+        return { ...result, ...isAnswer && fitted, ...isForResult && { cutCount: first.cutCount } };
       } catch (error) {
-        const refusal = output.hasContent ? undefined : refusalOf(error);
-        const next = refusal === "too-long" ? nextCutCount(starts(), cutCount) : undefined;
-        if (next !== undefined) cutCount = next;
-        else if (refusal === "roles" && !mustAlternate) mustAlternate = true;
+        if (output.hasContent) throw error;
+        const next = this.#next(error, split(), fitted);
+        if (refusalOf(error) === "roles" && !mustAlternate) mustAlternate = true;
+        else if (next !== undefined) fitted = next;
         else throw error;
       }
     }
   }
+
+  /** Returns the changes to try after an error, if any are left that could help. */
+  #next(error: unknown, { earlier }: SplitPrompt, fitted: Fitted): Fitted | undefined {
+    const { cutCount = 0, shortCount = 0, omissionCount = 0 } = fitted;
+    const kept = earlier.filter(({ inHistory }) => inHistory >= cutCount);
+    if (refusalOf(error) === "too-long") {
+      if (kept.length === 0 || !this.#plan.mayShorten) return undefined;
+      const large = kept.filter((one) => one.inHistory >= shortCount && hasLargeResults(one.sent));
+      if (large.length > 0) return { ...fitted, shortCount: endOfOlderHalf(large) };
+      return { ...fitted, cutCount: endOfOlderHalf(kept) };
+    }
+    const next = this.#plan.omissions.findIndex((omission, index) =>
+      index >= omissionCount && kept.some((turn) => isOmitted(turn, omission))
+    );
+    if (next < 0 || !isRefusedForGood(error)) return undefined;
+    return { ...fitted, omissionCount: next + 1 };
+  }
+
+  async #changed({ before, earlier, current }: SplitPrompt, fitted: Fitted): Promise<Prompt> {
+    const { cutCount = 0, shortCount = 0 } = fitted;
+    const { omission } = this.#describe(fitted);
+    const changed = earlier.map(async (turn) => {
+      if (turn.inHistory < cutCount) return turn.sent.filter(({ role }) => role === "system");
+      if (omission !== undefined && isOmitted(turn, omission)) {
+        const own = turn.stored.filter(({ id }) => omission.ids.includes(id));
+        return [...await this.#plan.remainsOf(own, omission), ...restOf(turn, omission.ids)];
+      }
+      return turn.inHistory < shortCount ? withoutLargeResults(turn.sent) : turn.sent;
+    });
+    return [before, ...await Promise.all(changed), current].flat();
+  }
+
+  #describe({ cutCount = 0, shortCount = 0, omissionCount = 0 }: Fitted): HistoryChanges {
+    const { history, omissions } = this.#plan;
+    const ids = { lastCutId: history[cutCount - 1]?.id, lastShortId: history[shortCount - 1]?.id };
+    return { ...ids, omission: omissions[omissionCount - 1] };
+  }
+}
+
+/** Returns the index in the history after the older half of some turns, which is at least one. */
+function endOfOlderHalf(turns: readonly PromptTurn[]): number {
+  const { inHistory = 0, stored = [] } = turns[Math.ceil(turns.length / 2) - 1] ?? {};
+  return inHistory + stored.length;
+}
+
+function isOmitted({ stored }: PromptTurn, { ids }: Omission): boolean {
+  return ids.includes(stored[0]?.id ?? "");
 }
 
 /**

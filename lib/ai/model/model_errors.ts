@@ -12,7 +12,7 @@ import { type InternalStepOptions, KEEPS_SLOT } from "../../services/workflow/ru
 import { stepBackoffOf } from "../../services/workflow/step_options.ts";
 import type { StepOptions } from "../../services/workflow/workflow_types.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
-import { refusalOf } from "./refusals.ts";
+import { hasCode, refusalOf } from "./refusals.ts";
 
 /**
  * The milliseconds before a retry, `"never"` for no retry, or `undefined` for the step's backoff.
@@ -22,6 +22,12 @@ type Pause = number | "never" | undefined;
 /** The names of the SDK's errors about a wrong request, which was never sent to a server. */
 const MISTAKE =
   /^AI_(?:Load\w+|Invalid(?:Argument|Prompt)|NoSuch\w+|UnsupportedFunctionality)Error$/;
+
+/**
+ * The statuses below 500 that say nothing of a request's content. They are about the key, the
+ * credit, the name of the model, or the moment.
+ */
+const IMPERSONAL_STATUSES: readonly number[] = [401, 402, 403, 404, 407, 408, 409, 425, 429];
 
 /** Gemini sends no `Retry-After`. Its 429 has the pause in seconds, in a `google.rpc.RetryInfo`. */
 const RETRY_DELAY = /"retryDelay":\s*"([\d.]+)s"/;
@@ -104,12 +110,25 @@ export function isRefusal(error: unknown): boolean {
   return statuses.includes(400) || statuses.includes(404);
 }
 
+/** Whether a provider will never accept the content of a request, whatever its words for that. */
+export function isRefusedForGood(error: unknown): boolean {
+  return causeChain(error).map(asCallError).some(({ statusCode = 0 }) =>
+    statusCode >= 400 && statusCode < 500 && !IMPERSONAL_STATUSES.includes(statusCode)
+  );
+}
+
+/** Whether OpenAI has refused a request for lack of credit. Its status is that of a rate limit. */
+export function lacksCredit(error: unknown): boolean {
+  return hasCode(error, "insufficient_quota");
+}
+
 /**
  * Whether the same call of a model would fail again. That includes a history that the server has
  * refused, for example as too long (`refusalOf`).
  */
 export function isFinal(error: unknown): boolean {
   if (refusalOf(error) !== undefined) return true; // its status may be 500, or 200 in a stream
+  if (lacksCredit(error)) return true;
   const { name = "", isRetryable, statusCode } = asCallError(error);
   const wasAccepted = statusCode !== undefined
     ? statusCode < 300

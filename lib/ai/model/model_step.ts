@@ -70,8 +70,11 @@ export interface ModelRules {
   readonly maxRetryAfterMs: number;
   /** Middleware that wraps the real model, inside the model's step. */
   readonly middleware: readonly LanguageModelMiddleware[];
-  /** Shortens or rewrites a history that the model has refused, and sends the request again. */
-  readonly fit: HistoryFit;
+  /**
+   * Shortens or rewrites a history that the model has refused, and sends the request again. Absent
+   * with `fitHistory: false`.
+   */
+  readonly fit: HistoryFit | undefined;
 }
 
 /** What the steps of a model need besides the model. */
@@ -104,7 +107,7 @@ type StepPlan = ModelPlan & { readonly callee: Callee; readonly watcher?: StepWa
 type ModelResponse = Generated | Omit<Streamed, "stream"> & { readonly parts: ModelPart[] };
 
 /**
- * The stored result of a model's step: the answer, how much of the history was cut for it, and in
+ * The stored result of a model's step: the answer, what it has not got of the history, and in
  * `calls` a verdict for each of its tool calls.
  */
 type StoredResponse = ModelResponse & Fitted & { readonly calls: readonly Verdict[] };
@@ -186,7 +189,7 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
     return await responseTo(request, plan, ask); // a forced retry skips that step
   }
   plan.fit?.follow(stored);
-  const { calls, cutCount: _, ...answer } = stored;
+  const { calls, cutCount: _cut, shortCount: _short, omissionCount: _omitted, ...answer } = stored;
   // The SDK parses a structured answer only after the step has succeeded. If it rejects the answer,
   // a retry of the run has to repeat this step; see `rejected_answers.ts`.
   if (request.responseFormat?.type === "json") blameIfRejected(control, contentOf(answer));
@@ -214,7 +217,7 @@ async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Pr
         try {
           return await ask({ ...request, prompt, abortSignal }, output);
         } catch (error) {
-          throw withRefusal(error);
+          throw withRefusal(error, request.maxOutputTokens);
         }
       }
       const { prompt } = request;
@@ -225,7 +228,7 @@ async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Pr
     }, withSignal(options, request.abortSignal));
   } catch (error) {
     // The app may fall back on another model, which may have room for the whole history.
-    if (steps.isEmitting) fit?.undoCut();
+    if (steps.isEmitting) fit?.onFailed(error);
     throw restoreError(error);
   }
 }

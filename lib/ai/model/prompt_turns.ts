@@ -1,12 +1,11 @@
 /**
- * Cuts the oldest turns of a chat out of a prompt that is too long for its model. A turn is a
- * question with its answer. `history_fit.ts` decides when to cut.
+ * Finds the turns of a chat in a prompt, so that `history_fit.ts` can change or cut them when a
+ * model refuses that prompt. A turn is a question with its answer.
  *
  * The chat knows its stored messages, but the app's code builds the prompt from them. It may add
  * examples or context, prune the history, or call a model about something else. So a turn is found
  * by searching the prompt for the text of its first message. For example, the stored question
- * "Why?" is also found in "Be brief. Why?". System messages, and whatever comes before the oldest
- * turn that is found, are never cut.
+ * "Why?" is also found in "Be brief. Why?".
  *
  * @module
  */
@@ -14,18 +13,61 @@
 import { isTextUIPart, type UIMessage } from "ai";
 import type { Prompt } from "../model_parts.ts";
 
+/** A turn in a prompt. It reaches up to the next turn that is found. */
+export interface PromptTurn {
+  /** The index of its first message in the history. */
+  readonly inHistory: number;
+  /** Its messages in the history. */
+  readonly stored: readonly UIMessage[];
+  /** Its messages in the prompt. */
+  readonly sent: Prompt;
+}
+
+/** A prompt in three parts. Only the turns in the middle are ever changed. */
+export interface SplitPrompt {
+  /** What comes before the oldest turn that is found, such as instructions and examples. */
+  readonly before: Prompt;
+  readonly earlier: readonly PromptTurn[];
+  /** The question, and what its answer has added so far. */
+  readonly current: Prompt;
+}
+
 /** The first message of a turn, by its index in the history and in the prompt. */
-export interface TurnStart {
+interface TurnStart {
   readonly inHistory: number;
   readonly inPrompt: number;
 }
 
 /**
- * Returns the starts of the turns that a prompt has, the oldest first. The last is the question.
+ * Splits a prompt into the turns of a history.
  *
  * @param history The earlier messages, and then the question.
  */
-export function turnStartsOf(history: readonly UIMessage[], prompt: Prompt): TurnStart[] {
+export function splitPrompt(history: readonly UIMessage[], prompt: Prompt): SplitPrompt {
+  const starts = turnStartsOf(history, prompt);
+  const turns = starts.map(({ inHistory, inPrompt }, index) => ({
+    inHistory,
+    stored: history.slice(inHistory, starts[index + 1]?.inHistory),
+    sent: prompt.slice(inPrompt, starts[index + 1]?.inPrompt),
+  }));
+  const before = prompt.slice(0, starts[0]?.inPrompt);
+  return { before, earlier: turns.slice(0, -1), current: turns.at(-1)?.sent ?? [] };
+}
+
+/**
+ * Returns what follows the messages with these ids in a turn: what the app has added with `append`,
+ * or has put before the next question.
+ */
+export function restOf({ stored, sent }: PromptTurn, ids: readonly string[]): Prompt {
+  const others = stored.filter(({ id }) => !ids.includes(id));
+  const isOther = (one: Prompt[number]) =>
+    ["user", "system"].includes(one.role) || others.some((other) => contains(one, other));
+  const start = sent.findIndex((one, index) => index > 0 && isOther(one));
+  return start < 0 ? [] : sent.slice(start);
+}
+
+/** Returns the starts of the turns that a prompt has, the oldest first. The last is the question. */
+function turnStartsOf(history: readonly UIMessage[], prompt: Prompt): TurnStart[] {
   const question = history.at(-1);
   if (question === undefined) return [];
   const withText = prompt.findLastIndex((one) => contains(one, question));
@@ -34,23 +76,6 @@ export function turnStartsOf(history: readonly UIMessage[], prompt: Prompt): Tur
   // in an earlier turn, which hides the turns after that one.
   const byPlace = startsUpTo(history, prompt, prompt.findLastIndex(({ role }) => role === "user"));
   return byPlace.length > byText.length ? byPlace : byText;
-}
-
-/** Removes the turns that begin within the history's first `cutCount` messages. */
-export function withoutTurns(
-  prompt: Prompt,
-  starts: readonly TurnStart[],
-  cutCount: number,
-): Prompt {
-  const from = starts[0]?.inPrompt ?? 0;
-  const to = starts.find(({ inHistory }) => inHistory >= cutCount)?.inPrompt ?? 0;
-  return prompt.filter(({ role }, index) => role === "system" || index < from || index >= to);
-}
-
-/** Returns the `cutCount` that also cuts the older half of the remaining turns, if any remain. */
-export function nextCutCount(starts: readonly TurnStart[], cutCount: number): number | undefined {
-  const kept = starts.filter(({ inHistory }) => inHistory >= cutCount);
-  return kept.length > 1 ? kept[Math.floor(kept.length / 2)]?.inHistory : undefined;
 }
 
 /** Returns the starts of the turns, given the question's index in the prompt, or none for -1. */

@@ -20,26 +20,35 @@ import { causeChain } from "../../services/workflow/journal/error_fields.ts";
 /** Why a server has refused a history. */
 export type Refusal = "too-long" | "roles";
 
-/** The field of an error that has its refusal. Journals store it, so its spelling is fixed. */
+type Finding = Refusal | "none";
+type Patterns = readonly (readonly [Refusal, RegExp])[];
+
+/**
+ * The field of an error that has its refusal, or `"none"` if the size of the output is to blame.
+ * Journals store it, so its spelling is fixed.
+ */
 const FIELD = "historyRefusal";
+
+/** Finds the size of the context in the texts of the servers that count `max_tokens`. */
+const LIMIT = /(?:context length (?:is|of)|exceed context limit:[\s\d+]+>|\(TPM\): Limit) (\d+)/;
 
 /**
  * What servers answer, each with its source. `owner/name#1` is an issue on GitHub that quotes the
  * answer. The first row that matches decides.
  *
- * The first rows are for servers that add `max_tokens` to the prompt. They capture it as `output`,
- * and the size of the context as `limit`.
+ * The first rows capture `max_tokens` as `output`, for a request that has no `maxOutputTokens`.
+ * Anthropic's package, for example, then chooses a value itself.
+ *
+ * These rows are those of release 0.6.0, and must not change: they decide the steps of a summary
+ * when its journal is replayed (`chat/summary.ts`). Add new ones to {@link REFUSALS}.
  */
-const REFUSALS: readonly (readonly [Refusal, RegExp])[] = [
+export const REPLAYED_REFUSALS: Patterns = [
   // vLLM: vllm-project/vllm#20409 and vllm-project/vllm#42474
-  [
-    "too-long",
-    /length is (?<limit>\d+) .{0,99}?\b(?<output>\d+) (in the completion|output tokens)/s,
-  ],
+  ["too-long", /length is \d+ .{0,99}?\b(?<output>\d+) (in the completion|output tokens)/s],
   // vLLM: stepfun-ai/Step-Audio-R1#3
-  ["too-long", /is too large: (?<output>\d+)\. .{0,30}context length is (?<limit>\d+)/],
+  ["too-long", /is too large: (?<output>\d+)\. .{0,30}context length is \d+/],
   // Anthropic: anthropics/claude-code#408
-  ["too-long", /exceed context limit:\s+\d+ \+ (?<output>\d+) > (?<limit>\d+)/],
+  ["too-long", /exceed context limit:\s+\d+ \+ (?<output>\d+) > \d+/],
 
   // llama.cpp: build 9222 answers 400, and ggml-org/llama.cpp#15780 shows 500. Its "Context size
   // has been exceeded" is left out: parallel requests have filled their cache, so a retry helps.
@@ -56,8 +65,6 @@ const REFUSALS: readonly (readonly [Refusal, RegExp])[] = [
   ["too-long", /input exceeds the context window/],
   // OpenAI's GPT-5: cline/cline#5474
   ["too-long", /Input tokens exceed the configured limit/],
-  // The code that OpenAI gives these errors. A model actor behind our router can throw it too.
-  ["too-long", /\bcontext_length_exceeded\b/],
   // Anthropic: anthropics/claude-code#12186
   ["too-long", /prompt is too long: \d+ tokens/],
   // Google: google-gemini/gemini-cli#13006
@@ -72,41 +79,76 @@ const REFUSALS: readonly (readonly [Refusal, RegExp])[] = [
   ["roles", /multiturn requests alternate between user and model/],
 ];
 
+const REFUSALS: Patterns = [
+  ...REPLAYED_REFUSALS,
+  // OpenAI's 429 for one request above the tokens of a whole minute: TheR1D/shell_gpt#653. Unlike
+  // its "Rate limit reached", this one never passes.
+  ["too-long", /Request too large for .{0,200}tokens per min/],
+  // LM Studio: lmstudio-ai/lmstudio-bug-tracker#546 and anomalyco/opencode#11141
+  ["too-long", /Trying to keep the first \d+ tokens|n_keep.{0,20}>= n_ctx/],
+  // SGLang
+  ["too-long", /is longer than the model's context length/],
+  // Mistral's API, and its tokenizer in vLLM: mistralai/mistral-vibe#578
+  ["roles", /Unexpected role 'user' after role 'tool'/],
+];
+
 /**
  * Returns why a server has refused the history of a request, if that is what an error says.
- *
- * If `max_tokens` reserves more than half of the context, the history is not to blame. Cutting it
- * would hide that mistake, and leave a chat with hardly any memory.
  *
  * @param error What a model has thrown, the `error` of a part of its stream, or the stored copy of
  * either. A middleware may have wrapped it.
  */
-export function refusalOf(error: unknown): Refusal | undefined {
-  const chain = [error, ...causeChain(error).slice(1)];
-  const noted = chain.map((one) => propertiesOf(one)[FIELD]).find(isRefusal);
-  if (noted !== undefined) return noted;
-  const text = chain.flatMap(textsOf).join("\n");
-  for (const [refusal, pattern] of REFUSALS) {
-    const match = pattern.exec(text);
-    if (match === null) continue;
-    const { output = 0, limit = Infinity } = match.groups ?? {};
-    return Number(output) > Number(limit) / 2 ? undefined : refusal;
-  }
-  return undefined;
+export function refusalOf(error: unknown, patterns: Patterns = REFUSALS): Refusal | undefined {
+  const noted = chainOf(error).map((one) => propertiesOf(one)[FIELD]).find(isFinding);
+  const found = noted ?? findingOf(error, patterns, undefined);
+  return found === "none" ? undefined : found;
 }
 
 /**
  * Notes the refusal in an error, before the model's workflow step stores that error. The stored
- * copy loses a long `responseBody`, so a replay could not recognize the refusal by its text.
+ * copy loses a long `responseBody`, and nobody else knows the request's `maxOutputTokens`.
  */
-export function withRefusal(error: unknown): unknown {
-  const refusal = refusalOf(error);
-  if (refusal !== undefined && error instanceof Error) Reflect.set(error, FIELD, refusal);
+export function withRefusal(error: unknown, maxOutputTokens: number | undefined): unknown {
+  const found = findingOf(error, REFUSALS, maxOutputTokens);
+  if (found !== undefined && error instanceof Error) Reflect.set(error, FIELD, found);
   return error;
 }
 
-function isRefusal(value: unknown): value is Refusal {
-  return value === "too-long" || value === "roles";
+/** Whether a server has given an error this code. Its message does not count: it may quote a user. */
+export function hasCode(error: unknown, code: string): boolean {
+  const inBody = new RegExp(`"(?:code|type)":\\s*"${code}"`);
+  return chainOf(error).map(propertiesOf).some((one) =>
+    [one["code"], one["type"], propertiesOf(one["error"])["code"]].includes(code) ||
+    inBody.test(String(one["responseBody"]))
+  );
+}
+
+/**
+ * Reads the texts of an error.
+ *
+ * If `max_tokens` reserves more than half of the context, the history is not to blame. Cutting it
+ * would hide that mistake, and leave a chat with hardly any memory.
+ */
+function findingOf(
+  error: unknown,
+  patterns: Patterns,
+  maxOutputTokens: number | undefined,
+): Finding | undefined {
+  const text = chainOf(error).flatMap(textsOf).join("\n");
+  const [refusal, pattern] = patterns.find(([, pattern]) => pattern.test(text)) ?? [];
+  // OpenAI gives these errors a code. A model actor behind our router can throw it too.
+  if (refusal !== "too-long" && !hasCode(error, "context_length_exceeded")) return refusal;
+  const output = maxOutputTokens ?? Number(pattern?.exec(text)?.groups?.["output"]);
+  return output > Number(LIMIT.exec(text)?.[1]) / 2 ? "none" : "too-long";
+}
+
+function isFinding(value: unknown): value is Finding {
+  return value === "too-long" || value === "roles" || value === "none";
+}
+
+/** Returns a thrown value, which need not be an error, and its causes. */
+function chainOf(error: unknown): unknown[] {
+  return [error, ...causeChain(error).slice(1)];
 }
 
 /**
@@ -114,6 +156,6 @@ function isRefusal(value: unknown): value is Refusal {
  * provider's package extracts no message from a body whose format it does not know.
  */
 function textsOf(error: unknown): string[] {
-  const { message, code, responseBody, error: inner } = propertiesOf(error);
-  return [error, message, code, responseBody, propertiesOf(inner)["message"]].filter(isText);
+  const { message, responseBody, error: inner } = propertiesOf(error);
+  return [error, message, responseBody, propertiesOf(inner)["message"]].filter(isText);
 }

@@ -113,11 +113,11 @@ test("the refusal of such a question is logged, and a retry asks the model again
   assert.deepEqual(linesOf([await run.result()]), ["re 0123456789"]);
 });
 
-test("a turn whose tool results are too long by themselves fails in the same way", async () => {
-  await using site = await start({ window: 21, lines: { long: [["dump"]] } });
-  await site.ask("abcd");
+test("a turn whose tool results are too long by themselves fails, and cuts nothing", async () => {
+  await using site = await start({ window: 99, lines: { long: [["dump"]] } });
+  await site.ask("ab");
   await assert.rejects(site.handle.send("long"), { code: "too-long" });
-  assert.equal(await site.ask("e"), "a,re a,b,re b,c,re c,d,re d,e");
+  assert.equal(await site.ask("c"), "a,re a,b,re b,long,tool-call,tool-result,[Left out],c");
   assert.deepEqual(site.calls, ["dump"]);
 });
 

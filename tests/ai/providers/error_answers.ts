@@ -20,6 +20,9 @@ const TEMPLATE_ERROR = `\n------------\nWhile executing CallExpression at line 1
 const NO_ROOM = "request (2100 tokens) exceeds the available context size (2048 tokens)";
 const WINDOW = "Your input exceeds the context window of this model.";
 const CODE = "context_length_exceeded";
+const TPM = "tokens per min (TPM): Limit 30000, Requested 31000.";
+const LM_STUDIO = "Trying to keep the first 9000 tokens when context the overflows. However, the " +
+  "model is loaded with context length of only 4096 tokens, which is not enough.";
 
 const limit = (tokens: number) => `This model's maximum context length is ${tokens} tokens`;
 
@@ -86,6 +89,11 @@ export const REFUSALS: Record<Refusal, readonly ErrorAnswer[]> = {
     ),
     openai(400, `${limit(4097)}. However, your messages resulted in 35569 tokens.`, CODE),
     openai(400, "Input tokens exceed the configured limit of 272000 tokens.", null),
+    openai(400, "No room", CODE),
+    openai(429, `Request too large for gpt-4o in organization o on ${TPM}`, "rate_limit_exceeded"),
+    { api: "compatible", status: 400, body: { error: LM_STUDIO } },
+    compatible(400, "Cannot truncate prompt with n_keep (9000) >= n_ctx (4096)"),
+    flat("The input (9000 tokens) is longer than the model's context length (4096 tokens)."),
     responses(400),
     responses(200),
     anthropic(400, "prompt is too long: 208310 tokens > 200000 maximum"),
@@ -96,6 +104,7 @@ export const REFUSALS: Record<Refusal, readonly ErrorAnswer[]> = {
   roles: [
     compatible(500, TEMPLATE_ERROR),
     compatible(400, ALTERNATE),
+    compatible(400, "Unexpected role 'user' after role 'tool'"),
     compatible(200, ALTERNATE, 400),
     compatible(
       500,
@@ -107,9 +116,24 @@ export const REFUSALS: Record<Refusal, readonly ErrorAnswer[]> = {
   ],
 };
 
+/** What the servers that count `max_tokens` say of a context of 30 000 tokens. */
+export const COUNTING_OUTPUT: readonly ErrorAnswer[] = [
+  compatible(400, "This endpoint's maximum context length is 30000 tokens. However, you requested"),
+  flat("Requested token count exceeds the model's maximum context length of 30000 tokens."),
+  openai(429, `Request too large for gpt-4o in organization o on ${TPM}`, "rate_limit_exceeded"),
+];
+
+/** Its body is too long to be stored with the error. */
+export const NO_CREDIT: ErrorAnswer = openai(
+  429,
+  "You exceeded your quota. ".repeat(12),
+  "insufficient_quota",
+);
+
 /** Errors that speak of tokens, sizes or templates, and that no change of the history mends. */
 export const OTHERS: readonly ErrorAnswer[] = [
-  openai(429, "Request too large for gpt-4o on tokens per min (TPM): Limit 30000", "rate_limit"),
+  openai(429, `Rate limit reached for gpt-4o in organization o on ${TPM}`, "rate_limit_exceeded"),
+  openai(400, `Invalid value: 'What is "code": "${CODE}"?'`, "invalid_value"),
   anthropic(429, "This request would exceed the rate limit of 30,000 input tokens per minute"),
   google(429, "Quota exceeded for metric: generate_content_free_tier_input_token_count"),
   compatible(500, "Context size has been exceeded."),

@@ -14,7 +14,14 @@ import type { Model } from "../../../lib/ai/model_parts.ts";
 import { openai, serveUpstream } from "../../../lib/openai/mod.ts";
 import { test } from "../../harness.ts";
 import { Rig } from "../../workflow/rig.ts";
-import { type ErrorAnswer, google, OTHERS, REFUSALS } from "./error_answers.ts";
+import {
+  COUNTING_OUTPUT,
+  type ErrorAnswer,
+  google,
+  NO_CREDIT,
+  OTHERS,
+  REFUSALS,
+} from "./error_answers.ts";
 
 const MODEL = "gpt-4o";
 const QUIET = { storage: "memory", logger: pul.silentLogger } as const;
@@ -62,7 +69,9 @@ async function startServer() {
 }
 
 /** Streams an answer, and returns its error. */
-async function errorOf(settings: { model: ai.LanguageModel }): Promise<unknown> {
+async function errorOf(
+  settings: { model: ai.LanguageModel; maxOutputTokens?: number },
+): Promise<unknown> {
   const errors: unknown[] = [];
   const onError = ({ error }: { error: unknown }) => void errors.push(error);
   await ai.streamText({ ...settings, maxRetries: 0, prompt: "Hi", onError }).consumeStream();
@@ -115,6 +124,34 @@ test("a rate limit, a full cache or too large a max_tokens is no refusal of the 
     const expected = [undefined, answer.status === 400];
     assert.deepEqual([refusalOf(error), isFinal(error)], expected, JSON.stringify(answer));
   }
+});
+
+test("a history is not too long if maxOutputTokens takes more than half of the context", async () => {
+  await using server = await startServer();
+  const Ask = pul.workflow("ask", async (run, maxOutputTokens: number) => {
+    const model = connect(server.answer.api, server.url);
+    const settings = durable(run, { model, steps: { model: { attempts: 1 } } });
+    return refusalOf(await errorOf({ ...settings, maxOutputTokens })) ?? "none";
+  }, { system: server.system, version: 1 });
+  for (const [index, answer] of COUNTING_OUTPUT.entries()) {
+    server.answering(answer);
+    for (const [tokens, refusal] of [[15_000, "too-long"], [15_001, "none"]] as const) {
+      const run = Ask.at(`${index} ${tokens}`);
+      await run.start(tokens);
+      assert.equal(await run.result(), refusal, JSON.stringify(answer));
+    }
+  }
+});
+
+test("a request without credit is not retried", async () => {
+  await using server = await startServer();
+  const model = server.answering(NO_CREDIT);
+  const Ask = pul.workflow("ask", async (run) => {
+    await errorOf(durable(run, { model }));
+  }, { system: server.system, version: 1 });
+  await Ask.at("1").start();
+  await Ask.at("1").result();
+  assert.equal(server.requests, 1);
 });
 
 test("a refusal is recognized behind the model router", async () => {

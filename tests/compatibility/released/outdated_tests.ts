@@ -23,6 +23,11 @@ const URL_IS_A_VALUE: OutdatedTests = {
   ],
 };
 
+const CALLS_ARE_KEPT: OutdatedTests = {
+  reason: "later requests keep the tool calls of an answer that was too long",
+  tests: ["a turn whose tool results are too long by themselves fails in the same way"],
+};
+
 const STRAY_IS_LOGGED: OutdatedTests = {
   reason: "a rejection that a workflow awaits too late is logged, and does not end the process",
   tests: ["a promise that rejects before it is awaited kills a real process only a few times"],

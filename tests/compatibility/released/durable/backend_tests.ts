@@ -29,6 +29,7 @@ import { forceRuns, handOver, openExport, openStored } from "./durable_checks.ts
 import { refuseNewFeatures } from "./new_features.ts";
 import { findOldRuns } from "./old_runs.ts";
 import { continuePortions, shareSmallChats } from "./small_chat_upgrades.ts";
+import { continueStuckChats } from "./stuck_chats.ts";
 import { continueRepairs, repairOldBatches } from "./repairs.ts";
 import { refuseTeams } from "./team_refusals.ts";
 import { importTeams, openTeams, shareTeams } from "./team_upgrades.ts";
@@ -66,6 +67,7 @@ export type CheckName =
   | "handBackChats"
   | "rollBackChats"
   | "smallChats"
+  | "stuckChats"
   | "storedPortions"
   | "rollBackPortions"
   | "packOutputs"
@@ -148,6 +150,10 @@ const CHECKS: Readonly<Record<Release, Checks>> = {
     ...chatChecks("0.6.0"),
     ...appChecks("0.6.0"),
     ...repairChecks("0.6.0"),
+    stuckChats: [
+      "chats that a refused request has ended in 0.6.0 go on, and 0.6.0 still reads them",
+      continueStuckChats,
+    ],
   },
 };
 

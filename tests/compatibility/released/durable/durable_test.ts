@@ -12,7 +12,7 @@ const ON_SQLITE: CheckChoice = isLong ? ALL_CHECKS : {
   "0.3.0": ["storedTeams", "replay"],
   "0.4.0": ["storedChats", "paused", "newFeatures"],
   "0.5.0": ["storedApp", "repairs"],
-  "0.6.0": ["storedRepairs"],
+  "0.6.0": ["storedRepairs", "stuckChats"],
 };
 const SHARING = ["handOver", "handBack", "shareJobs", "finding"] as const;
 const SHARING_TEAMS = [...SHARING, "handOverTeams", "handBackTeams"] as const;

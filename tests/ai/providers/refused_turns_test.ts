@@ -1,0 +1,368 @@
+/** Chats in which a provider refuses each request that has a certain turn. */
+
+import assert from "node:assert/strict";
+import * as ai from "ai";
+import { type ChatAnswer, type ChatOptions, durable } from "../../../lib/ai/mod.ts";
+import { test } from "../../harness.ts";
+import * as fc from "../../tools/properties.ts";
+import { repetitions } from "../../tools/test_length.ts";
+import { inputSchema, photo, question, reply, Site } from "../chat/site.ts";
+import { APIS, App, PROVIDERS, TOOLS } from "./app.ts";
+import { NO_CREDIT } from "./error_answers.ts";
+import {
+  filter,
+  noUserAfterTool,
+  OBJECT_INPUTS,
+  POISON,
+  refusal,
+  type Rule,
+  Shop,
+  window,
+} from "./picky.ts";
+import { calling, serve } from "./server.ts";
+
+const NOTE = "[Left out]";
+const NO_OUTPUT = "[The tool ran. Its result is left out]";
+const LOGGED = "a model has refused the history of a chat, and gets less of it";
+
+/** Failures that say nothing of a request's content. */
+const OUTAGES: readonly Rule[] = [
+  ...[401, 402, 403, 404, 408, 429, 500, 503].map((status) => () => refusal(status)),
+  () => Response.json(NO_CREDIT.body, NO_CREDIT),
+  () => assert.fail("the connection has broken"),
+];
+
+async function start(
+  shop: Shop,
+  options: ChatOptions = {},
+  answer: ChatAnswer<ai.UIMessage, string> = shop.answerWith(durable),
+) {
+  const site = await Site.start(answer, { version: 1, ...options });
+  /** Returns a "." for each answer, and an "X" for each failure. */
+  async function ask(...texts: string[]): Promise<string> {
+    let outcomes = "";
+    for (const text of texts) outcomes += await site.handle.send(text).then(() => ".", () => "X");
+    return outcomes;
+  }
+  async function askDuring(outage: Rule, text: string): Promise<void> {
+    shop.rules.unshift(outage);
+    assert.equal(await ask(text), "X");
+    shop.rules.shift();
+  }
+  const logged = () => site.warnings.filter((one) => one === LOGGED).length;
+  return Object.assign(site, { ask, askDuring, logged });
+}
+
+function refund(order: number): string {
+  return `refund{"order":"${order}"}`;
+}
+
+test("a filtered question stays on the page, and costs later answers one request in all", async () => {
+  for (const status of [400, 413, 422]) {
+    const shop = new Shop(filter(status));
+    await using site = await start(shop);
+    assert.equal(await site.ask("1", `2 ${POISON}`, "3"), ".X.");
+    assert.equal(site.logged(), 1);
+    await site.restart();
+    await site.ask("4");
+    assert.deepEqual([shop.lines, shop.refused.length], [["1", "ok", "3", "ok", "4"], 2]);
+    assert.deepEqual([(await site.lines())[2], site.logged()], [`2 ${POISON}`, 1]);
+  }
+});
+
+test("the tools of a refused turn stay known, and each later request begins alike", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  assert.equal(await site.ask("1 refund leak", "1 refund"), "X.");
+  const calls = [refund(1), NO_OUTPUT, 'leak{"order":"1"}', NO_OUTPUT];
+  assert.deepEqual(shop.lines, [NOTE, ...calls, NOTE, "1 refund"]);
+  await site.ask("2");
+  assert.deepEqual(shop.accepted.at(-1)!.slice(0, -2), shop.accepted.at(-2));
+  assert.deepEqual(shop.runs, ["refund 1", "leak 1"]);
+});
+
+test("a call loses its input only if the provider refuses that too", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  assert.equal(await site.ask("1 search", "2", "3"), "X..");
+  assert.deepEqual(shop.lines, [NOTE, "search{}", NO_OUTPUT, NOTE, "2", "ok", "3"]);
+  assert.equal(shop.refused.length, 3);
+});
+
+test("each provider accepts what remains of a refused turn with reasoning and tools", async () => {
+  const tools = { ...TOOLS, leak: ai.tool({ inputSchema, execute: () => POISON }) };
+  const rule = {
+    message: "No",
+    isBroken: (body: unknown) => JSON.stringify(body).includes(POISON),
+  };
+  for (const provider of PROVIDERS) {
+    const api = APIS[provider]();
+    await using server = await serve({ ...api, rules: [rule, ...api.rules] });
+    await using app = await App.start({ server, tools });
+    await app.ask();
+    await assert.rejects(app.ask([calling("lookup", "broken"), calling("leak")]));
+    await app.ask([calling("weather")]);
+    const { length } = server.exchanges;
+    await app.ask();
+    assert.equal(server.exchanges.length, length + 1, provider);
+    assert.equal(`${server.exchanges.at(-1)!.prompt}`.split(NO_OUTPUT).length - 1, 2, provider);
+  }
+});
+
+test("only the answer of a poisoned turn fails, and no tool runs twice", async () => {
+  const turn = fc.record({
+    poison: fc.constantFrom("", "", "", ` ${POISON}`, " leak"),
+    hasRefund: fc.boolean(),
+    /** The last order again, as a user who has seen a failure would ask. */
+    isRepeated: fc.boolean(),
+    outage: fc.option(fc.nat(OUTAGES.length - 1), { freq: 2, nil: undefined }),
+    restarts: fc.constantFrom(false, false, false, true),
+  });
+  const turns = fc.array(turn, { minLength: 3, maxLength: 8 });
+  const property = fc.asyncProperty(turns, async (turns) => {
+    const shop = new Shop(filter());
+    await using site = await start(shop);
+    const harmless: string[] = [];
+    let order = 0;
+    for (const [index, { poison, hasRefund, isRepeated, outage, restarts }] of turns.entries()) {
+      if (outage !== undefined) {
+        await site.askDuring(OUTAGES[outage]!, `Outage-${index}`);
+        harmless.push(`Outage-${index}`);
+      }
+      if (restarts) await site.restart();
+      if (!isRepeated || poison) order++;
+      const text = `${order}${hasRefund ? " refund" : ""}${poison} #${index}`;
+      assert.equal(await site.ask(text), poison ? "X" : ".");
+      if (!poison) harmless.push(text);
+    }
+    assert.equal(await site.ask("Last"), ".");
+    assert.deepEqual(shop.lines.filter((line) => harmless.includes(line)), harmless);
+    assert.deepEqual(shop.runs, [...new Set(shop.runs)]);
+    assert.equal(shop.lines.filter((line) => line.includes('{"order"')).length, shop.runs.length);
+  });
+  await fc.assert(property, { numRuns: repetitions({ short: 10, long: 300 }) });
+});
+
+test("a wrong key, a missing credit or an outage removes no turn, not even a refused one", async () => {
+  const shop = new Shop();
+  await using site = await start(shop);
+  await site.askDuring(() => refusal(400), "Refused");
+  const texts = OUTAGES.map((_, index) => `${index}`);
+  for (const [index, outage] of OUTAGES.entries()) {
+    // A request without the refused turn would pass.
+    await site.askDuring(
+      (all) => all[0]!.content === "Refused" ? outage(all) : undefined,
+      `${index}`,
+    );
+  }
+  await site.ask("Last");
+  assert.deepEqual([shop.lines, site.logged()], [["Refused", ...texts, "Last"], 0]);
+});
+
+test("a missing credit costs no file", async () => {
+  const { error } = Object(NO_CREDIT.body);
+  for (const message of ["Short", error.message]) {
+    const shop = new Shop(() => refusal(429, message, error.code));
+    await using site = await start(shop);
+    await assert.rejects(site.handle.send("1", { files: [photo()] }));
+    shop.rules = [];
+    await site.ask("2");
+    assert.match(JSON.stringify(shop.accepted), /image_url/);
+  }
+});
+
+test("a refused turn that a model has accepted since outlives a poisoned one", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  await site.askDuring(() => refusal(400), "1");
+  assert.equal(await site.ask("2", `3 ${POISON}`, "4"), ".X.");
+  assert.deepEqual(shop.lines, ["1", "2", "ok", "4"]);
+});
+
+test("a poisoned question that no model has read fails only the next answer", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  await site.ask("1");
+  await site.askDuring(() => refusal(503), `2 ${POISON}`);
+  assert.equal(await site.ask("3", "4"), "X.");
+  assert.deepEqual(shop.lines, ["1", "ok", "4"]);
+});
+
+test("a refused turn is found again if the answer that has left it out is gone", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  await site.ask(`1 ${POISON}`);
+  const post = async (text: string, fields = {}) =>
+    assert.doesNotMatch(await (await site.post(question("b", text), fields)).text(), /"error"/);
+  await post("2");
+  await post("2", { trigger: "regenerate-message" });
+  await post("3", { messageId: "b" });
+  await site.ask("4");
+  await site.handle.remove("b");
+  assert.equal(await site.ask("5"), ".");
+  assert.deepEqual(shop.lines, ["4", "ok", "5"]);
+});
+
+test("a refused question counts again once it is edited", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  await (await site.post(question("a", `1 ${POISON}`))).text();
+  await site.ask("2");
+  await (await site.post(question("a", "1"), { messageId: "a" })).text();
+  await site.ask("3");
+  assert.deepEqual(shop.lines, ["1", "ok", "3"]);
+});
+
+test("what the app has put after a refused turn stays", async () => {
+  const shop = new Shop(filter());
+  const inner = shop.answerWith(durable);
+  await using site = await start(shop, {}, (run, asked) => {
+    const messages = asked.messages.toSpliced(-1, 0, { role: "user", content: "Context" });
+    return inner(run, { ...asked, messages });
+  });
+  await site.ask(`1 ${POISON}`, "2");
+  assert.deepEqual(shop.lines, ["Context", "2"]);
+  await site.ask(`3 ${POISON}`);
+  await site.handle.append([reply("A colleague")]);
+  await site.ask("4");
+  assert.deepEqual(shop.lines, ["2", "ok", "A colleague", "Context", "4"]);
+});
+
+test("an answer goes on without a refused turn after an approval and a restart", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  await site.ask(`1 ${POISON}`);
+  await (await site.post(question("b", "2 pay"))).text();
+  await site.restart();
+  await site.handle.approve((await site.handle.approvals())[0]!.id, true);
+  await site.handle.approvals();
+  assert.equal(await site.ask("3"), ".");
+  assert.deepEqual([shop.runs, shop.refused.length], [["pay 2"], 2]);
+});
+
+test("a denial whose reason is refused stays a failed call", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  const asked = site.ask("1 pay");
+  const [approval] = await site.handle.approvals();
+  await site.handle.approve(approval!.id, { approved: false, reason: POISON });
+  assert.equal(await asked + await site.ask("2"), "X.");
+  assert.deepEqual(shop.lines, [NOTE, 'pay{"order":"1"}', "[The error is left out]", NOTE, "2"]);
+});
+
+test("a call that does not write the answer also does without a refused turn", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop, {}, async (run, { messages }) => {
+    const settings = durable(run, { model: shop.model, emit: false });
+    return (await ai.generateText({ ...settings, messages })).text;
+  });
+  assert.equal(await site.ask(`1 ${POISON}`, "2", "3"), "X..");
+  assert.deepEqual([shop.lines, site.logged()], [["2", "ok", "3"], 1]);
+});
+
+test("a turn counts as refused if the app has answered it with a text, but not with a fallback", async () => {
+  const shop = new Shop(filter());
+  const fallback = new Shop();
+  await using site = await start(shop, {}, (run, { messages, body }) => {
+    const ask = async ({ model }: Shop) =>
+      (await ai.generateText({ ...durable(run, { model }), messages })).text;
+    return ask(shop).catch(() => body["hasFallback"] ? ask(fallback) : "Sorry");
+  });
+  await site.ask(`1 ${POISON}`, "2");
+  assert.deepEqual(await site.lines(), [`1 ${POISON}`, "Sorry", "2", "ok"]);
+  for (const text of [`3 ${POISON}`, "4"]) {
+    await site.handle.send(text, { body: { hasFallback: true } });
+  }
+  assert.deepEqual(fallback.lines, ["2", "ok", `3 ${POISON}`, "ok", "4"]);
+});
+
+test("a refused turn does not fail the summary of the others", async () => {
+  const shop = new Shop(filter());
+  const summarize: ChatOptions["summarize"] = async (run, cut) => {
+    const messages = [...cut.messages, { role: "user", content: "Summarize" } as const];
+    return (await ai.generateText({ ...durable(run, { model: shop.model }), messages })).text;
+  };
+  await using site = await start(shop, { maxHistory: 4, summarize });
+  await site.ask("1", `2 ${POISON}`);
+  await site.handle.append([question("3"), reply("4")]);
+  await site.ask("5");
+  assert.deepEqual(shop.accepted[1]!.map(({ content }) => content), ["1", "ok", "Summarize"]);
+});
+
+test("an order of roles is mended, after one failure if its refusal is not known", async () => {
+  for (const [message, outcomes] of [[undefined, "..."], ["No", "X.."]]) {
+    const shop = new Shop(noUserAfterTool(message));
+    await using site = await start(shop);
+    await (await site.post(question("a", "1 pay"))).text();
+    assert.equal(await site.ask("2", "3", "4"), outcomes);
+    assert.ok(shop.lines.includes('pay{"order":"1"}'));
+  }
+});
+
+test("an invalid input that is no object is later sent as an empty one, unlike free text", async () => {
+  const shop = new Shop();
+  shop.tools["list"] = shop.tools["refund"]!;
+  await using site = await start(shop);
+  await site.ask("1 broken list", "2 free", "3");
+  const calls = shop.lines.filter((line) => /^(broken|list|free)/.test(line));
+  assert.deepEqual(calls, ["broken{}", "list{}", 'free"some text"']);
+});
+
+test("a broken tool call does not end a chat, even with fitHistory: false", async () => {
+  await using site = await start(new Shop(OBJECT_INPUTS), { fitHistory: false });
+  assert.equal(await site.ask("1 broken", "2"), "..");
+});
+
+test("a turn that was too long keeps its calls and its small results", async () => {
+  const shop = new Shop(window(2_000));
+  await using site = await start(shop);
+  assert.equal(await site.ask("1", "2 refund read", "2 refund"), ".X.");
+  const turn = ["2 refund read", refund(2), "paid", 'read{"order":"2"}', NO_OUTPUT, NOTE];
+  assert.deepEqual(shop.lines, ["1", "ok", ...turn, "2 refund"]);
+  assert.deepEqual(shop.runs, ["refund 2", "read 2"]);
+});
+
+test("the older large results go before any turn is cut, and stay out", async () => {
+  const shop = new Shop(window(7_500));
+  await using site = await start(shop);
+  await site.ask("1", "2 read", "3 read", `4 ${"Y".repeat(1_000)}`);
+  await site.restart();
+  await site.ask("5");
+  assert.deepEqual([shop.lines[0], shop.lines[4], shop.lines[8]![0]], ["1", NO_OUTPUT, "x"]);
+  assert.deepEqual([shop.refused.length, site.logged()], [1, 1]);
+});
+
+test("a result that nearly fills the context cuts the history only for its own answer", async () => {
+  const shop = new Shop(window(3_250));
+  await using site = await start(shop);
+  assert.equal(await site.ask("1", "2", "3 read"), "...");
+  assert.deepEqual([shop.lines[0], shop.lines[2]![0], site.logged()], ["3 read", "x", 1]);
+  await site.ask("4");
+  const turn = ["3 read", 'read{"order":"3"}', NO_OUTPUT, "ok"];
+  assert.deepEqual(shop.lines, ["1", "ok", "2", "ok", ...turn, "4"]);
+});
+
+test("with fitHistory: false, a refused request is never changed", async () => {
+  for (const rule of [filter(), window(30), noUserAfterTool()]) {
+    const shop = new Shop();
+    await using site = await start(shop, { fitHistory: false });
+    await (await site.post(question("a", `1 pay ${POISON}`))).text();
+    shop.rules = [rule];
+    assert.equal(await site.ask("2", "3"), "XX");
+    shop.rules = [];
+    await site.ask("4");
+    assert.deepEqual([shop.refused.length, shop.lines.slice(3)], [2, ["2", "3", "4"]]);
+  }
+});
+
+test("with fitHistory: false, the app's fallback on a larger model gets the whole history", async () => {
+  const small = new Shop(window(100));
+  const large = new Shop();
+  await using site = await start(small, { fitHistory: false }, (run, { messages }) => {
+    const ask = async ({ model }: Shop) =>
+      (await ai.generateText({ ...durable(run, { model }), messages })).text;
+    return ask(small).catch(() => ask(large));
+  });
+  assert.equal(await site.ask("1", "2", "3"), "...");
+  assert.deepEqual(large.lines, ["1", "ok", "2", "ok", "3"]);
+});
