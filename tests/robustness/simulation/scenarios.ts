@@ -6,6 +6,7 @@ import { JOIN_SCENARIOS } from "./join_scenarios.ts";
 import { LARGE_SCENARIOS } from "./large_scenarios.ts";
 import { NAME_SCENARIOS } from "./name_scenarios.ts";
 import { NETWORK_SCENARIOS } from "./network_scenarios.ts";
+import { OVERLAP_SCENARIOS } from "./overlap_scenarios.ts";
 import { PAUSE_SCENARIOS } from "./pause_scenarios.ts";
 import { POOL_SCENARIOS } from "./pool_scenarios.ts";
 import { QUEUE_SCENARIOS } from "./queue_scenarios.ts";
@@ -34,5 +35,6 @@ export const SCENARIOS: readonly Scenario[] = [
   ...TOPIC_SCENARIOS,
   ...ENTITY_SCENARIOS,
   ...WORKFLOW_SCENARIOS,
+  ...OVERLAP_SCENARIOS,
   ...LONG_SCENARIOS,
 ];
