@@ -46,6 +46,8 @@ const Tenants = pul.workflow("tenants", child, {
   concurrency: { key: (_id, key) => key, perKey: (key) => key === "noisy" ? 0 : 1 },
 });
 
+const ONE_AT_A_TIME = { allow: oneAtATime("allow"), wait: oneAtATime("wait") };
+
 let ids = 0;
 let queued = 0;
 
@@ -66,6 +68,16 @@ await obey({
       for (let n = 0; n < rounds; n++) await waitTogether(parents);
     }),
 
+  /** Seconds from the first start to the last result, with 256 calls at once. */
+  async overlap(kind: keyof typeof ONE_AT_A_TIME, runs: number, keys: number): Promise<number> {
+    const prefix = nextId();
+    const at = (index: number) => ONE_AT_A_TIME[kind].at(`${prefix}-${index}`);
+    const began = performance.now();
+    await inFlight(runs, 256, (index) => at(index).start(`${index % keys}`).then(() => index));
+    await inFlight(runs, 256, async (index) => index * await at(index).result());
+    return (performance.now() - began) / 1_000;
+  },
+
   /** Megabytes of the heap once so many runs are queued, and the median time of another key's run. */
   async queue(runs: number): Promise<number[]> {
     await inFlight(runs - queued, 256, async (index) => {
@@ -81,6 +93,13 @@ await obey({
     return [heapMegabytes, median(times)];
   },
 });
+
+function oneAtATime(overlap: "allow" | "wait") {
+  return pul.workflow(overlap, child, {
+    ...options,
+    concurrency: { key: (_id, key) => key, perKey: 1, overlap },
+  });
+}
 
 async function cpuMsForEach(count: number, work: () => Promise<void>): Promise<number> {
   const before = process.cpuUsage();

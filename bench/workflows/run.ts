@@ -35,7 +35,8 @@ const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--ro
              do nothing; children: a parent with 1 000 children, beside DBOS on one PostgreSQL;
              limits: the same with a limit for each key; teams: the cost of each child among 10 and
              10 000; backlog: what 100 000 queued runs cost another key; database: the CPU time of
-             PostgreSQL for a run, beside DBOS. All when absent, in about twenty minutes
+             PostgreSQL for a run, beside DBOS; overlap: 10 000 runs over 100 keys with "wait" and
+             with "allow". All when absent, in about half an hour
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
 
@@ -64,6 +65,7 @@ const PARTS = {
   teams,
   backlog,
   database,
+  overlap,
 };
 const WITH_PEERS = ["steps", "children", "limits", "database"];
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
@@ -72,6 +74,7 @@ const RELEASE = "dd997af2";
 const CHILDREN = 1_000;
 /** The runs of one round, one after the other. The clock of a process ticks only every 10 ms. */
 const LONE_RUNS = 200;
+const OVERLAP = { runs: 10_000, keys: 100 };
 const WARM_ROUNDS = 2;
 const TMPFS = 0x0102_1994;
 const HAS_PEERS = process.platform === "linux" && process.arch === "x64";
@@ -314,6 +317,27 @@ async function serverMsForRun(socket: string, ask: Ask): Promise<number> {
   for (let runs = 0; runs < LONE_RUNS; runs++) await ask("steps", 1, 3);
   const after = await postgresCounters(socket);
   return (after.serverCpuUs - before.serverCpuUs) / 1_000 / LONE_RUNS;
+}
+
+/** Each run has one step, and each key has one slot. */
+async function overlap({ stage, runtimes, rounds }: Setting): Promise<void> {
+  const { runs, keys } = OVERLAP;
+  const programs = postgresFolder();
+  const places = new Map<string, string | undefined>([["sqlite", undefined]]);
+  if (programs === undefined) console.log("SKIP overlap on PostgreSQL: it is not installed");
+  else places.set("PostgreSQL", `postgres:${await stage.postgres(programs)}`);
+  console.log(`\nSeconds for ${runs} runs with "wait", with "allow", and their ratio; goal: 1.3`);
+  for (const [storage, place] of places) {
+    for (const [name, runtime] of runtimes) {
+      const ask = stage.contestant(runtime, "pulsing_teams.ts", place);
+      const kinds = ["wait", "allow"];
+      for (const kind of kinds) await ask("overlap", kind, runs / 10, keys); // the warm-up
+      const measures = kinds.map((kind) => () => ask("overlap", kind, runs, keys));
+      const [wait = [], allow = []] = await inTurns(measures, rounds, 0);
+      const ratios = wait.map((seconds, at) => seconds / (allow[at] ?? NaN));
+      print(`${name}, ${storage}`, spread(wait), spread(allow), spread(ratios));
+    }
+  }
 }
 
 /** Returns the figures of each by round. Every other round has the opposite order. */
