@@ -302,3 +302,35 @@ for (const way of isLong ? ["directly", "through PgBouncer"] : ["through PgBounc
     { timeoutMs: 1_200_000 },
   );
 }
+
+test("postgres: under an overlap, the starts of a key go in the order of their rows, on all nodes", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = storageAt(server.url);
+  const systems = [await nodes.start({ discovery: storage })];
+  systems.push(await nodes.start({ discovery: storage }));
+  // More rows than a node takes at a time, with ids that do not sort as the rows do.
+  const count = 600;
+  await server.sql(
+    `SELECT pulsing.start_run('hook', '"no key"', '[]')`,
+    `SELECT pulsing.send_event('hook', to_jsonb(md5('${count}')), 'go')`,
+    `SELECT pulsing.start_run('hook', to_jsonb(md5(n::text)), jsonb_build_array(n))
+      FROM generate_series(1, ${count}) n`,
+  );
+  const handled: number[] = [];
+  const key = (_: unknown, n: number) => (n.valueOf() % 7).toString();
+  for (const system of systems) {
+    pul.workflow("hook", async (run, n: number) => {
+      if (n === count) await run.waitFor("go");
+      await run.step("handle", () => void handled.push(n));
+    }, { ...storage, system, concurrency: { key, perKey: 1, overlap: "wait" } });
+  }
+  await eventually(() => new Set(handled).size === count, PATIENT);
+  for (const ofKey of Map.groupBy(handled, (n) => n % 7).values()) {
+    assert.deepEqual(ofKey, ofKey.toSorted((one, other) => one - other));
+  }
+  await untilNoRequest(server);
+  assert.deepEqual(await server.sql("SELECT target FROM pulsing.requests"), [{
+    target: '"no key"',
+  }]);
+});

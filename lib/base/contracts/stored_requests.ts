@@ -31,4 +31,10 @@ export interface StoredRequest {
  * @throws If it may succeed later.
  * @category Storage backends
  */
-export type RequestHandler = (request: StoredRequest) => Promise<Error | undefined>;
+export type RequestHandler = ((request: StoredRequest) => Promise<Error | undefined>) & {
+  /**
+   * If present, the starts for which it returns the same key are to be passed one at a time, in
+   * their order. It may throw for a start that the handler refuses.
+   */
+  readonly keyOf?: ((id: StoredRequest["target"], ...args: unknown[]) => string) | undefined;
+};

@@ -17,6 +17,7 @@ import {
 import { blockedElsewhere, branchAt, type RunTree } from "../../operations/queries/run_tree.ts";
 import type { InspectedRun, InspectedStep } from "../../operations/queries/run_values.ts";
 import {
+  blockerOf,
   failuresOf,
   outlookOf,
   pauseText,
@@ -61,6 +62,7 @@ export function runReport(status: InspectedRun, options: ReportOptions): Line[] 
   const remarks = [
     options.held,
     pendingCancelOf(status, now),
+    blockerOf(status),
     untakenIn(status),
     earlier,
     failedEarlier(status, tree),

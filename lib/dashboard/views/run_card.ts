@@ -21,6 +21,7 @@ import {
 } from "../../operations/queries/run_tree.ts";
 import { inspectRun, type Outline, readOutline } from "../../operations/queries/run_values.ts";
 import {
+  blockerOf,
   findWorkflow,
   pauseText,
   pendingCancelOf,
@@ -107,6 +108,7 @@ async function overview(scene: Scene, run: WorkflowRun, outline: Outline): Promi
     stepCount > 0 ? timeline(status, { scene, tree, now }) : empty("No step has begun."),
     pages,
     note(pendingCancelOf(status, now)),
+    note(blockerOf(status)),
     // Events that were sent to the run and that no wait has taken, as with a misspelt name.
     note(untakenIn(status)),
   ];

@@ -11,6 +11,10 @@
  * other nodes the work. The node then carries out all open requests of that run in order, also
  * those that others have taken.
  *
+ * The starts of a workflow with `concurrency.overlap` also keep their order within each key. Only
+ * the workflow knows the keys, so a node carries out the oldest starts of all keys. Two nodes that
+ * do so at once make the same calls in the same order.
+ *
  * @module
  */
 
@@ -125,13 +129,31 @@ export class RequestRelay implements Disposable {
 
   /** Returns whether more requests may be due. */
   async #relaySome(): Promise<boolean> {
-    const { results: [result] } = await this.#client.write([this.#takeStatement()]);
+    const hasStarts = this.#handler.keyOf && await this.#relayAll(this.#startsStatement());
+    return await this.#relayAll(this.#takeStatement()) || hasStarts === true;
+  }
+
+  /** Carries out the requests that a statement takes, and returns whether it may find more. */
+  async #relayAll(take: Statement): Promise<boolean> {
+    const { results: [result] } = await this.#client.write([take]);
     const rows = (result?.rows ?? []) as unknown as RequestRow[]; // the columns of the statement
     if (rows.length === 0) return false;
-    const targets = [...Map.groupBy(rows, ({ target }) => target).values()];
-    const outcomes = await Promise.all(targets.map((requests) => this.#relayInOrder(requests)));
+    // Of two starts of one run, the first decides about the key.
+    const lanes = new Map(rows.toReversed().map((row) => [row.target, this.#laneOf(row)]));
+    const groups = [...Map.groupBy(rows, ({ target }) => lanes.get(target)).values()];
+    const outcomes = await Promise.all(groups.map((requests) => this.#relayInOrder(requests)));
     await this.#client.write(this.#endStatements(outcomes.flat()));
     return rows.length >= TAKEN;
+  }
+
+  /** Names the requests that keep their order with this one. */
+  #laneOf({ kind, target, value }: RequestRow): string {
+    try {
+      const keyOf = kind === "start" ? this.#handler.keyOf : undefined;
+      return keyOf?.(JSON.parse(target), ...JSON.parse(value)) ?? target;
+    } catch {
+      return target; // the start fails with the same error
+    }
   }
 
   /** Stops at the first request that has to wait, so that no later one overtakes it. */
@@ -201,9 +223,10 @@ export class RequestRelay implements Disposable {
    */
   #takeStatement(): Statement {
     const table = this.#table;
+    const isOwn = isFor("$1", "$2") + (this.#handler.keyOf ? " AND kind <> 'start'" : "");
     const sql = `WITH taken AS (
       UPDATE ${table} SET due_at = now() + ${LEASE} WHERE id = ANY (ARRAY(
-        SELECT id FROM ${table} r WHERE ${isFor("$1", "$2")} AND due_at <= now()
+        SELECT id FROM ${table} r WHERE ${isOwn} AND due_at <= now()
         ORDER BY due_at LIMIT ${TAKEN} FOR UPDATE SKIP LOCKED
       )) RETURNING target
     ) SELECT id, kind, target, event, value, error,
@@ -213,9 +236,30 @@ export class RequestRelay implements Disposable {
         SELECT *, row_number() OVER (ORDER BY kind = 'event', serial, id) AS turn FROM (
           SELECT * FROM ${table} WHERE target BETWEEN t.target AND t.target AND due_at IS NOT NULL
           ORDER BY target OFFSET 0
-        ) r WHERE ${isFor("$1", "$2")}
+        ) r WHERE ${isOwn}
       ) r
     ) open WHERE total - octet_length(value) < ${MAX_BYTES} ORDER BY total LIMIT ${MAX_REQUESTS}`;
+    return [sql, ...this.#values()];
+  }
+
+  /**
+   * Reads the oldest starts, also those that wait, if it can take any of them. It leaves them alone
+   * while another node has taken the first one, which is then neither due nor has an error.
+   */
+  #startsStatement(): Statement {
+    const table = this.#table;
+    const sql = `WITH oldest AS (
+      SELECT * FROM ${table} r WHERE ${isFor("$1", "$2")} AND due_at IS NOT NULL AND kind = 'start'
+      ORDER BY serial, id LIMIT ${TAKEN}
+    ), taken AS (
+      UPDATE ${table} SET due_at = now() + ${LEASE} WHERE id = ANY (ARRAY(
+        SELECT id FROM ${table} WHERE id = ANY (ARRAY(SELECT id FROM oldest)) AND due_at <= now()
+        AND (SELECT due_at <= now() OR error IS NOT NULL FROM oldest ORDER BY serial, id LIMIT 1)
+        FOR UPDATE SKIP LOCKED
+      )) RETURNING id
+    ) SELECT id, kind, target, event, value, error, false AS "isOld" FROM (
+      SELECT *, sum(octet_length(value)) OVER (ORDER BY serial, id) AS total FROM oldest
+    ) r WHERE total - octet_length(value) < ${MAX_BYTES} AND EXISTS (TABLE taken) ORDER BY total`;
     return [sql, ...this.#values()];
   }
 

@@ -135,11 +135,12 @@ export function callRun(
   }).catch((error) => Promise.reject(refusalOf(error) ?? error));
 }
 
-/** The status without what only the operators should know: messages of errors, and nodes. */
+/** The status without what only the operators should know: errors, nodes and other runs. */
 export function publicStatus<Status extends RunProgress & { error?: string }>(
-  status: Status,
+  { ...status }: Status,
 ): Status {
   const hidden = ({ error }: { error?: string }) => error !== undefined && { error: HIDDEN };
+  Reflect.deleteProperty(status, "blockedBy"); // it may be the run of another user
   const steps = status.steps.map((step) => ({ ...step, ...hidden(step), history: [] }));
   return { ...withPublicPause(status), ...hidden(status), steps };
 }

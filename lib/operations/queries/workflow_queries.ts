@@ -174,6 +174,11 @@ export function pendingCancelOf(
   } ago. A cancel with force ends it at once.`;
 }
 
+/** Names the run that has the key for which a run is queued. */
+export function blockerOf({ blockedBy }: RunStatus): string | undefined {
+  return blockedBy === undefined ? undefined : `Run ${JSON.stringify(blockedBy)} has its key.`;
+}
+
 /** Names the events that no wait has taken, so that a misspelt name is noticed. */
 export function untakenIn({ untaken }: RunStatus): string | undefined {
   return untaken && `Sent, and not taken: ${untaken.map((name) => `"${name}"`).join(", ")}`;

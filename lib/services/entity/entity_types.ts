@@ -11,7 +11,7 @@ import type { MethodTable } from "../../actors/actor/classes/methods.ts";
 import type { AnyProxy, MethodName, ProxyMethod } from "../../actors/actor/classes/proxy.ts";
 import type { StreamCall } from "../../actors/actor/classes/stream_call.ts";
 import type { EntityKey } from "../../actors/actor/entity_context.ts";
-import type { StoredRequest } from "../../base/contracts/stored_requests.ts";
+import type { RequestHandler } from "../../base/contracts/stored_requests.ts";
 import type { Release } from "../../base/releases.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
@@ -274,12 +274,10 @@ export interface EntityDefinition
    */
   readonly selfChecking?: ReadonlySet<string | undefined> | undefined;
   /**
-   * For the class of a workflow: carries out a start or an event that a program without a node has
-   * left in the storage; see `workflow/stored_requests.ts`.
+   * For the class of a workflow: makes the handler of the starts and events that a program without
+   * a node has left in the storage; see `workflow/stored_requests.ts`.
    */
-  readonly onRequest?:
-    | ((request: StoredRequest, system: ActorSystem) => Promise<Error | undefined>)
-    | undefined;
+  readonly onRequest?: ((system: ActorSystem) => RequestHandler) | undefined;
   /**
    * For the class of a workflow with a `schedule`: makes the stored schedule match the declared
    * one; see `host/schedule_watch.ts`.

@@ -5,7 +5,6 @@
  * @module
  */
 
-import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import { PulsingRuntimeError, PulsingTimeoutError } from "../../base/errors.ts";
 import { needsRelease } from "../../base/releases.ts";
 import { type Entry, nameOf } from "./journal/history.ts";
@@ -45,16 +44,6 @@ export function wrongState(verb: string, label: string, why: string): Error {
 /** The error that a cancel throws in the workflow, and with which `result` rejects. */
 export function cancelled(label: string, how: string = "cancelled"): Error {
   return new PulsingRuntimeError(`Cannot finish ${label}: it was ${how}`, { kind: "cancelled" });
-}
-
-/** The error of a run that `overlap: "skip"` has cancelled. */
-export function skippedFor(label: string, holder: EntityKey): Error {
-  return cancelled(label, `skipped, because run ${JSON.stringify(holder)} had its key`);
-}
-
-/** The error of a run that `overlap: "latest"` has cancelled. */
-export function replacedBy(label: string, successor: EntityKey): Error {
-  return cancelled(label, `replaced by the later run ${JSON.stringify(successor)}`);
 }
 
 /** The error of a `start` whose run is stored, but may have no place in the line of its key yet. */

@@ -28,7 +28,7 @@ import { LateModule } from "../../base/platform/late_module.ts";
 import type { AttemptId, Report } from "./attempt/reports.ts";
 import type { ChildCommand, ChildEnd } from "./children/child_commands.ts";
 import type { ConcurrencyLimiter } from "./limits/concurrency_limiter.ts";
-import type { Replacement, RunTicket, RunTicketChange } from "./limits/tickets.ts";
+import type { RunTicket, RunTicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, PackedOutput, StoredOutput } from "./journal/journal_records.ts";
 import type { StepCall } from "./rates/rate_messages.ts";
 import type { ConditionalChange } from "./run/run_condition.ts";
@@ -156,8 +156,8 @@ export function runClass(
     hasClaim(ticket: RunTicket) {
       return this.#controller.hasClaim(ticket);
     }
-    replace(replacement: Replacement) {
-      return this.#controller.replace(replacement);
+    replace(ticket: RunTicket) {
+      return this.#controller.replace(ticket);
     }
     // A rate limiter has room for steps that have waited for it.
     callSteps(calls: StepCall[]) {
@@ -168,7 +168,7 @@ export function runClass(
       return this.#limiter.change(changes);
     }
     changeClaims(changes: RunTicketChange[]) {
-      return this.#limiter.changeClaims(changes);
+      return this.#limiter.change(changes);
     }
     holderOf(key: string) {
       return this.#limiter.holderOf(key);
@@ -198,8 +198,12 @@ export function runClass(
       yield await this.#controller.reader.result();
     }
   }
-  const onRequest = async (request: StoredRequest, system: ActorSystem) =>
-    (await workflowCode.load()).deliverToRun(request, (id) => runAt(id, system));
+  const { key = () => "", overlap = "allow" } = definition.concurrency ?? {};
+  const onRequest = (system: ActorSystem) => {
+    const deliver = async (request: StoredRequest) =>
+      (await workflowCode.load()).deliverToRun(request, (id) => runAt(id, system));
+    return overlap === "allow" ? deliver : Object.assign(deliver, { keyOf: key });
+  };
   const keepSchedule = async (host: ScheduleHost) =>
     await (await workflowCode.load()).keepSchedule(definition, host);
   return Object.defineProperties(Run, {

@@ -165,7 +165,7 @@ export class HostLifecycle {
     if (onRequest === undefined || storage.takeRequests === undefined || ended.aborted) return;
     const workflow = name.slice(WORKFLOW_PREFIX.length);
     const system = this.#services.system as ActorSystem; // a node's system always is one
-    const requests = storage.takeRequests(workflow, (request) => onRequest(request, system));
+    const requests = storage.takeRequests(workflow, onRequest(system));
     ended.addEventListener("abort", () => requests[Symbol.dispose]());
   }
 

@@ -10,7 +10,6 @@
 import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 import { checkOption, integer } from "../../../base/options.ts";
 import type { ConcurrencyOptions } from "../workflow_types.ts";
-import type { Overlap } from "./tickets.ts";
 
 /**
  * The longest concurrency key, as JSON in UTF-8. The concurrency limiter makes it part of the keys
@@ -18,11 +17,6 @@ import type { Overlap } from "./tickets.ts";
  */
 const MAX_KEY_BYTES = 512;
 const LIMIT = integer(0);
-
-/** The option `overlap`; `undefined` if the runs of a key may overlap. */
-export function overlapOf(options: ConcurrencyOptions | undefined): Overlap | undefined {
-  return options?.overlap === "allow" ? undefined : options?.overlap;
-}
 
 /**
  * Returns the concurrency key of a run. Without a `key` function, all runs have the same key.
@@ -39,9 +33,7 @@ export function keyOfRun(
       `Cannot start ${label}: "concurrency.key" must return a string, not ${typeof key}`,
     );
   }
-  if (new TextEncoder().encode(JSON.stringify(key)).length <= MAX_KEY_BYTES) {
-    return key.toWellFormed(); // as it is once it has been stored or sent
-  }
+  if (new TextEncoder().encode(JSON.stringify(key)).length <= MAX_KEY_BYTES) return key;
   throw new RangeError(
     `Cannot start ${label}: "concurrency.key" has returned more than ${MAX_KEY_BYTES} bytes`,
   );

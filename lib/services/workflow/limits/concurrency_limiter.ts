@@ -28,8 +28,8 @@ import { RUN_VERSION_SINCE_0_3 } from "../journal/journal_format.ts";
 import { Outbox, RESEND_MS } from "../messages/outbox.ts";
 import type { WorkflowDefinition } from "../workflow_types.ts";
 import { limitOfKey } from "./concurrency.ts";
-import { firstClaim, KeyLines } from "./key_lines.ts";
-import { callRunOf, confirmClaim, type LimitedWorkflow, sendChange } from "./limiter_calls.ts";
+import { holderOf, KeyLines } from "./key_lines.ts";
+import { type Caller, callRunOf, confirmClaim, sendChange } from "./limiter_calls.ts";
 import { SlotTable } from "./slot_table.ts";
 import { TicketStore } from "./ticket_store.ts";
 import {
@@ -54,7 +54,7 @@ const CHECK_MS = RESEND_MS + 1_000;
 const AUDIT_MS = 60_000;
 /**
  * The longest period of the timer while runs wait only for their keys, which may take weeks. The
- * period is as long as nothing has changed, so that a simulated test can skip those weeks.
+ * period is as long as no ticket has changed, so that a simulated test can skip those weeks.
  */
 const MAX_QUIET_MS = 3_600_000;
 
@@ -62,9 +62,8 @@ const MAX_QUIET_MS = 3_600_000;
 export class ConcurrencyLimiter implements BackgroundWork {
   readonly #entity: EntityInstance;
   readonly #definition: WorkflowDefinition;
-  readonly #workflow: LimitedWorkflow;
+  readonly #caller: Caller;
   readonly #map: StoredMap<unknown>;
-  readonly #store: TicketStore;
   /** Sends each grant after its write, and repeats it until it is delivered. */
   readonly #outbox: Outbox;
   /** Removes the queue's numbers from the node's metrics and status when it is disposed of. */
@@ -74,15 +73,13 @@ export class ConcurrencyLimiter implements BackgroundWork {
    * `held` has the tickets with a slot, and its `shares` counts the held and queued tickets.
    */
   #table: SlotTable | undefined = undefined;
-  /** The wall time since which the longest-waiting run has been queued, for the metrics. */
-  #oldestSince: number | undefined = undefined;
-  /** The lines of the keys. They are loaded and discarded with the table. */
-  #lines: KeyLines;
-  /** Like `#oldestSince`, for the runs that wait for their keys, as of the last audit. */
-  #oldestClaimSince = Infinity;
+  /** The holders and lines of the keys. They are loaded and discarded with the table. */
+  #lines: KeyLines | undefined = undefined;
+  /** The wall time since which the longest-waiting run has been queued, if any, for the metrics. */
+  #oldestSince = Infinity;
   #auditedAt = -Infinity;
-  /** The wall time of the last change of a claim. */
-  #changedAt: number;
+  /** The wall time at which a ticket has last changed, or this instance has loaded the table. */
+  #changedAt = 0;
   /** The wall time of the stored timer, if this instance has set it. */
   #timerAt = Infinity;
   #isStopped = false;
@@ -90,11 +87,8 @@ export class ConcurrencyLimiter implements BackgroundWork {
   constructor(tickets: StoredMap<unknown>, definition: WorkflowDefinition) {
     this.#entity = attachBackgroundWork(this);
     this.#definition = definition;
-    this.#workflow = { services: this.#entity.services, workflow: definition.name };
+    this.#caller = { services: this.#entity.services, workflow: definition.name };
     this.#map = tickets;
-    this.#store = new TicketStore(tickets);
-    this.#lines = new KeyLines(tickets);
-    this.#changedAt = this.#entity.services.clock.wallTime();
     this.#outbox = new Outbox(this.#entity, () => {});
     this.#figures = this.#entity.services.addFigures(() => ({ workflows: [this.#queueFigures()] }));
   }
@@ -107,37 +101,39 @@ export class ConcurrencyLimiter implements BackgroundWork {
     return !this.#isStopped && (this.#outbox.isBusy || this.#queued > 0);
   }
 
-  /** Applies the tickets without a claim that runs request or return, and answers each change. */
+  /**
+   * Applies the tickets that runs request or return, and answers each change. Either all of them
+   * have a claim, or none.
+   */
   async change(changes: readonly RunTicketChange[]): Promise<TicketAnswer[]> {
-    await this.#update((table) => this.#apply(table, changes));
-    return changes.map(({ ticket }) => this.#answer(ticket));
-  }
-
-  /** Like `change`, for tickets with a claim. */
-  async changeClaims(changes: readonly RunTicketChange[]): Promise<TicketAnswer[]> {
-    const { skipped } = await this.#update(async (table) => {
-      const effects = await this.#lines.apply(changes);
-      await this.#apply(table, effects.passed);
-      for (const ticket of effects.replaced) this.#offer(ticket);
+    const skipped = await this.#update(async (table, lines) => {
+      const effects = changes[0]?.ticket.claim ? await lines.apply(changes) : undefined;
+      await table.apply(effects?.passed ?? changes);
+      for (const ticket of effects?.replaced ?? []) this.#offer(ticket);
+      for (const { kind, ticket } of changes) {
+        if (kind === "request") this.#oldestSince = Math.min(this.#oldestSince, ticket.since);
+      }
       this.#changedAt = this.#entity.services.clock.wallTime();
-      return effects;
+      return effects?.skipped;
     });
-    return changes.map(({ ticket }) => skipped.get(ticket) ?? this.#answer(ticket));
+    const { held } = this.#table as SlotTable; // the update has loaded it
+    const queuedBefore = (ticket: RunTicket) => held.has(nameOfTicket(ticket)) ? 0 : this.#queued;
+    return changes.map(({ ticket }) => skipped?.get(ticket) ?? queuedBefore(ticket));
   }
 
   /** Reads the ticket of the run that has a key, if any. */
-  async holderOf(key: string): Promise<RunTicket | undefined> {
-    return (await firstClaim(this.#map, key))?.ticket;
+  holderOf(key: string): Promise<RunTicket | undefined> {
+    return holderOf(this.#map, key);
   }
 
   /** Handles the stored timer: reads the limits again, and repeats the grants when that is due. */
   check(): Promise<void> {
     this.#timerAt = Infinity;
-    return this.#update(async (table) => {
+    return this.#update(async (table, lines) => {
       const isAuditDue = this.#entity.services.clock.now() >= this.#auditedAt + AUDIT_MS;
-      if (isAuditDue) await this.#audit(table);
+      if (isAuditDue) await this.#audit(table, lines);
       table.shares.reconsider();
-      if (table.shares.queued > 0) this.#oldestSince = await this.#store.oldestSince();
+      this.#oldestSince = await oldestSince(table, lines.waiting);
     });
   }
 
@@ -154,56 +150,42 @@ export class ConcurrencyLimiter implements BackgroundWork {
 
   /** How many runs wait for a slot or for their key. */
   get #queued(): number {
-    return this.#table === undefined ? 0 : this.#table.shares.queued + this.#lines.waiting;
-  }
-
-  #answer(ticket: RunTicket): number {
-    return this.#table?.held.has(nameOfTicket(ticket)) ? 0 : this.#queued;
-  }
-
-  async #apply(table: SlotTable, changes: readonly RunTicketChange[]): Promise<void> {
-    await table.apply(changes);
-    for (const { kind, ticket } of changes) {
-      if (kind === "request") this.#oldestSince ??= ticket.since;
-    }
+    return (this.#table?.shares.queued ?? 0) + (this.#lines?.waiting.shares.queued ?? 0);
   }
 
   /**
    * Changes the slot table in the current call, grants the free slots, and sends the grants after
    * the write.
    */
-  async #update<R>(change: (table: SlotTable) => Promise<R>): Promise<R> {
+  async #update<R>(change: (table: SlotTable, lines: KeyLines) => Promise<R>): Promise<R> {
     const entity = this.#entity;
     try {
       const table = this.#table ?? await this.#load();
-      const result = await change(table);
+      const result = await change(table, this.#lines as KeyLines); // loaded with the table
       const granted = await table.grant(this.#definition.concurrency?.total ?? Infinity);
       const call = currentEnvelope();
       if (call?.isAbandoned) throw call.reason; // the entity would undo the call's changes
       // Keeps releases before 0.3.0, which have no limiter, from loading this entity as a run.
       entity.raiseVersion(RUN_VERSION_SINCE_0_3);
-      if (table.shares.queued === 0) this.#oldestSince = undefined;
-      if (this.#lines.waiting === 0) this.#oldestClaimSince = Infinity;
-      this.#setTimer(table);
+      if (this.#queued === 0) this.#oldestSince = Infinity;
+      if (table.shares.held + this.#queued > 0) this.#setTimer(table);
       for (const ticket of granted) this.#offer(ticket);
       this.#outbox.flush();
       return result;
     } catch (error) {
       this.#table = undefined;
-      this.#timerAt = Infinity;
+      this.#lines = undefined;
       this.#outbox.dropUnstored();
       throw error;
     }
   }
 
   #setTimer({ shares }: SlotTable): void {
-    if (shares.held + this.#queued === 0) return;
     const now = this.#entity.services.clock.wallTime();
     const quietMs = Math.min(MAX_QUIET_MS, Math.max(AUDIT_MS, now - this.#changedAt));
     const at = now + (shares.held + shares.queued > 0 ? CHECK_MS : quietMs);
-    if (at >= this.#timerAt) return;
-    this.#entity.setTimer(TIMER, at);
-    this.#timerAt = at;
+    if (at < this.#timerAt) this.#entity.setTimer(TIMER, at);
+    this.#timerAt = Math.min(at, this.#timerAt);
   }
 
   async #load(): Promise<SlotTable> {
@@ -211,52 +193,45 @@ export class ConcurrencyLimiter implements BackgroundWork {
       this.#entity.warn('a key has one slot, because "perKey" gives no number for it', { error });
     };
     const limitOf = (key: string) => limitOfKey(this.#definition.concurrency, key, onMistake);
-    const [table, lines] = await Promise.all([
-      SlotTable.load(this.#store, limitOf),
-      KeyLines.load(this.#map),
-    ]);
-    this.#oldestSince = table.shares.queued > 0 ? await this.#store.oldestSince() : undefined;
+    const table = await SlotTable.load(new TicketStore(this.#map, ""), limitOf);
+    const lines = await KeyLines.load(this.#map);
+    this.#oldestSince = await oldestSince(table, lines.waiting);
+    this.#changedAt = this.#entity.services.clock.wallTime();
     this.#table = table;
     this.#lines = lines;
-    await this.#audit(table); // the last instance may have died before it sent a grant
+    await this.#audit(table, lines); // the last instance may have died before it sent a grant
     return table;
   }
 
   /**
    * Repeats the grant of each held slot, which a run declines if it does not want the slot. Also
-   * repeats the replacements, and asks each run for whose key others wait whether it still exists.
+   * repeats the replacements, and asks each run for whose key others wait whether it still has it.
    */
-  async #audit({ held }: SlotTable): Promise<void> {
+  async #audit({ held }: SlotTable, { replaced, waiting }: KeyLines): Promise<void> {
     this.#auditedAt = this.#entity.services.clock.now();
-    for (const ticket of [...held.values(), ...this.#lines.replaced]) this.#offer(ticket);
-    this.#oldestClaimSince = Infinity;
-    for (const { holder, next } of await this.#lines.contested()) {
-      this.#oldestClaimSince = Math.min(this.#oldestClaimSince, next.since);
-      this.#outbox.put(`key ${holder.key}`, async () => {
-        await confirmClaim(this.#workflow, holder);
-        return "delivered";
-      });
+    const holders = await Promise.all(waiting.shares.keys.map((key) => holderOf(this.#map, key)));
+    for (const ticket of [...held.values(), ...replaced]) this.#offer(ticket);
+    for (const ticket of holders as RunTicket[]) { // a key with a line has a holder
+      const confirm = () => confirmClaim(this.#caller, ticket).then(() => "delivered" as const);
+      this.#outbox.put(`holder ${ticket.key}`, confirm);
     }
   }
 
   /**
-   * Tells a run that it is replaced or has its slot, whichever holds when the message is sent.
-   * Frees the slot again if the run declines it, and also the key if the run has no claim.
+   * Tells a run that it is replaced, or else that it has its slot, whichever holds when the message
+   * is sent. Frees the slot again if the run declines it, and also the key if its claim has ended.
    */
   #offer(ticket: RunTicket): void {
-    const workflow = this.#workflow;
+    const from = this.#caller;
     const name = nameOfTicket(ticket);
     this.#outbox.put(name, async () => {
-      const successor = this.#lines.successorOf(ticket);
-      if (successor !== undefined) {
-        if (!await confirmClaim(workflow, successor)) return "later";
-        await callRunOf(workflow, ticket, "replace", { ticket, by: successor.id });
-      }
+      const successor = this.#lines?.successorOf(ticket);
+      if (successor && !await confirmClaim(from, successor)) return "later";
+      if (successor) await callRunOf(from, "replace", { ...ticket, replacedBy: successor.id });
       if (this.#table?.held.has(name) === false) return "delivered";
-      if (await callRunOf(workflow, ticket, "grant")) return "delivered";
-      if (ticket.claim === undefined || await confirmClaim(workflow, ticket)) {
-        await sendChange(workflow, { kind: "return", ticket });
-      }
+      if (await callRunOf(from, "grant", ticket)) return "delivered";
+      const isOver = ticket.claim !== undefined && !await confirmClaim(from, ticket);
+      if (!isOver) await sendChange(from, { kind: "return", ticket });
       return "delivered";
     });
   }
@@ -264,7 +239,13 @@ export class ConcurrencyLimiter implements BackgroundWork {
   #queueFigures() {
     const now = this.#entity.services.clock.wallTime();
     const { held = 0 } = this.#table?.shares ?? {};
-    const oldestMs = Math.max(0, now - Math.min(this.#oldestSince ?? now, this.#oldestClaimSince));
+    const oldestMs = Math.max(0, now - this.#oldestSince);
     return { name: this.#definition.name, held, queued: this.#queued, oldestMs };
   }
+}
+
+/** The wall time since which the longest-waiting ticket of some tables has been queued. */
+async function oldestSince(...tables: SlotTable[]): Promise<number> {
+  const queues = tables.filter(({ shares }) => shares.queued > 0);
+  return Math.min(...await Promise.all(queues.map(({ store }) => store.oldestSince())));
 }

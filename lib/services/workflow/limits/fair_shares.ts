@@ -52,6 +52,11 @@ export class FairShares {
     }
   }
 
+  /** The keys that have slots or queued runs. */
+  get keys(): string[] {
+    return [...this.#shares.keys()];
+  }
+
   /** How many runs of a key are queued. */
   queuedOf(key: string): number {
     return this.#shares.get(key)?.queued ?? 0;

@@ -13,7 +13,7 @@
  * @module
  */
 
-import { skippedFor } from "../errors.ts";
+import { cancelled } from "../errors.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import { exactId } from "../messages/run_calls.ts";
 import type { OwningRun } from "../owning_run.ts";
@@ -24,6 +24,8 @@ import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
 const TOPIC = "slot";
 /** A queued run leaves memory early if more runs than this are queued. */
 const LONG_QUEUE = 100;
+/** The shortest time after which a queued run with a claim repeats its request. */
+const REPEAT_MS = 3_600_000;
 
 /**
  * The activity of a run, which decides whether the run needs a slot.
@@ -56,7 +58,8 @@ export class RunSlot {
   constructor(run: OwningRun, outbox: Outbox, stored: StoredRunSlot) {
     this.#run = run;
     this.#outbox = outbox;
-    this.stored = stored;
+    const isTold = stored.isTold && !(stored.claim && stored.phase === "queued"); // see `repeatAt`
+    this.stored = { ...stored, isTold, ...(stored.claim && { claim: { ...stored.claim } }) };
   }
 
   /** Whether the run has its slot. */
@@ -87,6 +90,17 @@ export class RunSlot {
     return this.stored.phase === "queued" && this.stored.isTold && this.#queued > LONG_QUEUE;
   }
 
+  /**
+   * When a queued run with a claim is woken, at doubling intervals. It repeats its request whenever
+   * it is loaded, since an import or a restore may have left the limiter without that request, and
+   * the run's whole line would then wait for ever.
+   */
+  get repeatAt(): number {
+    if (this.stored.claim === undefined || this.stored.phase !== "queued") return Infinity;
+    const now = this.#run.env.services.clock.wallTime();
+    return now + Math.max(REPEAT_MS, now - this.stored.since);
+  }
+
   /** Accepts the slot, if the run waits for the grant of the ticket with this number. */
   accept(number: number): void {
     if (this.stored.phase !== "queued" || this.stored.number !== number) return;
@@ -96,9 +110,10 @@ export class RunSlot {
   }
 
   /** Ends the run as cancelled in favour of another one of its key, unless it has begun. */
-  giveWay(reason: Error): void {
-    const { journal } = this.#run;
+  giveWay(how: string): void {
+    const { journal, env } = this.#run;
     if (!this.awaitsFirstSlot || journal.history.end !== undefined) return;
+    const reason = cancelled(env.label, how);
     journal.add({ kind: "cancel" });
     this.#run.end({ outcome: { error: reason }, cancelReason: reason });
   }
@@ -134,7 +149,8 @@ export class RunSlot {
     let answer = await sendChange(env, change);
     // The run that has the key may have ended, with its message to the limiter still on its way.
     while (typeof answer !== "number") {
-      if (await confirmClaim(env, answer)) return this.giveWay(skippedFor(env.label, answer.id));
+      const how = `skipped, because run ${JSON.stringify(answer.id)} had its key`;
+      if (await confirmClaim(env, answer)) return this.giveWay(how);
       answer = await sendChange(env, change);
     }
     this.#queued = answer;

@@ -31,7 +31,7 @@ export class SlotTable {
    * Counts the held and queued tickets of each concurrency key, and picks the next key to serve.
    */
   readonly shares: FairShares;
-  readonly #store: TicketStore;
+  readonly store: TicketStore;
   /** The queued tickets that are also in memory, by concurrency key and ticket name. */
   readonly #known = new Map<string, Map<string, PlacedTicket>>();
 
@@ -41,7 +41,7 @@ export class SlotTable {
   }
 
   constructor(store: TicketStore, shares: FairShares, held: readonly RunTicket[]) {
-    this.#store = store;
+    this.store = store;
     this.shares = shares;
     this.held = new Map(held.map((ticket) => [nameOfTicket(ticket), ticket]));
   }
@@ -81,16 +81,25 @@ export class SlotTable {
     const granted = (await Promise.all(reads)).flat();
     for (const [place, ticket] of granted) {
       this.#dequeue(ticket, place);
-      this.#store.markGranted(ticket);
+      this.store.markGranted(ticket);
       this.held.set(nameOfTicket(ticket), ticket);
     }
-    for (const share of this.shares.takeChanged()) this.#store.setShare(share);
+    for (const share of this.shares.takeChanged()) this.store.setShare(share);
     return granted.map(([, ticket]) => ticket);
+  }
+
+  /** Removes the first queued ticket of a key, if any, and returns it without granting a slot. */
+  async takeFirst(key: string): Promise<RunTicket | undefined> {
+    if (this.shares.queuedOf(key) === 0) return undefined;
+    this.shares.add(key, { queued: -1 });
+    const [[place, ticket]] = await this.#first(key, 1) as [PlacedTicket]; // the count says so
+    this.#dequeue(ticket, place);
+    return ticket;
   }
 
   /** Queues a ticket, and returns its place, which is its key in the stored queue. */
   #enqueue(ticket: RunTicket): string {
-    const place = this.#store.enqueue(ticket);
+    const place = this.store.enqueue(ticket);
     if (this.shares.queued >= MAX_KNOWN) return place;
     const known = this.#known.get(ticket.key) ?? new Map<string, PlacedTicket>();
     known.set(nameOfTicket(ticket), [place, ticket]);
@@ -100,7 +109,7 @@ export class SlotTable {
 
   #dequeue(ticket: RunTicket, place: string): void {
     const known = this.#known.get(ticket.key);
-    this.#store.dequeue(ticket, place);
+    this.store.dequeue(ticket, place);
     known?.delete(nameOfTicket(ticket));
     if (known?.size === 0) this.#known.delete(ticket.key);
   }
@@ -112,7 +121,7 @@ export class SlotTable {
   async #first(key: string, count: number): Promise<PlacedTicket[]> {
     const known = this.#known.get(key);
     const isComplete = known?.size === this.shares.queuedOf(key) + count;
-    if (!isComplete) return await this.#store.first(key, count);
+    if (!isComplete) return await this.store.first(key, count);
     return [...known.values()].sort(([one], [other]) => one < other ? -1 : 1).slice(0, count);
   }
 
@@ -120,14 +129,14 @@ export class SlotTable {
   async #placeOf(ticket: RunTicket): Promise<string | undefined> {
     const known = this.#known.get(ticket.key);
     const isComplete = (known?.size ?? 0) === this.shares.queuedOf(ticket.key);
-    return isComplete ? known?.get(nameOfTicket(ticket))?.[0] : await this.#store.placeOf(ticket);
+    return isComplete ? known?.get(nameOfTicket(ticket))?.[0] : await this.store.placeOf(ticket);
   }
 
   #release(name: string): void {
     const ticket = this.held.get(name);
     if (ticket === undefined) return;
     this.held.delete(name);
-    this.#store.release(ticket);
+    this.store.release(ticket);
     this.shares.add(ticket.key, { held: -1 });
   }
 

@@ -19,6 +19,9 @@
  * and `number` counts that run's tickets from 1. `since` is when the ticket was requested.
  * `tickets.ts` has all fields.
  *
+ * The tickets that wait for their key (`key_lines.ts`) have the same layout below `lines/`, but are
+ * ordered by their arrival alone, since the clocks of two nodes may disagree.
+ *
  * @module
  */
 
@@ -38,25 +41,28 @@ export type PlacedTicket = readonly [place: string, ticket: RunTicket];
 /** Reads and writes the limiter's stored map. Changes belong to the entity's current call. */
 export class TicketStore {
   readonly #map: StoredMap<unknown>;
+  /** The beginning of all names. */
+  readonly #area: "" | "lines/";
   #arrivals = 0;
 
-  constructor(map: StoredMap<unknown>) {
+  constructor(map: StoredMap<unknown>, area: "" | "lines/") {
     this.#map = map;
+    this.#area = area;
   }
 
   /** Reads the counts of the concurrency keys and the held tickets, but not the queue. */
   async load(): Promise<{ shares: Share[]; held: RunTicket[] }> {
     const [arrivals, shares, held] = await Promise.all([
-      this.#map.get("arrivals"),
-      this.#values<Share>("share/"),
-      this.#values<RunTicket>("held/"),
+      this.#map.get(`${this.#area}arrivals`),
+      this.#values<Share>(`${this.#area}share/`),
+      this.#values<RunTicket>(`${this.#area}held/`),
     ]);
     this.#arrivals = Number(arrivals ?? 0);
     return { shares, held };
   }
 
   setShare(share: Share): void {
-    const name = `share/${JSON.stringify(share.key)}`;
+    const name = `${this.#area}share/${JSON.stringify(share.key)}`;
     if (share.held + share.queued === 0) this.#map.delete(name);
     else this.#map.set(name, share);
   }
@@ -71,36 +77,37 @@ export class TicketStore {
 
   /** The place of a ticket in the queue; `undefined` if it is not there. */
   placeOf(ticket: RunTicket): Promise<string | undefined> {
-    return this.#map.get(sinceName(ticket)) as Promise<string | undefined>; // set by `enqueue`
+    return this.#map.get(this.#area + sinceName(ticket)) as Promise<string | undefined>; // as set
   }
 
   /** Adds a ticket to the queue, and returns its place. */
   enqueue(ticket: RunTicket): string {
     const rank = ticket.number === 1 ? 1 : 0;
-    const order = `${rank}/${padded(ticket.startedAt)}/${padded(this.#arrivals)}`;
-    const place = queuePrefix(ticket.key) + order;
+    const order = this.#area === "" ? `${rank}/${padded(ticket.startedAt)}/` : "";
+    const place = this.#area + queuePrefix(ticket.key) + order + padded(this.#arrivals);
     this.#arrivals++;
-    this.#map.set("arrivals", this.#arrivals);
+    this.#map.set(`${this.#area}arrivals`, this.#arrivals);
     this.#map.set(place, ticket);
-    this.#map.set(sinceName(ticket), place);
+    this.#map.set(this.#area + sinceName(ticket), place);
     return place;
   }
 
   dequeue(ticket: RunTicket, place: string): void {
     this.#map.delete(place);
-    this.#map.delete(sinceName(ticket));
+    this.#map.delete(this.#area + sinceName(ticket));
   }
 
   /** Reads the first queued tickets of a key. */
   first(key: string, limit: number): Promise<PlacedTicket[]> {
-    const entries = this.#map.entries({ prefix: queuePrefix(key), limit });
+    const entries = this.#map.entries({ prefix: this.#area + queuePrefix(key), limit });
     return Array.fromAsync(entries) as Promise<PlacedTicket[]>; // as `enqueue` has set them
   }
 
-  /** The wall time at which the longest-waiting ticket was requested; `undefined` if none waits. */
-  async oldestSince(): Promise<number | undefined> {
-    const [entry] = await Array.fromAsync(this.#map.entries({ prefix: "since/", limit: 1 }));
-    return entry && Number(entry[0].split("/")[1]);
+  /** The wall time at which the longest-waiting ticket was requested; `Infinity` if none waits. */
+  async oldestSince(): Promise<number> {
+    const prefix = `${this.#area}since/`;
+    const [entry] = await Array.fromAsync(this.#map.entries({ prefix, limit: 1 }));
+    return Number(entry?.[0].split("/").at(-3) ?? Infinity);
   }
 
   #values<T>(prefix: string): Promise<T[]> {

@@ -39,6 +39,8 @@ export interface RunTicket extends ExactId {
   readonly claim?: number;
   /** Only the first ticket has it, so a run that is retried waits, whatever the option says. */
   readonly overlap?: Overlap;
+  /** The later run with `"latest"`, in the limiter's message that it replaces this one. */
+  readonly replacedBy?: EntityKey;
 }
 
 /** A run's message to the limiter. Both kinds also return the run's previous ticket. */
@@ -54,12 +56,6 @@ export interface RunTicketChange {
  * request with `"skip"` whose key is taken gets the ticket of the run that has the key.
  */
 export type TicketAnswer = number | RunTicket;
-
-/** The limiter's message to a run that a later one with `"latest"` replaces. */
-export interface Replacement {
-  readonly ticket: RunTicket;
-  readonly by: EntityKey;
-}
 
 /** The latest ticket of a run and its phase, as the run stores them. */
 export interface StoredRunSlot extends Pick<RunTicket, "key" | "number" | "since"> {

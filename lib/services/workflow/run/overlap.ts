@@ -7,12 +7,9 @@
  */
 
 import { SLOTS_KEY } from "../../entity/key.ts";
-import { lacksPlace, replacedBy } from "../errors.ts";
-import type { RunSlot } from "../limits/run_slot.ts";
-import type { Replacement, RunTicket } from "../limits/tickets.ts";
+import { lacksPlace } from "../errors.ts";
+import type { RunTicket } from "../limits/tickets.ts";
 import { callRun } from "../messages/run_calls.ts";
-import type { RunStatus } from "../workflow_types.ts";
-import type { RunDetails } from "./inspection.ts";
 import { RESUME, UNCHANGED } from "./run_changes.ts";
 import { firstIndexOf, type RunSummary } from "./run_fields.ts";
 import type { RunLoader } from "./run_loader.ts";
@@ -29,8 +26,9 @@ const HOLDER_MS = 2_000;
  */
 export function whenPlaced<Answer>(loader: RunLoader, answer: Answer): Answer | Promise<Answer> {
   const { state } = loader.fields;
-  const isUnplaced = awaitsKey(state) && state.slot?.number === 1 && !state.slot.isTold;
-  return isUnplaced ? takePlace(loader).then(() => answer) : answer;
+  return awaitsFirstKey(state) && !state.slot?.isTold
+    ? takePlace(loader).then(() => answer)
+    : answer;
 }
 
 /** The run's outbox cannot send this request, because it waits for the end of the current call. */
@@ -39,10 +37,9 @@ async function takePlace(loader: RunLoader): Promise<void> {
   await entity.save();
   const run = await loader.load("start");
   loader.keep(run);
-  const slot = run.relations?.slot as RunSlot; // the run is stored with one
-  const telling = slot.tell().then(() => ({ isTold: true }), (cause) => ({ cause }));
-  const outcome = await loader.unlessMoving(telling);
-  if (outcome === undefined || "cause" in outcome) throw lacksPlace(label, outcome?.cause);
+  const telling = Promise.allSettled([run.relations?.slot?.tell()]);
+  const [outcome] = await loader.unlessMoving(telling) ?? [];
+  if (outcome?.status !== "fulfilled") throw lacksPlace(label, outcome?.reason);
   run.resume();
 }
 
@@ -56,41 +53,28 @@ export async function hasClaim({ fields }: RunLoader, ticket: RunTicket): Promis
 }
 
 /** Cancels a run for a later one with `"latest"`, unless it has begun. */
-export async function replaceRun(loader: RunLoader, { ticket, by }: Replacement): Promise<void> {
-  const { state } = loader.fields;
-  if (!awaitsKey(state) || state.slot?.number !== 1) return;
+export async function replaceRun(loader: RunLoader, ticket: RunTicket): Promise<void> {
+  if (!awaitsFirstKey(loader.fields.state)) return;
   await loader.changeNow("replace", (run) => {
     if (run.journal.history.start?.uid !== ticket.uid) return UNCHANGED;
-    run.relations?.slot?.giveWay(replacedBy(loader.env.label, by));
+    run.relations?.slot?.giveWay(`replaced by the later run ${JSON.stringify(ticket.replacedBy)}`);
     return RESUME;
   });
 }
 
 /** Adds to a status the run that has the key for which this one waits. */
-export async function withHolder(
-  loader: RunLoader,
-  reading: Promise<RunStatus | RunDetails>,
-): Promise<RunStatus | RunDetails> {
-  const status = await reading;
+export async function withHolder<S extends object>(loader: RunLoader, status: S): Promise<S> {
   if (!("state" in status) || status.state !== "queued") return status;
   const { services, workflow, entity } = loader.env;
   const to = { workflow, id: SLOTS_KEY };
   const call = { to, method: "holderOf", argument: loader.fields.state.slot?.key };
   const holder = await callRun<RunTicket | undefined>(services, call, { timeoutMs: HOLDER_MS })
     .catch(() => undefined); // the rest of the status is most needed during an outage
-  if (holder === undefined) return status;
-  const idJson = holder.idJson ?? JSON.stringify(holder.id);
-  return idJson === JSON.stringify(entity.key) ? status : { ...status, blockedBy: holder.id };
+  const isOther = (holder?.idJson ?? JSON.stringify(holder?.id)) !== JSON.stringify(entity.key);
+  return holder && isOther ? { ...status, blockedBy: holder.id } : status;
 }
 
-/** Whether a stored run waits for its key. */
-export function awaitsKey({ slot }: RunSummary): boolean {
-  return slot?.claim?.phase === "queued";
-}
-
-/** Names the keys that a run and its ancestors have, for which its children must not wait. */
-export function keysAbove({ slot, ancestorKeys = [] }: RunSummary, workflow: string): string[] {
-  return slot?.claim === undefined
-    ? [...ancestorKeys]
-    : [...ancestorKeys, `${workflow}/${slot.key}`];
+/** Whether a stored run waits for its key, and has never had it. */
+function awaitsFirstKey({ slot }: RunSummary): boolean {
+  return slot?.claim?.phase === "queued" && slot.number === 1;
 }

@@ -19,7 +19,6 @@ import { RUN_VERSION_SINCE_0_3, RUN_VERSION_SINCE_0_7 } from "../journal/journal
 import { type Activity, RunSlot } from "../limits/run_slot.ts";
 import { Outbox, RESEND_MS } from "../messages/outbox.ts";
 import type { OwningRun } from "../owning_run.ts";
-import { keysAbove } from "./overlap.ts";
 import type { RunSummary } from "./run_fields.ts";
 
 /** The children, the parent and the slot of one run, which share one outbox. */
@@ -36,18 +35,17 @@ export class Relations {
    * a child. `link` identifies the parent's request for this child, and says whether the parent has
    * received the child's outcome; see `children/child_commands.ts`.
    */
-  constructor(run: OwningRun, summary: RunSummary) {
-    const { parent, link, slot } = summary;
+  constructor(run: OwningRun, { parent, link, slot, ancestorKeys = [] }: RunSummary) {
+    const ownKeys = slot?.claim ? [`${run.env.workflow}/${slot.key}`] : [];
     const outbox = new Outbox(run.env.entity, () => run.writeSoon());
     this.#run = run;
     this.outbox = outbox;
-    this.children = new ChildRuns(run, outbox, keysAbove(summary, run.env.workflow));
+    this.children = new ChildRuns(run, outbox, [...ancestorKeys, ...ownKeys]);
     this.parent = parent && link && new ParentReport(run, outbox, {
       parent: { ...parent, id: typeof parent.id === "string" ? parent.id : [...parent.id] },
       link: { ...link },
     });
-    const claim = slot?.claim && { claim: { ...slot.claim } };
-    this.slot = slot && new RunSlot(run, outbox, { ...slot, ...claim });
+    this.slot = slot && new RunSlot(run, outbox, slot);
   }
 
   /**
@@ -55,7 +53,7 @@ export class Relations {
    * transaction is written. `activity` says whether the run needs a slot.
    *
    * @returns When the stored timer has to wake the run, in case this instance dies before its
-   * messages are delivered.
+   * messages are delivered, or to repeat a request for a slot.
    */
   store(state: RunSummary, activity: Activity): number {
     const { outbox, parent, slot } = this;
@@ -70,7 +68,7 @@ export class Relations {
     outbox.flush();
     if (outbox.isEmpty) {
       if (state.hasUnsent) state.hasUnsent = undefined;
-      return Infinity;
+      return slot?.repeatAt ?? Infinity;
     }
     const now = this.#run.env.services.clock.wallTime();
     if (this.#resendAt <= now) this.#resendAt = now + RESEND_MS;

@@ -20,7 +20,7 @@ import { NodeAttempts } from "../attempt/node_attempts.ts";
 import type { AttemptId, Receipt, Report } from "../attempt/reports.ts";
 import type { ChildCommand, ChildEnd, ChildId, CommandAnswer } from "../children/child_commands.ts";
 import { cancelled, deleted, ended, wrongState } from "../errors.ts";
-import type { Replacement, RunTicket } from "../limits/tickets.ts";
+import type { RunTicket } from "../limits/tickets.ts";
 import type { CallAnswer, StepCall } from "../rates/rate_messages.ts";
 import { takeCall } from "../rates/step_throttle.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
@@ -28,7 +28,7 @@ import type { WorkflowDefinition } from "../workflow_types.ts";
 import { replicaLease, type StoredLease } from "./lease.ts";
 import type { LoadReason } from "./load_permits.ts";
 import type { LoadedRun } from "./loaded_run.ts";
-import { awaitsKey, hasClaim, replaceRun, whenPlaced, withHolder } from "./overlap.ts";
+import { hasClaim, replaceRun, whenPlaced, withHolder } from "./overlap.ts";
 import { obeyParent } from "./parent_commands.ts";
 import {
   acceptSlot,
@@ -170,7 +170,8 @@ export class RunController implements BackgroundWork {
   /** Returns the run's status. Only the limiter knows which run has the key of a queued one. */
   status(...args: Parameters<RunReader["status"]>): ReturnType<RunReader["status"]> {
     const reading = this.reader.status(...args);
-    return awaitsKey(this.fields.state) ? withHolder(this.#loader, reading) : reading;
+    const awaitsKey = this.fields.state.slot?.claim?.phase === "queued";
+    return awaitsKey ? reading.then((status) => withHolder(this.#loader, status)) : reading;
   }
 
   /** Whether the run has its key or waits for it, with the claim of this ticket. */
@@ -179,8 +180,8 @@ export class RunController implements BackgroundWork {
   }
 
   /** Cancels the run for a later one of its key, unless it has begun. */
-  replace(replacement: Replacement): Promise<void> {
-    return replaceRun(this.#loader, replacement);
+  replace(ticket: RunTicket): Promise<void> {
+    return replaceRun(this.#loader, ticket);
   }
 
   /** Carries out the command of a parent. */

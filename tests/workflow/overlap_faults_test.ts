@@ -1,0 +1,111 @@
+/** `concurrency.overlap` with late messages and failing writes, and what it asks of the storage. */
+
+import assert from "node:assert/strict";
+import { hostOf } from "../../lib/actors/system/services/service_host.ts";
+import { SLOTS_KEY } from "../../lib/services/entity/key.ts";
+import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
+import { ConcurrencyLimiter } from "../../lib/services/workflow/limits/concurrency_limiter.ts";
+import { sendChange } from "../../lib/services/workflow/limits/limiter_calls.ts";
+import type { RunTicketChange } from "../../lib/services/workflow/limits/tickets.ts";
+import * as pul from "../../mod.ts";
+import { replaced } from "../entity/check/planting.ts";
+import { test } from "../harness.ts";
+import { GatedRuns } from "./overlap_rig.ts";
+
+const LIMITER = JSON.stringify(SLOTS_KEY);
+
+/** A storage whose limiter cannot write while `isDown`, and which counts the limiter's items. */
+class LimiterStorage extends MemoryStorage {
+  isDown = false;
+  items = 0;
+
+  override commit(...write: Parameters<MemoryStorage["commit"]>) {
+    const [key, { changes }] = write;
+    if (key === LIMITER && this.isDown) throw new Error("down");
+    if (key === LIMITER) this.items += changes.length;
+    return super.commit(...write);
+  }
+
+  override *readItems(...read: Parameters<MemoryStorage["readItems"]>) {
+    for (const item of super.readItems(...read)) {
+      if (read[0] === LIMITER) this.items++;
+      yield item;
+    }
+  }
+
+  override close() {}
+}
+
+for (const overlap of ["wait", "skip", "latest"] as const) {
+  test(`with "${overlap}", late copies of all earlier messages change nothing`, async () => {
+    const sent: RunTicketChange[] = [];
+    const { change } = ConcurrencyLimiter.prototype;
+    using _ = replaced(ConcurrencyLimiter.prototype, "change", function (this: unknown, changes) {
+      sent.push(...structuredClone(changes));
+      return change.call(this, changes);
+    });
+    await using t = await GatedRuns.start(overlap, { hosts: 2 });
+    const from = { services: hostOf(t.rig.cluster.at(0).system), workflow: "w" };
+    const repeat = async (kind: string) => {
+      for (const late of sent.filter((one) => one.kind === kind)) await sendChange(from, late);
+    };
+    await t.start("a1", "a2");
+    await t.rig.at("a2").cancel();
+    await t.go("a1");
+    await repeat("request");
+    await t.start("a3");
+    await t.start("a4");
+    for (const kind of ["request", "return", "request"]) await repeat(kind);
+    await t.rig.cluster.advance(10_000);
+    assert.deepEqual(t.log, ["+a1", "-a1", "+a3"]);
+    await t.go("a3");
+    await t.rig.cluster.advance(1_000);
+    assert.deepEqual(t.log.slice(3), overlap === "skip" ? ["-a3"] : ["-a3", "+a4"]);
+  });
+}
+
+test("start answers only when the run's place is stored, and outlasts an outage of the limiter", async () => {
+  const storage = new LimiterStorage();
+  await using t = await GatedRuns.start("wait", { backend: () => storage });
+  await t.start("a1");
+  storage.isDown = true;
+  let answer: boolean | undefined;
+  const starting = t.rig.at("a2").start().then((isNew) => answer = isNew);
+  await t.rig.cluster.advance(20_000);
+  assert.equal(answer, undefined);
+  assert.deepEqual(await t.states("a2"), ["queued"]);
+  storage.isDown = false;
+  await t.rig.cluster.advance(10_000);
+  assert.equal(await starting, true);
+});
+
+test("a run whose start has failed half-way begins all the same, and a repeated start waits too", async () => {
+  const storage = new LimiterStorage();
+  await using t = await GatedRuns.start("wait", { backend: () => storage });
+  storage.isDown = true;
+  for (let tries = 0; tries < 2; tries++) {
+    await assert.rejects(
+      t.rig.at("a1").$with({ timeoutMs: 2_000 }).start(),
+      (error) => pul.isPulsingError(error) && ["timeout", "call-interrupted"].includes(error.kind),
+    );
+  }
+  storage.isDown = false;
+  await t.rig.crash();
+  assert.deepEqual(t.log, ["+a1"]);
+});
+
+test("the limiter's work for one run grows neither with its line nor with the other keys", async () => {
+  const itemsWith = async (count: number) => {
+    const storage = new LimiterStorage();
+    await using t = await GatedRuns.start("wait", { backend: () => storage });
+    const numbers = Array.from({ length: count }, (_, index) => index);
+    await t.start(...numbers.flatMap((n) => [`a${n}`, String.fromCodePoint(0x100 + n)]));
+    await t.rig.deploy(t.body); // the limiter has no ticket in memory after that
+    storage.items = 0;
+    await t.start("a-last");
+    await t.go("a0");
+    assert.equal(t.log.at(-1), "+a1");
+    return storage.items;
+  };
+  assert.equal(await itemsWith(60), await itemsWith(6));
+});
