@@ -1,0 +1,222 @@
+/**
+ * The operator of one batch of payouts. It approves what waits, and tries drawn retries on a failed
+ * run. Before a retry it tells the world which charges the manual lets that retry repeat.
+ *
+ * @module
+ */
+
+import * as pul from "../../../../mod.ts";
+import { sleep } from "../../../../lib/base/platform/clock.ts";
+import type { Trial } from "../../../robustness/simulation/trial.ts";
+import type { Reach } from "./cases.ts";
+import { Payouts, SOME_FAILED } from "./payout.ts";
+import { drawPlan, mayAskAgain, mayStop, type Plan } from "./plan.ts";
+import { World } from "./world.ts";
+
+const LOOK_MS = 250;
+const MAX_LOOKS = 800;
+/** How often a run may stop before the clerk gives it up. No later retry may get past the cause. */
+const MAX_STOPS = 3;
+/** The errors of the items themselves. Any other error of a run is a stop. */
+const OF_ITEMS = new RegExp(`^${SOME_FAILED}|has no answer|is declined|timed out|has died`);
+/** The error of a run whose retry has left out a step that may be a clean-up. */
+const ASKS_FOR_FORCE = /may have undone earlier steps/;
+
+const MILD = ["no option", "from", "from and onlyItem"] as const;
+const FORCED = ["force", "from and force", "from, onlyItem and force"] as const;
+
+type RetryKind = typeof MILD[number] | typeof FORCED[number];
+
+export class Clerk {
+  readonly #trial: Trial;
+  readonly #id: string;
+  readonly #reach: Reach;
+  readonly world: World;
+  readonly #plan: Plan;
+  /** Whether the clerk uses `force` without need, and goes back to finished entries. */
+  readonly #isRough: boolean;
+  readonly #accepted: pul.RetryOptions[] = [];
+  #stops = 0;
+  #lastWaiting = new Map<string, string>();
+
+  constructor(trial: Trial, id: string, reach: Reach) {
+    this.#trial = trial;
+    this.#id = id;
+    this.#reach = reach;
+    this.world = new World(trial, reach);
+    this.#plan = drawPlan(trial, id);
+    this.#isRough = trial.int(1, 4) === 1;
+    for (const item of this.#plan.items) if (trial.int(1, 5) <= 2) this.#drawTrouble(item);
+  }
+
+  /** Starts the run, and looks after it until it is over. Returns the first broken promise. */
+  async finish(): Promise<string[]> {
+    const { violations } = this.world;
+    let status: pul.RunStatus | undefined;
+    for (let looks = 0; violations.length === 0; looks++) {
+      if (looks === MAX_LOOKS) violations.push(`every run ends: it is ${status?.state}`);
+      try {
+        status = await this.#run.status();
+        if (await this.#handle(status)) break;
+      } catch (error) {
+        if (!pul.isPulsingError(error)) throw error; // faults may fail any call
+      }
+      await sleep(this.#trial.clock(0), LOOK_MS);
+    }
+    if (violations.length > 0) status = await this.#run.status().catch(() => status);
+    return violations.slice(0, 1).map((broken) => `${broken}\n${this.#describe(status)}`);
+  }
+
+  get #run(): pul.WorkflowRun<[Plan], void> {
+    return Payouts.at(this.#id, { system: this.#trial.system(0) }).$with({ timeoutMs: 10_000 });
+  }
+
+  #drawTrouble(item: string): void {
+    const { troubles } = this.world;
+    const stages = this.#plan.inside.filter(({ kind }) => kind !== "sleep" && kind !== "note");
+    const first = stages.filter(({ kind }) => kind !== "wait").slice(0, 1);
+    const { kind, label } = this.#trial.pick([...first, ...stages]);
+    const work = `${label} ${item}`;
+    if (kind === "wait") troubles.set(work, "unapproved");
+    else if (this.#trial.int(1, 2) === 1) troubles.set(work, "unanswered");
+    else troubles.set(kind === "order" ? `ship ${work}` : work, "declined");
+  }
+
+  /** Returns whether the run is over. */
+  async #handle(status: pul.RunStatus): Promise<boolean> {
+    const { state, paused, error = "" } = status;
+    if (paused !== undefined) this.world.violations.push(`no run pauses: ${paused.error}`);
+    else if (state === "not-started") await this.#run.start(this.#plan);
+    else if (state === "done") return this.#onDone();
+    else if (state !== "failed") await this.#approve(status);
+    else if (!OF_ITEMS.test(error) && this.#onStop(status)) return true;
+    else await this.#repair(status, this.#drawRetry(status));
+    return false;
+  }
+
+  /** Sends each approval once. A replay passes old waits too, so a wait has to last two looks. */
+  async #approve({ waitingFor = [], steps }: pul.RunStatus): Promise<void> {
+    const { waiting, troubles } = this.world;
+    const lasting = [...waiting].filter(([event, work]) => this.#lastWaiting.get(event) === work);
+    this.#lastWaiting = new Map(waiting);
+    for (const [event, work] of lasting) {
+      if (!waitingFor.includes(event) || troubles.has(work)) continue;
+      const again = mayAskAgain(this.#plan, work) ? steps.filter(isWait(event)).length : 0;
+      await this.#run.send(event, work, { id: `${work} ${again}` });
+    }
+  }
+
+  #drawRetry({ steps, error = "" }: pul.RunStatus): RetryKind {
+    if (ASKS_FOR_FORCE.test(error)) return "force";
+    const needsForce = steps.some(({ step, state }) => state === "failed" && !hasKey(step));
+    return this.#trial.pick([...MILD, ...MILD, ...(this.#isRough || needsForce ? FORCED : [])]);
+  }
+
+  async #repair({ steps }: pul.RunStatus, kind: RetryKind): Promise<void> {
+    const trial = this.#trial;
+    const failed = steps.filter(({ state }) => state === "failed");
+    const goesBack = failed.length === 0 || (this.#isRough && trial.int(1, 4) === 1);
+    const from = kind.includes("from") ? trial.pick(goesBack ? steps : failed) : undefined;
+    const options = {
+      ...(from && { from: from.step }),
+      ...(kind.includes("onlyItem") && { onlyItem: true }),
+      ...(kind.includes("force") && { force: true }),
+    };
+    for (const work of this.world.troubles.keys()) {
+      if (trial.int(1, 3) > 1) this.world.troubles.delete(work);
+    }
+    this.world.waiting.clear();
+    const added = repeatedBy(options, steps).map(({ step }) => step.replace("#=", " "))
+      .filter((work) => !this.world.repeatable.has(work));
+    for (const work of added) this.world.repeatable.add(work);
+    try {
+      await this.#run.retry(options);
+    } catch (error) {
+      if (!pul.isPulsingError(error, "wrong-state")) throw error;
+      for (const work of added) this.world.repeatable.delete(work);
+      return this.#reach("a retry is refused");
+    }
+    this.#accepted.push(options);
+    this.#reach(`a retry with ${kind} is accepted`);
+    if (from?.state === "done") this.#reach("a retry goes back to a finished entry");
+    if (from?.error?.includes("has no answer")) {
+      this.#reach("a retry names a charge whose answers were lost");
+    }
+  }
+
+  #onDone(): true {
+    const { items, lanes, before, inside, after } = this.#plan;
+    const charges = inside.filter(({ kind }) => kind === "charge" || kind === "order");
+    for (const work of charges.flatMap(({ label }) => items.map((item) => `${label} ${item}`))) {
+      if (!this.world.isPaid(work)) this.world.violations.push(`everybody is charged: ${work}`);
+    }
+    this.world.checkApprovals();
+    if (this.#accepted.length === 0) return true;
+    const RIGHT = "a repaired run ends right";
+    this.#reach(RIGHT);
+    this.#reach(`${RIGHT} with its items in ${lanes === 1 ? "turn" : "parallel"}`);
+    for (const stage of [...before, ...inside, ...after]) {
+      const { kind, hasKey } = stage;
+      if (kind !== "sleep" && kind !== "wait") continue;
+      const place = inside.includes(stage) ? "inside" : "between";
+      this.#reach(`${RIGHT} with a ${hasKey ? "keyed" : "counted"} ${kind} ${place} its items`);
+    }
+    return true;
+  }
+
+  /** Returns whether the clerk gives the run up. */
+  #onStop({ error = "", steps }: pul.RunStatus): boolean {
+    const { violations } = this.world;
+    if (ASKS_FOR_FORCE.test(error) && this.#plan.onFailure.length > 0) return false;
+    const isNamed = steps.some(({ step }) => !hasKey(step) && error.includes(`"${step}"`));
+    if (!mayStop(this.#plan)) violations.push("a run stops only for an entry without a key");
+    else if (!isNamed) violations.push("a run that stops names the cause");
+    else if (++this.#stops < MAX_STOPS) return false;
+    else this.#reach("a repaired run stops and names the cause");
+    return true;
+  }
+
+  #describe(status: pul.RunStatus | undefined): string {
+    const plan = Object.entries(this.#plan).map(([part, value]) => {
+      return `${part}: ${Array.isArray(value) ? value.map(describeStage).join(", ") : value}`;
+    });
+    return [
+      ...plan,
+      `retries: ${this.#accepted.slice(0, 12).map((one) => JSON.stringify(one)).join(" ")}`,
+      `entries: ${status?.steps.map(({ step, state }) => `${step} ${state}`).join(", ")}`,
+      `error: ${status?.error}`,
+    ].join("\n  ");
+  }
+}
+
+function isWait(event: string): (entry: pul.StepStatus) => boolean {
+  return ({ name, names = [name] }) => names.includes(event);
+}
+
+function hasKey(step: string): boolean {
+  return step.includes("#=");
+}
+
+function describeStage(stage: Plan["inside"][number] | string): string {
+  if (typeof stage === "string") return stage;
+  const { kind, label, name, hasKey, hasOwnEvent } = stage;
+  const event = kind === "wait" && hasOwnEvent ? ":item" : "";
+  return `${label}${name === label ? "" : ` as ${name}`}${event}${hasKey ? " (key)" : ""}`;
+}
+
+/**
+ * The entries that a retry may run again under a new `stepId`, as "When a finished step runs again"
+ * in the manual has them. Without `force`, that is only a finished entry that `from` names.
+ */
+function repeatedBy(
+  { from, force, onlyItem }: pul.RetryOptions,
+  steps: readonly pul.StepStatus[],
+): readonly pul.StepStatus[] {
+  const named = steps.filter(({ step }) => step === from);
+  if (!force) return named.filter(({ state }) => state !== "failed");
+  if (onlyItem) return named;
+  // Without `from`, steps with other keys than that of the failed one are kept.
+  const counted = steps.filter(({ step, state }) => state === "failed" && !hasKey(step));
+  const ends = (from === undefined ? counted : named).map(({ endedAt }) => endedAt ?? Infinity);
+  return [...named, ...steps.filter(({ startedAt }) => startedAt >= Math.min(...ends))];
+}
