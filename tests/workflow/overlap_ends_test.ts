@@ -238,3 +238,18 @@ test("an id or a key with half of a surrogate pair gets its slot, its child and 
     for (const id of ids) await rig.at(id).$with({ timeoutMs: 2_000 }).result();
   }
 });
+
+test("a hold keeps the holder and the order of a line", async () => {
+  await using t = await GatedRuns.start("wait");
+  const { system } = t.rig.cluster.at(1);
+  await t.start("a1", "a2");
+  await system.hold({ workflow: "w" });
+  await t.start("a3", "b1", "b2");
+  await t.go("a3", "a2", "a1");
+  await t.rig.cluster.advance(70_000);
+  assert.deepEqual(t.log, ["+a1"]);
+  await system.resume();
+  await t.rig.cluster.advance(1_000);
+  assert.equal(t.log.filter((note) => note !== "+b1").join(" "), "+a1 -a1 +a2 -a2 +a3 -a3");
+  assert.deepEqual(await t.states("b1", "b2"), ["waiting", "queued"]);
+});

@@ -30,3 +30,22 @@ test("a run of version 5 goes on with its kept stepId, and its sleeps and waits 
   assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
   assert.deepEqual(charges, ["68ed71b5e983960caf52a882875655c7/charge#=bob"]);
 });
+
+// In the file, "a" has the key, "b" waits for it with "wait", and then "c" with "latest".
+test("runs of version 5 keep their key, their line and their overlap", async () => {
+  await using folder = await temporaryFolder();
+  cpSync(VERSION_5, folder.path, { recursive: true });
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const begun: unknown[] = [];
+  const concurrency = { perKey: 1, overlap: "latest" } as const;
+  const hooks = pul.workflow("hook", async (run) => {
+    await run.step("begin", () => void begun.push(run.id));
+    await run.waitFor("go");
+  }, { system, backend: "sqlite", storagePath: folder.path, version: 1, concurrency });
+  await hooks.at("d").start();
+  await assert.rejects(hooks.at("c").result(), { kind: "cancelled" });
+  assert.equal((await hooks.at("d").status()).blockedBy, "a");
+  for (const id of ["d", "b", "a"]) await hooks.at(id).send("go");
+  await hooks.at("d").result();
+  assert.deepEqual(begun, ["b", "d"]);
+});
