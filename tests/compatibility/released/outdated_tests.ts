@@ -239,6 +239,7 @@ const V0_5_0: readonly OutdatedTests[] = [
 ];
 
 const V0_6_0: readonly OutdatedTests[] = [
+  CALLS_ARE_KEPT,
   URL_IS_A_VALUE,
   STRAY_IS_LOGGED,
   {
