@@ -7,6 +7,7 @@ import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.
 import { ConcurrencyLimiter } from "../../lib/services/workflow/limits/concurrency_limiter.ts";
 import { sendChange } from "../../lib/services/workflow/limits/limiter_calls.ts";
 import type { RunTicketChange } from "../../lib/services/workflow/limits/tickets.ts";
+import { RunController } from "../../lib/services/workflow/run/run_controller.ts";
 import * as pul from "../../mod.ts";
 import { replaced } from "../entity/check/planting.ts";
 import { test } from "../harness.ts";
@@ -14,9 +15,10 @@ import { GatedRuns } from "./overlap_rig.ts";
 
 const LIMITER = JSON.stringify(SLOTS_KEY);
 
-/** A storage whose limiter cannot write while `isDown`, and which counts the limiter's items. */
+/** A storage whose limiter fails on demand, and which counts the items that the limiter uses. */
 class LimiterStorage extends MemoryStorage {
   isDown = false;
+  isUnreadable = false;
   items = 0;
 
   override commit(...write: Parameters<MemoryStorage["commit"]>) {
@@ -27,6 +29,7 @@ class LimiterStorage extends MemoryStorage {
   }
 
   override *readItems(...read: Parameters<MemoryStorage["readItems"]>) {
+    if (read[0] === LIMITER && this.isUnreadable) throw new Error("unreadable");
     for (const item of super.readItems(...read)) {
       if (read[0] === LIMITER) this.items++;
       yield item;
@@ -92,6 +95,22 @@ test("a run whose start has failed half-way begins all the same, and a repeated 
   storage.isDown = false;
   await t.rig.crash();
   assert.deepEqual(t.log, ["+a1"]);
+});
+
+test("a replacement that is repeated after a failed call of the limiter grants nothing", async () => {
+  const storage = new LimiterStorage();
+  await using t = await GatedRuns.start("latest", { backend: () => storage });
+  await t.start("a1");
+  {
+    using _ = replaced(RunController.prototype, "replace", () => Promise.reject(new Error("lost")));
+    await t.start("a2", "a3");
+    storage.isUnreadable = true;
+    await assert.rejects(t.rig.at("b1").$with({ timeoutMs: 500 }).start());
+    await t.rig.cluster.advance(10_000);
+  }
+  storage.isUnreadable = false;
+  await t.rig.cluster.advance(20_000);
+  assert.deepEqual(await t.states("a1", "a2", "a3"), ["waiting", "cancelled", "queued"]);
 });
 
 test("the limiter's work for one run grows neither with its line nor with the other keys", async () => {

@@ -111,8 +111,8 @@ export interface WorkflowSchedule {
 export interface ConcurrencyOptions<Args extends unknown[] = unknown[]> {
   /**
    * Returns the key of a run, such as its tenant. It is called once, and `start` throws its error.
-   * A key has at most 512 bytes as JSON. Under an `overlap`, starts from SQL call it beforehand too,
-   * to find their order.
+   * A key has at most 512 bytes as JSON. Under an `overlap`, a start from SQL also calls it
+   * beforehand, to find its order.
    *
    * @default one key for all runs
    */

@@ -32,16 +32,11 @@ import { holderOf, KeyLines } from "./key_lines.ts";
 import { type Caller, callRunOf, confirmClaim, sendChange } from "./limiter_calls.ts";
 import { SlotTable } from "./slot_table.ts";
 import { TicketStore } from "./ticket_store.ts";
-import {
-  nameOfTicket,
-  type RunTicket,
-  type RunTicketChange,
-  type TicketAnswer,
-} from "./tickets.ts";
+import { nameOfTicket, type RunTicket, type RunTicketChange } from "./tickets.ts";
 
 /**
  * The fixed name of the stored timer and its method. The timer is set while any run holds or
- * requests a slot.
+ * requests a slot, or waits for its key.
  */
 const TIMER = "checkTickets";
 /**
@@ -102,14 +97,16 @@ export class ConcurrencyLimiter implements BackgroundWork {
   }
 
   /**
-   * Applies the tickets that runs request or return, and answers each change. Either all of them
-   * have a claim, or none.
+   * Applies the tickets that runs request or return. Either all of them have a claim, or none.
+   *
+   * @returns For each change, the number of queued runs, or 0 if its ticket holds a slot. A request
+   * with `"skip"` whose key is taken gets the ticket of the holder instead.
    */
-  async change(changes: readonly RunTicketChange[]): Promise<TicketAnswer[]> {
+  async change(changes: readonly RunTicketChange[]): Promise<(number | RunTicket)[]> {
     const skipped = await this.#update(async (table, lines) => {
       const effects = changes[0]?.ticket.claim ? await lines.apply(changes) : undefined;
       await table.apply(effects?.passed ?? changes);
-      for (const ticket of effects?.replaced ?? []) this.#offer(ticket);
+      for (const ticket of effects?.replaced ?? []) this.#dismiss(ticket);
       for (const { kind, ticket } of changes) {
         if (kind === "request") this.#oldestSince = Math.min(this.#oldestSince, ticket.since);
       }
@@ -210,7 +207,8 @@ export class ConcurrencyLimiter implements BackgroundWork {
   async #audit({ held }: SlotTable, { replaced, waiting }: KeyLines): Promise<void> {
     this.#auditedAt = this.#entity.services.clock.now();
     const holders = await Promise.all(waiting.shares.keys.map((key) => holderOf(this.#map, key)));
-    for (const ticket of [...held.values(), ...replaced]) this.#offer(ticket);
+    for (const ticket of held.values()) this.#offer(ticket);
+    for (const ticket of replaced) this.#dismiss(ticket);
     for (const ticket of holders as RunTicket[]) { // a key with a line has a holder
       const confirm = () => confirmClaim(this.#caller, ticket).then(() => "delivered" as const);
       this.#outbox.put(`holder ${ticket.key}`, confirm);
@@ -218,22 +216,33 @@ export class ConcurrencyLimiter implements BackgroundWork {
   }
 
   /**
-   * Tells a run that it is replaced, or else that it has its slot, whichever holds when the message
-   * is sent. Frees the slot again if the run declines it, and also the key if its claim has ended.
+   * Sends a grant to a run, unless a later run replaces it first. Frees the slot again if the run
+   * declines it, and also the key if its claim has ended.
    */
   #offer(ticket: RunTicket): void {
     const from = this.#caller;
     const name = nameOfTicket(ticket);
     this.#outbox.put(name, async () => {
-      const successor = this.#lines?.successorOf(ticket);
-      if (successor && !await confirmClaim(from, successor)) return "later";
-      if (successor) await callRunOf(from, "replace", { ...ticket, replacedBy: successor.id });
+      if (ticket.overlap === "latest" && await this.#replace(ticket) === "later") return "later";
       if (this.#table?.held.has(name) === false) return "delivered";
       if (await callRunOf(from, "grant", ticket)) return "delivered";
       const isOver = ticket.claim !== undefined && !await confirmClaim(from, ticket);
       if (!isOver) await sendChange(from, { kind: "return", ticket });
       return "delivered";
     });
+  }
+
+  #dismiss(ticket: RunTicket): void {
+    this.#outbox.put(`rival ${ticket.uid}`, () => this.#replace(ticket));
+  }
+
+  /** Cancels a run for the last one of its key, if there is a later one that is no late copy. */
+  async #replace(ticket: RunTicket): Promise<"delivered" | "later"> {
+    const successor = this.#lines?.successorOf(ticket);
+    if (successor === undefined) return "delivered";
+    if (!await confirmClaim(this.#caller, successor)) return "later";
+    await callRunOf(this.#caller, "replace", { ...ticket, replacedBy: successor.id });
+    return "delivered";
   }
 
   #queueFigures() {

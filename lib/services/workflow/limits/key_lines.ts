@@ -1,7 +1,7 @@
 /**
  * Tracks which run has each concurrency key, under an `overlap` other than `"allow"`. Only the
- * tickets of that run, the _holder_, reach the limiter's `SlotTable`. The first tickets of the other
- * runs wait in the key's _line_, in the order of their arrival, and so take no slot.
+ * tickets of that run, the _holder_, reach the limiter's `SlotTable`. The tickets of the other runs
+ * wait in the key's _line_, in the order of their arrival, and so take no slot.
  *
  * A holder loses its key only after it has stored that it has ended. So two runs never have one
  * key. A late copy of a request brings back a claim that its run has given up. That claim is

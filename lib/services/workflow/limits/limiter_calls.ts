@@ -7,7 +7,7 @@
 import { SLOTS_KEY } from "../../entity/key.ts";
 import { callInBatch, callRun } from "../messages/run_calls.ts";
 import type { RunEnvironment } from "../run_environment.ts";
-import type { RunTicket, RunTicketChange, TicketAnswer } from "./tickets.ts";
+import type { RunTicket, RunTicketChange } from "./tickets.ts";
 
 /** The node that calls, and the workflow whose runs or limiter it calls. */
 export type Caller = Pick<RunEnvironment, "services" | "workflow">;
@@ -16,7 +16,7 @@ export type Caller = Pick<RunEnvironment, "services" | "workflow">;
  * Sends the limiter a change. A ticket with a claim has a method of its own, which a host before
  * 0.7.0 refuses. That host would grant the ticket without its key.
  */
-export function sendChange(from: Caller, argument: RunTicketChange): Promise<TicketAnswer> {
+export function sendChange(from: Caller, argument: RunTicketChange): Promise<number | RunTicket> {
   const to = { workflow: from.workflow, id: SLOTS_KEY };
   const method = argument.ticket.claim === undefined ? "changeTickets" : "changeClaims";
   return callInBatch(from.services, { to, method, argument });

@@ -109,7 +109,11 @@ export class RunSlot {
     this.#outbox.drop(TOPIC);
   }
 
-  /** Ends the run as cancelled in favour of another one of its key, unless it has begun. */
+  /**
+   * Ends the run as cancelled in favour of another one of its key, unless it has begun.
+   *
+   * @param how Completes "it was …" in the run's error.
+   */
   giveWay(how: string): void {
     const { journal, env } = this.#run;
     if (!this.awaitsFirstSlot || journal.history.end !== undefined) return;
@@ -133,7 +137,7 @@ export class RunSlot {
     });
   }
 
-  /** Tells the limiter of the slot's state, which must be stored, without waiting for the outbox. */
+  /** Tells the limiter of the slot's state, which must be stored, ahead of the outbox. */
   async tell(): Promise<void> {
     await this.#send(this.stored);
     this.#outbox.drop(TOPIC);

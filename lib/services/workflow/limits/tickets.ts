@@ -51,12 +51,6 @@ export interface RunTicketChange {
   readonly isOver?: true;
 }
 
-/**
- * The limiter's answer to a change: the number of queued runs, or 0 if the ticket holds a slot. A
- * request with `"skip"` whose key is taken gets the ticket of the run that has the key.
- */
-export type TicketAnswer = number | RunTicket;
-
 /** The latest ticket of a run and its phase, as the run stores them. */
 export interface StoredRunSlot extends Pick<RunTicket, "key" | "number" | "since"> {
   readonly phase: "queued" | "held" | "free";

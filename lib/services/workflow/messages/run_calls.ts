@@ -54,9 +54,7 @@ class NodeBatches {
 
 /** Returns the fields by which another entity can call a run back. */
 export function exactId(id: EntityKey): ExactId {
-  const isIntact = typeof id === "string"
-    ? id.isWellFormed()
-    : id.every((one) => one.isWellFormed());
+  const isIntact = [id].flat().every((part) => part.isWellFormed());
   return isIntact ? { id } : { id, idJson: JSON.stringify(id) };
 }
 

@@ -25,10 +25,8 @@ const HOLDER_MS = 2_000;
  * call. The run stays stored, and goes on asking by itself.
  */
 export function whenPlaced<Answer>(loader: RunLoader, answer: Answer): Answer | Promise<Answer> {
-  const { state } = loader.fields;
-  return awaitsFirstKey(state) && !state.slot?.isTold
-    ? takePlace(loader).then(() => answer)
-    : answer;
+  const isPlaced = !awaitsFirstKey(loader.fields.state) || loader.fields.state.slot?.isTold;
+  return isPlaced ? answer : takePlace(loader).then(() => answer);
 }
 
 /** The run's outbox cannot send this request, because it waits for the end of the current call. */
@@ -48,7 +46,7 @@ export async function hasClaim({ fields }: RunLoader, ticket: RunTicket): Promis
   const { claim } = fields.state.slot ?? {};
   if (claim === undefined || claim.number !== ticket.claim || claim.phase === "free") return false;
   const first = await fields.journal.at(firstIndexOf(fields.state));
-  // If `continueWith` has just deleted that record, the limiter asks again in its next audit.
+  // That record is missing if `continueWith` has just deleted it. A wrong "no" would free the key.
   return first?.kind !== "start" || first.uid === ticket.uid;
 }
 
