@@ -36,6 +36,23 @@ test("a wait with a list has a form and a command for each event, and shows whic
   assert.match(await viewer.text(RUN), /Event "reject" "late"/);
 });
 
+test("a sleep and a wait show their keys, and the form and the command send the plain event", async () => {
+  await using rig = await Rig.start(async (run) => {
+    await run.sleep("grace", { afterMs: 1, key: "ann" });
+    return await run.waitFor("approve", { key: "ann" });
+  });
+  const run = await rig.started();
+  await rig.cluster.advance(1_000);
+  const commands = sendCommands({ workflow: "w", id: "r" }, await run.status()).join("\n");
+  assert.match(commands, /--send 'approve' /);
+  const viewer = viewerOf(rig.cluster);
+  const text = await viewer.text(RUN);
+  assert.match(text, /grace#=ann sleep done .*approve#=ann wait .* waits for this event/);
+  assert.match(await viewer.html(RUN), /"Value of approve"/);
+  await viewer.steer({ kind: "send", workflow: "w", id: "r", event: "approve", value: "yes" });
+  assert.equal(await run.result(), "yes");
+});
+
 test("a later round shows its number, its own arguments and steps, and the tokens of all rounds", async () => {
   await using team = await Team.start({
     w: async (run, round: number) => {

@@ -137,3 +137,26 @@ test("a signal ends the check of a workflow that awaits something else", async (
   const { signal } = controller;
   await assert.rejects(checkReplay(workflow, bytes, { signal }), { name: "AbortError" });
 });
+
+test("checkReplay follows a retried item to its own sleep, and lists a run that gains a key", async () => {
+  let isDown = true;
+  const batch = (hasKeys: boolean): Body => async (run) => {
+    const errors: unknown[] = [];
+    for (const key of ["ann", "bob"]) {
+      await run.step("ask", () => assert.ok(key === "bob" || !isDown), { key, attempts: 1 }).then(
+        () => run.sleep("grace", { afterMs: isDown ? 1 : 60_000, ...(hasKeys && { key }) }),
+        (error) => errors.push(error),
+      );
+    }
+    if (errors.length === 0) return;
+    isDown = false;
+    throw errors[0];
+  };
+  for (const hasKeys of [false, true]) {
+    isDown = true;
+    const bytes = await exportOf(batch(hasKeys), ["retried"]);
+    assert.deepEqual(await check(batch(hasKeys), bytes), { checked: 1, mismatches: [] });
+    const { mismatches } = await check(batch(!hasKeys), bytes);
+    assert.match(`${mismatches[0]?.message}`, /adding or removing "key"/);
+  }
+});

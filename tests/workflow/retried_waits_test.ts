@@ -307,3 +307,107 @@ test("a retry from a wait with a key that has timed out repeats only its item", 
   await run.result();
   assert.deepEqual([...batch.done.keys()], ["pay bob"]);
 });
+
+test("a wait that has timed out before the first key does not get the next item's event", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "pay", key, await run.waitFor("approve", { timeoutMs: 5_000 }));
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  const run = await rig.started();
+  await rig.cluster.advance(6_000);
+  for (const key of KEYS.slice(1)) await run.send("approve", key);
+  await assert.rejects(run.result(), /some items/);
+  await run.retry({ from: "approve#1", force: true });
+  await expectWait(rig, "approve");
+  await run.send("approve", "ann");
+  await rig.cluster.advance(1_000);
+  assert.deepEqual(batch.valuesOf("pay"), KEYS);
+});
+
+test("a plain retry continues a batch at the wait with a key that has failed it", async () => {
+  const batch = new Batch();
+  await using rig = await Rig.start(async (run) => {
+    const errors: unknown[] = [];
+    for (const key of KEYS) {
+      await run.waitFor(`approve:${key}`, { key, timeoutMs: DAY }).then(
+        (answer) => batch.step(run, "pay", key, answer),
+        (error) => errors.push(error),
+      );
+    }
+    if (errors.length > 0) throw errors[0];
+  });
+  const run = await rig.started();
+  for (const key of ["ann", "cy", "di"]) await run.send(`approve:${key}`, key);
+  await assert.rejects(run.result(), /timed out/);
+  await run.retry();
+  await run.send("approve:bob", "bob");
+  await run.result();
+  assert.deepEqual(batch.valuesOf("pay"), KEYS);
+});
+
+test("a sleep with a key begins anew if an earlier step of its item has run again", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key).finally(() => run.sleep("grace", { afterMs: DAY, key }));
+    await batch.step(run, "close", key);
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  const run = await batch.fail(rig);
+  await run.retry();
+  await rig.cluster.advance(DAY * 0.6);
+  await rig.crash();
+  await run.result();
+  assert.deepEqual(batch.daysBetween("ask", "close"), [1, 1, 1, 1]);
+});
+
+test("a summary is kept if the repaired item no longer comes to the wait in its catch", async () => {
+  const batch = new Batch();
+  batch.down = new Set(["ask di"]);
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key).catch(async (error) => {
+      await run.waitFor("seen", { key });
+      throw error;
+    });
+  }, { after: (run) => run.step("summary", () => Date.now()) });
+  await using rig = await Rig.start(body, { version: 1 });
+  const run = await batch.fail(rig, "seen", ["yes"]);
+  await run.retry({ from: "ask#=di", onlyItem: true });
+  await run.result();
+  assert.ok((await rig.steps()).includes("summary#1 done 1"));
+});
+
+test("lanes that come to other items after a forced retry find the waits of those", async () => {
+  const batch = new Batch();
+  const items = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key, await run.waitFor(`approve:${key}`));
+    await batch.step(run, "pay", key);
+  }, { lanes: 2 });
+  await using rig = await Rig.start((run) => run.step("list", () => {}).then(() => items(run)));
+  batch.down.clear();
+  batch.ms.set("ask ann", 500).set("ask cy", 100);
+  const run = await rig.started();
+  for (const key of KEYS) await run.send(`approve:${key}`, key);
+  await run.result();
+  batch.ms.set("ask ann", 0).set("ask bob", 500);
+  batch.done.clear();
+  await run.retry({ from: "list#1", force: true });
+  await run.result();
+  assert.deepEqual(batch.valuesOf("ask"), KEYS);
+});
+
+test("a run stops if the only wait of a name, beside other work, was a later item's", async () => {
+  const batch = new Batch();
+  const items = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key);
+    await batch.step(run, "pay", key, await run.waitFor("approve"));
+  });
+  await using rig = await Rig.start((run) =>
+    Promise.race([run.sleep("limit", { afterMs: DAY }), items(run)])
+  );
+  batch.down = new Set(["ask ann", "ask bob", "ask cy"]);
+  const run = await batch.fail(rig, "approve", ["di"]);
+  await run.retry();
+  await assert.rejects(run.result(), /"pay#=ann" after "approve#1"/);
+  assert.deepEqual(batch.valuesOf("pay"), [undefined, undefined, undefined, "di"]);
+});

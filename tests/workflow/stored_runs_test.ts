@@ -49,3 +49,21 @@ test("runs of version 5 keep their key, their line and their overlap", async () 
   await hooks.at("d").result();
   assert.deepEqual(begun, ["b", "d"]);
 });
+
+// In the file, Bob's request has failed, and after a retry he waits for his own approval.
+test("a run of version 5 goes on with the waits that its retry has matched by item", async () => {
+  await using folder = await temporaryFolder();
+  cpSync(VERSION_5, folder.path, { recursive: true });
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const run = pul.workflow("payouts", async (run) => {
+    const notes: unknown[] = [];
+    for (const key of ["ann", "bob", "cy"]) {
+      await run.step("ask", () => {}, { key, attempts: 1 })
+        .then(async () => notes.push(await run.waitFor("approval")), () => {});
+    }
+    if (notes.length < 3) throw new Error("a request has failed");
+    return notes;
+  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  await run.send("approval", "for bob");
+  assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
+});

@@ -170,8 +170,8 @@ export function takesLaterStep(label: string, { step, kind, follows }: Entry): E
  * next item's. `doubtAbout` in `execution/wait_matcher.ts` has an example.
  */
 export function takesNextWait(label: string, asked: string, wait: string): Error {
-  const why = `it asks for "${asked}" after "${wait}", which began after the item had failed, so ` +
-    "the retried item could get the event of a later one; deploy code that gives this wait " +
+  const why = `it asks for "${asked}" after "${wait}", where it had gone another way, so ` +
+    "the retried item could get the event of another one; deploy code that gives this wait " +
     "another name for the retried item only, and call retry()";
   return wrongState("retry", label, why);
 }

@@ -164,6 +164,7 @@ export class EntryOpener {
     // also pauses for a step that has gained or lost its `key`.
     const mismatch = gate.checkAsk(pending.id, kind);
     if (mismatch !== undefined) return this.#target.pause(mismatch);
+    replay.forgetIfOutdated(pending.id);
     const entry = this.#entry(pending.id);
     // After a retry of one failed item of a batch, a step of that item could get the recorded
     // result of a later item. `Replay.checkRecorded` detects that from where the workflow stands.

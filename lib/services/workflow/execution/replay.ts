@@ -108,10 +108,19 @@ export class Replay {
     if (entry.follows === undefined || this.hasAsked(entry.follows)) return undefined;
     if (!this.#isCounted(entry.step)) return undefined;
     const repairs = history.repairs.filter(({ step }) => this.hasAsked(step));
+    // A repaired item need not come to `follows` again, which may be in its `catch`.
+    if (repairs.some(({ step }) => keyOf(step) === keyOf(entry.follows ?? ""))) return undefined;
     const isOtherBranch = repairs.some(({ step }) => point.pending.has(step));
     const isAfterItem = keyOf(point.lastSettled?.step ?? "") !== undefined;
     if (repairs.length === 0 || (isOtherBranch && !isAfterItem)) return undefined;
     return takesLaterStep(label, entry);
+  }
+
+  /** Drops a sleep with a `key` whose item has run again since, so that it begins anew. */
+  forgetIfOutdated(step: string): void {
+    const { journal } = this.#run;
+    const entry = journal.history.entries.get(step);
+    if (entry && this.waits.isOutdated(entry)) journal.add({ kind: "forgotten", step });
   }
 
   /** Returns an error if a new entry of a retried item would go on with the next item's event. */

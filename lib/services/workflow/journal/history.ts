@@ -277,7 +277,7 @@ export class History {
   #onStepRecord(record: StepRecord & { step: string; at: number }): void {
     const entry = this.#entryFor(record);
     this.#applyToEntry(entry, record);
-    this.places.onRecord(entry, record, this);
+    this.places.onRecord(entry, record, this.length);
   }
 
   #entryFor({ step, kind: first, at }: StepRecord & { step: string; at: number }): Entry {
@@ -515,7 +515,8 @@ export class History {
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
     // `rewound` is set by `retry({ from })`, and `repaired` by a repair; see `journal_records.ts`.
     const { culprit } = rewound ?? this.end ?? {};
-    const failedIndex = this.entries.get(culprit ?? "")?.end?.index;
+    const failed = this.entries.get(culprit ?? "");
+    const failedIndex = failed?.end?.index;
     const steps = [...this.entries.values()].filter(hasEffects);
     const lastBegunIndex = steps.at(-1)?.begunIndex ?? -1;
     // Aborted entries are reopened only from the index `firstAbort` on. An earlier abort stays,
@@ -525,6 +526,8 @@ export class History {
       : failedIndex ?? Math.max(abortIndex, steps.findLast(hasBegun)?.begunIndex ?? 0);
     // The failed steps and children with a `key` that get fresh attempts too.
     const items = new Set(rewound ? [] : failedItems(steps));
+    // A wait with a `key` that has failed the run is reopened as such an item too.
+    if (!rewound && failed?.kind === "wait" && keyOf(failed.step) !== undefined) items.add(failed);
     const firstItem = items.values().reduce((first, { end }) => {
       return Math.min(first, end?.index ?? first);
     }, Infinity);

@@ -10,23 +10,25 @@
  * @module
  */
 
-import type { Entry, History } from "./history.ts";
+import type { Entry } from "./history.ts";
 import type { StepRecord } from "./journal_records.ts";
 import { keyOf } from "./step_keys.ts";
 
 /** The place of a sleep or a wait without a `key`. */
 export interface WaitPlace extends Readonly<Pick<Entry, "step" | "kind" | "begunIndex">> {
-  /** The last entry with a key that its branch of the workflow had awaited. It names its item. */
-  readonly follows: string | undefined;
   /**
-   * Whether `follows` is stored. If not, it is the entry with a key that had ended last, which may
-   * be that of a concurrent branch. Releases before 0.7.0 never store it.
+   * The last entry with a key that its branch of the workflow had awaited. If its record names
+   * none, as before 0.7.0, it is the one that had ended last, which may be of another branch.
    */
-  readonly isStored: boolean;
-  /** Whether `follows` had failed, so that the workflow had left the item or was in its `catch`. */
+  readonly follows: string | undefined;
+  /** The key of `follows`. */
+  readonly item: string | undefined;
+  /** Whether an entry of the item had failed, so that the workflow may have left the item. */
   readonly followsFailure: boolean;
   /** The first entry with a key that began after it, unless a retry came in between. */
-  precedes: string | undefined;
+  precedes?: string;
+  /** Whether another entry was open at its beginning or its end. */
+  isConcurrent?: true;
 }
 
 /** The places of one run's sleeps and waits. `History` passes its records on to this. */
@@ -38,40 +40,41 @@ export class WaitPlaces {
    * do not change them, so every replay matches in the same way.
    */
   beforeRetry: ReadonlyMap<string, WaitPlace> = new Map();
+  /** A forgotten wait keeps its place, so that the waits after it do not move up. */
   readonly #places = new Map<string, WaitPlace>();
+  readonly #open = new Set<string>();
   /** The places that have no `precedes` yet. */
   #latest: WaitPlace[] = [];
+  /** The items in which an entry has failed since the last retry. */
+  readonly #failedItems = new Set<string | undefined>();
+  /** The entry with a key that has ended last. */
   #lastEnded: string | undefined = undefined;
 
   /** Notes a record that the history has just applied to its entry. */
-  onRecord(entry: Entry, record: StepRecord, { entries, length }: History): void {
-    const { step, kind, begunIndex } = entry;
-    if (keyOf(step) !== undefined) {
-      if (entry.end?.index === length) this.#lastEnded = step;
-      if (begunIndex !== length) return;
+  onRecord(entry: Entry, record: StepRecord, index: number): void {
+    const { step, kind, end } = entry;
+    const key = keyOf(step);
+    if (key !== undefined && end?.index === index) this.#lastEnded = step;
+    if (key !== undefined && entry.begunIndex === index) {
       for (const place of this.#latest.splice(0)) place.precedes = step;
-    } else if (record.kind === "forgotten") this.#places.delete(step);
-    else if ((record.kind === "sleep" || record.kind === "wait") && !this.#places.has(step)) {
-      const follows = record.follows ?? this.#lastEnded;
-      const isStored = record.follows !== undefined;
-      const followsFailure = entries.get(follows ?? "")?.end?.kind === "failed";
-      const place = {
-        step,
-        kind,
-        begunIndex,
-        follows,
-        isStored,
-        followsFailure,
-        precedes: undefined,
-      };
-      this.#places.set(step, place);
-      this.#latest.push(place);
     }
+    const isWaiting = record.kind === "sleep" || record.kind === "wait";
+    if (key === undefined && isWaiting && !this.#open.has(step)) this.#add(entry, record.follows);
+    this.#open.delete(step);
+    const place = this.#places.get(step);
+    if (record.kind === "failed") this.#failedItems.add(key ?? place?.item);
+    if (record.kind === "forgotten") {
+      if (kind === "sleep") this.#places.delete(step);
+      return;
+    }
+    if (place !== undefined && this.#open.size > 0) place.isConcurrent = true;
+    if (end === undefined) this.#open.add(step);
   }
 
   onRetry(): void {
     this.#latest = [];
-    if (this.matchesByItem) this.beforeRetry = new Map(this.#places);
+    this.#failedItems.clear();
+    if (this.matchesByItem) this.beforeRetry = structuredClone(this.#places);
   }
 
   /**
@@ -81,5 +84,13 @@ export class WaitPlaces {
   firstAfter(index: number): string | undefined {
     return this.#places.values().find((one) => one.follows !== undefined && one.begunIndex > index)
       ?.step;
+  }
+
+  #add({ step, kind, begunIndex }: Entry, follows = this.#lastEnded): void {
+    const item = keyOf(follows ?? "");
+    const followsFailure = this.#failedItems.has(item);
+    const place = { step, kind, begunIndex, follows, item, followsFailure };
+    this.#places.set(step, place);
+    this.#latest.push(place);
   }
 }
