@@ -20,11 +20,16 @@ class LimiterStorage extends MemoryStorage {
   isDown = false;
   isUnreadable = false;
   items = 0;
+  /** The bytes and names of all that was written, as text. */
+  readonly writes: string[] = [];
 
   override commit(...write: Parameters<MemoryStorage["commit"]>) {
     const [key, { changes }] = write;
     if (key === LIMITER && this.isDown) throw new Error("down");
     if (key === LIMITER) this.items += changes.length;
+    const asText = (_: string, one: unknown) =>
+      one instanceof Uint8Array ? String.fromCharCode(...one) : one;
+    this.writes.push(JSON.stringify(write, asText));
     return super.commit(...write);
   }
 
@@ -127,4 +132,17 @@ test("the limiter's work for one run grows neither with its line nor with the ot
     return storage.items;
   };
   assert.equal(await itemsWith(60), await itemsWith(6));
+});
+
+test('with "allow", a workflow stores exactly what it stores without the option', async () => {
+  const writesWith = async (overlap: "allow" | undefined) => {
+    const storage = new LimiterStorage();
+    await using t = await GatedRuns.start(overlap, { backend: () => storage });
+    await t.start("a1", "a2");
+    await t.go("a1", "a2");
+    return storage.writes;
+  };
+  const writes = await writesWith("allow");
+  assert.deepEqual(writes, await writesWith(undefined));
+  assert.doesNotMatch(writes.join(), /claim|holder|lines|overlap/);
 });

@@ -3,12 +3,17 @@
 import * as pul from "../../mod.ts";
 import { type Body, ONCE, Rig } from "./rig.ts";
 
-type Overlap = NonNullable<pul.ConcurrencyOptions["overlap"]>;
+type Overlap = pul.ConcurrencyOptions["overlap"];
 type Limits = { -readonly [Name in keyof pul.ConcurrencyOptions]: pul.ConcurrencyOptions[Name] };
 
 /** The key of a run is the first letter of its id, so `"a1"` and `"a2"` share one. */
 export function limitsOf(overlap: Overlap, total?: number): Limits {
-  return { key: (id) => id[0]![0]!, perKey: 1, overlap, ...(total && { total }) };
+  return {
+    key: (id) => id[0]![0]!,
+    perKey: 1,
+    ...(overlap && { overlap }),
+    ...(total && { total }),
+  };
 }
 
 /**
