@@ -22,7 +22,7 @@ import type {
   WorkflowRun,
 } from "../../services/workflow/workflow_types.ts";
 import type { Failure } from "../history/turn.ts";
-import { isFinal, isRefusedForGood, lacksCredit } from "../model/model_errors.ts";
+import { isFinal, isRefusedForGood, lacksAccess } from "../model/model_errors.ts";
 import { RULE_STEP_SUFFIX } from "../tools/approvals.ts";
 import { outputEvent } from "../tools/client_tools.ts";
 import type { ChatApproval, ChatInput } from "./chat_types.ts";
@@ -119,11 +119,8 @@ export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage
   const isLasting = failedStep === undefined
     ? !causes.some(isOutage)
     : isRefused || (causes.some(isFinal) && !causes.some(isAboutAccount));
-  return {
-    failure,
-    withheld: isLasting ? "files" : "nothing",
-    wasRefused: isRefusedForGood(error),
-  };
+  const withheld = isLasting ? "files" : "nothing";
+  return { failure, withheld, wasRefused: isRefusedForGood(error) };
 }
 
 /**
@@ -149,7 +146,7 @@ function isOutage(error: unknown): boolean {
 /** Whether a provider has refused the app's key or credit, which is no fault of a file. */
 function isAboutAccount(error: unknown): boolean {
   const { statusCode } = propertiesOf(error);
-  return statusCode === 401 || statusCode === 402 || statusCode === 403 || lacksCredit(error);
+  return statusCode === 401 || statusCode === 402 || statusCode === 403 || lacksAccess(error);
 }
 
 /** Returns the text that a client gets for a failed answer. Only a business error is revealed. */

@@ -103,7 +103,17 @@ async function answerAndSave(
   const messages = await toModelMessages(history);
   const uiMessages = history.map(withoutModelOutputs);
   const question = { messages, uiMessages, user, chatId, body, ...summary && { summary } };
-  const result = await answer(run, question);
+  let result;
+  try {
+    result = await answer(run, question);
+  } catch (error) {
+    // `generateText` throws if it fails after a tool. Save that call as for a failed stream, or the
+    // next answer would make it again. A question that the app refuses has to stay unanswered.
+    if (agent.toolCalls.latest.length === 0 || isPulsingError(error, "business")) throw error;
+    const stream = new ReadableStream({ start: (controller) => controller.error(error) });
+    await readAnswer(run, { stream }, { save }).catch(() => {}); // it fails as its stream does
+    throw error;
+  }
 
   async function save(
     message: ai.UIMessage,

@@ -125,15 +125,9 @@ export async function historyOf(
 
   const end = (oldest?.total.characters ?? 0) + room.cutCharacters;
   const cut = turns.slice(kept.length).filter(({ total }) => total.characters <= end).reverse();
-  return {
-    messages,
-    omissions,
-    cut: {
-      lastId: last.answer.id,
-      start: last.position + 1,
-      messages: cut.flatMap(({ short }) => short).map(withoutFiles),
-    },
-  };
+  const cutMessages = cut.flatMap(({ short }) => short).map(withoutFiles);
+  const start = last.position + 1;
+  return { messages, omissions, cut: { lastId: last.answer.id, start, messages: cutMessages } };
 }
 
 /**

@@ -17,11 +17,13 @@ import { isAnswered, type Turn } from "./turn.ts";
 /**
  * Returns what to leave out after a refusal, in the order to try. Each includes the one before it:
  *
- * 1. The turns that were refused since the last answer that has succeeded.
- * 2. Those refused earlier. That answer may have been stopped before it could store what it had
+ * 1. The turns that were refused since the last answer that has succeeded, except those for which
+ *    the app's key may be to blame, as with a 403.
+ * 2. Those too.
+ * 3. Those refused earlier. That answer may have been stopped before it could store what it had
  *    left out, or it may have used another model.
- * 3. The recent turns that no model has read to their end, as after a stop or an outage.
- * 4. The inputs of the tools in all these turns.
+ * 4. The recent turns that no model has read to their end, as after a stop or an outage.
+ * 5. The inputs of the tools in all these turns.
  *
  * It returns nothing unless an answer was refused, so a stop or an outage alone costs no turn.
  *
@@ -34,7 +36,8 @@ export function omissionsOf(turns: readonly Turn[]): Omission[] {
   const recent = last < 0 ? turns : turns.slice(0, last + 1);
   const all = turns.filter((turn) => wasRefused(turn) || (recent.includes(turn) && isUnread(turn)));
   const idsOf = (group: Turn[]) => group.flatMap((turn) => [turn.question.id, turn.answer.id]);
-  const omissions = [recent.filter(wasRefused), refused, all]
+  const likeliest = recent.filter((turn) => wasRefused(turn) && turn.withheld !== "nothing");
+  const omissions = [likeliest, recent.filter(wasRefused), refused, all]
     .filter(({ length }, index, groups) => length > (groups[index - 1]?.length ?? 0))
     .map((group) => ({ ids: idsOf(group), keepsInputs: true }));
   const hasInputs = all.some(({ answer }) => hasCalls(answer));

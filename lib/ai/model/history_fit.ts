@@ -126,7 +126,7 @@ export class HistoryFit {
    */
   async send<Result>(attempt: Attempt<Result>): Promise<Result & Fitted> {
     const { prompt, isAnswer } = attempt;
-    const output = new SharedOutput(attempt.emitChunk);
+    const emitted = new Set<string>();
     let found: SplitPrompt | undefined;
     const split = () => found ??= splitPrompt(this.#plan.history, prompt);
     const first = isAnswer ? this.#fitted : UNCHANGED;
@@ -136,7 +136,7 @@ export class HistoryFit {
       const kept = fitted === UNCHANGED ? prompt : await this.#changed(split(), fitted);
       try {
         const sent = mustAlternate ? withAlternatingRoles(kept) : kept;
-        const result = await attempt.call(sent, output.emitChunk);
+        const result = await attempt.call(sent, withOneStart(attempt.emitChunk, emitted));
         if (fitted === first) return { ...result, ...first };
         // A cut that has made room for a large result of this answer does not last. The model has
         // to read that result now, but the next answer can do without it.
@@ -144,7 +144,7 @@ export class HistoryFit {
         this.#plan.log({ ...this.#describe(fitted), isLasting: isAnswer && !isForResult });
         return { ...result, ...isAnswer && fitted, ...isForResult && { cutCount: first.cutCount } };
       } catch (error) {
-        if (output.hasContent) throw error;
+        if (emitted.size > 1) throw error; // the client has got more than `start-step`
         const next = this.#next(error, split(), fitted);
         if (refusalOf(error) === "roles" && !mustAlternate) mustAlternate = true;
         else if (next !== undefined) fitted = next;
@@ -202,22 +202,16 @@ function isOmitted({ stored }: PromptTurn, { ids }: Omission): boolean {
 }
 
 /**
- * The output that the repeated requests of one attempt share. Each request emits the chunk
+ * Returns the output that the repeated requests of one attempt share. Each request emits the chunk
  * `start-step` before its stream can report a refusal. The client should see one model call and not
  * several, so only the first such chunk is passed on.
+ *
+ * @param types Collects the types of the emitted chunks.
  */
-class SharedOutput {
-  /** Whether more than `start-step` was emitted. The request is then not sent again. */
-  hasContent = false;
-  #hasStarted = false;
-  readonly emitChunk: EmitChunk;
-
-  constructor(emitChunk: EmitChunk) {
-    this.emitChunk = (chunk) => {
-      if (chunk.type !== "start-step") this.hasContent = true;
-      else if (this.#hasStarted) return Promise.resolve();
-      this.#hasStarted = true;
-      return emitChunk(chunk);
-    };
-  }
+function withOneStart(emitChunk: EmitChunk, types: Set<string>): EmitChunk {
+  return (chunk) => {
+    if (chunk.type === "start-step" && types.has(chunk.type)) return Promise.resolve();
+    types.add(chunk.type);
+    return emitChunk(chunk);
+  };
 }

@@ -25,9 +25,13 @@ const MISTAKE =
 
 /**
  * The statuses below 500 that say nothing of a request's content. They are about the key, the
- * credit, the name of the model, or the moment.
+ * credit, the name of the model, or the moment. A 403 may be too, but OpenRouter's moderation and
+ * firewalls also answer with it.
  */
-const IMPERSONAL_STATUSES: readonly number[] = [401, 402, 403, 404, 407, 408, 409, 425, 429];
+const IMPERSONAL_STATUSES: readonly number[] = [401, 402, 404, 407, 408, 409, 425, 429];
+
+/** What Gemini says of a wrong key, and Anthropic of a missing credit. Both answer 400. */
+const NO_ACCESS = /^(?:API key (?:not valid|expired)|Your credit balance is too low)/;
 
 /** Gemini sends no `Retry-After`. Its 429 has the pause in seconds, in a `google.rpc.RetryInfo`. */
 const RETRY_DELAY = /"retryDelay":\s*"([\d.]+)s"/;
@@ -112,14 +116,17 @@ export function isRefusal(error: unknown): boolean {
 
 /** Whether a provider will never accept the content of a request, whatever its words for that. */
 export function isRefusedForGood(error: unknown): boolean {
-  return causeChain(error).map(asCallError).some(({ statusCode = 0 }) =>
-    statusCode >= 400 && statusCode < 500 && !IMPERSONAL_STATUSES.includes(statusCode)
-  );
+  if (lacksAccess(error)) return false;
+  const statuses = causeChain(error).flatMap((one) => asCallError(one).statusCode ?? []);
+  // An error within a stream may have only a type.
+  if (statuses.length === 0) return hasCode(error, "invalid_request_error");
+  return statuses.some((one) => one >= 400 && one < 500 && !IMPERSONAL_STATUSES.includes(one));
 }
 
-/** Whether OpenAI has refused a request for lack of credit. Its status is that of a rate limit. */
-export function lacksCredit(error: unknown): boolean {
-  return hasCode(error, "insufficient_quota");
+/** Whether the key or the credit is to blame, although the status of the error does not say so. */
+export function lacksAccess(error: unknown): boolean {
+  return hasCode(error, "insufficient_quota") || // OpenAI's 429
+    causeChain(error).some(({ message }) => NO_ACCESS.test(message));
 }
 
 /**
@@ -128,7 +135,7 @@ export function lacksCredit(error: unknown): boolean {
  */
 export function isFinal(error: unknown): boolean {
   if (refusalOf(error) !== undefined) return true; // its status may be 500, or 200 in a stream
-  if (lacksCredit(error)) return true;
+  if (lacksAccess(error)) return true;
   const { name = "", isRetryable, statusCode } = asCallError(error);
   const wasAccepted = statusCode !== undefined
     ? statusCode < 300

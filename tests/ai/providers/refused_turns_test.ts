@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import * as ai from "ai";
+import { PulsingBusinessError } from "../../../mod.ts";
 import { type ChatAnswer, type ChatOptions, durable } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
 import * as fc from "../../tools/properties.ts";
@@ -25,9 +26,14 @@ const NOTE = "[Left out]";
 const NO_OUTPUT = "[The tool ran. Its result is left out]";
 const LOGGED = "a model has refused the history of a chat, and gets less of it";
 
+const NOT_FOUND: Rule = () => refusal(404);
 /** Failures that say nothing of a request's content. */
 const OUTAGES: readonly Rule[] = [
-  ...[401, 402, 403, 404, 408, 429, 500, 503].map((status) => () => refusal(status)),
+  ...[401, 402, 408, 429, 500, 503].map((status) => () => refusal(status)),
+  () => refusal(400, "API key not valid. Please pass a valid API key."),
+  () => refusal(400, "Your credit balance is too low to access the Anthropic API."),
+  () => errorInStream("server_error"),
+  NOT_FOUND,
   () => Response.json(NO_CREDIT.body, NO_CREDIT),
   () => assert.fail("the connection has broken"),
 ];
@@ -53,12 +59,25 @@ async function start(
   return Object.assign(site, { ask, askDuring, logged });
 }
 
+function errorInStream(type: string): Response {
+  const event = JSON.stringify({ error: { message: "No", type } });
+  return new Response(`data: ${event}\n\n`, { headers: { "content-type": "text/event-stream" } });
+}
+
+/** Answers with `generateText`, which throws if the model fails. */
+function generating({ model, tools }: Shop) {
+  return async (...[run, { messages }]: Parameters<ChatAnswer>): Promise<string> => {
+    const settings = durable(run, { model, tools, steps: { model: { attempts: 1 } } });
+    return (await ai.generateText({ ...settings, messages, stopWhen: ai.isStepCount(5) })).text;
+  };
+}
+
 function refund(order: number): string {
   return `refund{"order":"${order}"}`;
 }
 
 test("a filtered question stays on the page, and costs later answers one request in all", async () => {
-  for (const status of [400, 413, 422]) {
+  for (const status of [400, 403, 413, 422]) {
     const shop = new Shop(filter(status));
     await using site = await start(shop);
     assert.equal(await site.ask("1", `2 ${POISON}`, "3"), ".X.");
@@ -79,6 +98,65 @@ test("the tools of a refused turn stay known, and each later request begins alik
   await site.ask("2");
   assert.deepEqual(shop.accepted.at(-1)!.slice(0, -2), shop.accepted.at(-2));
   assert.deepEqual(shop.runs, ["refund 1", "leak 1"]);
+});
+
+test("a refusal within a stream counts without a status", async () => {
+  const shop = new Shop((all) => filter()(all) && errorInStream("invalid_request_error"));
+  await using site = await start(shop);
+  assert.equal(await site.ask("1", `2 ${POISON}`, "3"), ".X.");
+  assert.deepEqual(shop.lines, ["1", "ok", "3"]);
+});
+
+test("a turn that has failed with a 403 outlives the other refused ones", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  await site.askDuring(() => refusal(403), "1");
+  await site.ask(`2 ${POISON}`);
+  await site.askDuring(() => refusal(403), "3");
+  assert.equal(await site.ask("4"), ".");
+  assert.deepEqual(shop.lines, ["1", "3", "4"]);
+});
+
+test("a tool stays known if generateText throws after it", async () => {
+  const outage = filter(503);
+  for (const rule of [filter(), window(2_000), outage]) {
+    const shop = new Shop(rule);
+    await using site = await start(shop, {}, generating(shop));
+    assert.equal(await site.ask("1 refund read leak"), "X");
+    if (rule === outage) shop.rules = [];
+    assert.equal(await site.ask("1 refund"), ".");
+    assert.equal(shop.runs.filter((one) => one === "refund 1").length, 1);
+  }
+});
+
+test("a tool stays known if generateText is stopped after it", async () => {
+  const shop = new Shop();
+  await using site = await start(shop, {}, generating(shop));
+  await (await site.post(question("a", "1 refund pay"))).text();
+  assert.equal(await site.ask("1 refund"), ".");
+  assert.deepEqual(shop.runs, ["refund 1"]);
+});
+
+test("a retry completes an answer whose generateText has thrown after a tool", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop, {}, generating(shop));
+  await site.ask("1 leak");
+  shop.rules = [];
+  const [, answer] = await site.handle.messages();
+  const run = site.chat.workflow.at(["ann", "1", answer!.id]);
+  await run.retry();
+  await run.result();
+  await site.ask("2");
+  assert.deepEqual(shop.lines, ["1 leak", 'leak{"order":"1"}', POISON, "ok", "2"]);
+  assert.deepEqual(shop.runs, ["leak 1"]);
+});
+
+test("a question that the app refuses after a tool reaches no model later", async () => {
+  const shop = new Shop(filter());
+  const refuse = () => Promise.reject(new PulsingBusinessError("refused", "No"));
+  await using site = await start(shop, {}, (...given) => generating(shop)(...given).catch(refuse));
+  assert.equal(await site.ask("1 leak", "2"), "X.");
+  assert.deepEqual([shop.lines, shop.refused.length], [["2"], 1]);
 });
 
 test("a call loses its input only if the provider refuses that too", async () => {
@@ -159,10 +237,11 @@ test("a wrong key, a missing credit or an outage removes no turn, not even a ref
   assert.deepEqual([shop.lines, site.logged()], [["Refused", ...texts, "Last"], 0]);
 });
 
-test("a missing credit costs no file", async () => {
-  const { error } = Object(NO_CREDIT.body);
-  for (const message of ["Short", error.message]) {
-    const shop = new Shop(() => refusal(429, message, error.code));
+test("a wrong key, a missing credit or an outage costs no file", async () => {
+  const others = [() => refusal(429, "Short", "insufficient_quota"), () => refusal(403)];
+  // A 404 may be about a file.
+  for (const outage of [...OUTAGES.filter((one) => one !== NOT_FOUND), ...others]) {
+    const shop = new Shop(outage);
     await using site = await start(shop);
     await assert.rejects(site.handle.send("1", { files: [photo()] }));
     shop.rules = [];
