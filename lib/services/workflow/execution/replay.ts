@@ -6,8 +6,8 @@
  *
  * Entries are matched by id, and not by position. The third call of `run.step("add", …)` gets the
  * id `"add#3"`, whatever else the workflow has asked for in between. An entry with the option `key`
- * has that key in place of the count. After the retry of a batch, `WaitMatcher` finds the sleeps and
- * waits that have none.
+ * has that key in place of the count. After the retry of a batch, `WaitMatcher` finds the sleeps
+ * and waits that have none.
  *
  * `replay_rules.ts` decides about recorded entries that the code no longer asks for, and this file
  * records those decisions.
