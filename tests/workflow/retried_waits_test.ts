@@ -411,3 +411,20 @@ test("a run stops if the only wait of a name, beside other work, was a later ite
   await assert.rejects(run.result(), /"pay#=ann" after "approve#1"/);
   assert.deepEqual(batch.valuesOf("pay"), [undefined, undefined, undefined, "di"]);
 });
+
+test("a run stops if a repair would give an item that was repaired before another's step", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key);
+    await run.sleep("grace", { afterMs: DAY });
+    await run.step("mail", () => batch.work(`mail ${key}`));
+  }, { lanes: 2 });
+  await using rig = await Rig.start(body, { version: 1 });
+  batch.down.add("ask cy");
+  const run = await batch.fail(rig);
+  await run.retry({ from });
+  await assert.rejects(run.result(), /some items/);
+  // The lane that had gone on to Di now stays with Cy, so Bob's mail is asked for before Di's.
+  await run.retry({ from: "ask#=cy" });
+  await assert.rejects(run.result(), /asks for "mail#2" before "ask#=di"/);
+});

@@ -100,7 +100,8 @@ export class Replay {
    *
    * While the repaired item is pending, its own branch waits, so a request comes from a concurrent
    * branch of the workflow. Such a branch may rightly ask for its steps before the later items. It
-   * is refused only if it has just received the result of an item.
+   * is refused only if it has just received the result of an item, or if it works on an item that
+   * was repaired before.
    */
   checkRecorded(entry: Entry, kind: Entry["kind"], point: AskingPoint): Error | undefined {
     const { env: { label }, journal: { history } } = this.#run;
@@ -108,10 +109,12 @@ export class Replay {
     if (entry.follows === undefined || this.hasAsked(entry.follows)) return undefined;
     if (!this.#isCounted(entry.step)) return undefined;
     const repairs = history.repairs.filter(({ step }) => this.hasAsked(step));
+    const isRepaired = (id = "") => repairs.some(({ step }) => keyOf(step) === keyOf(id));
     // A repaired item need not come to `follows` again, which may be in its `catch`.
-    if (repairs.some(({ step }) => keyOf(step) === keyOf(entry.follows ?? ""))) return undefined;
+    if (isRepaired(entry.follows)) return undefined;
     const isOtherBranch = repairs.some(({ step }) => point.pending.has(step));
-    const isAfterItem = keyOf(point.lastSettled?.step ?? "") !== undefined;
+    const isAfterItem = keyOf(point.lastSettled?.step ?? "") !== undefined ||
+      (history.places.matchesByItem && isRepaired(this.waits.follows));
     if (repairs.length === 0 || (isOtherBranch && !isAfterItem)) return undefined;
     return takesLaterStep(label, entry);
   }
