@@ -5,6 +5,9 @@
  * deploys that add or remove keys. Its ledger knows work by the customer, so it also sees a step
  * that runs again under another id.
  *
+ * The scenario of payouts draws sleeps and waits inside items and between them, with and without
+ * keys, and a bank that charges once for each `stepId` and loses answers.
+ *
  * Two scenarios run drawn programs with races, clean-ups, aborts and children. In one the code
  * never changes, so no run may pause. In the other, hosts are updated, given broken code, rolled
  * back and updated again. `tests/workflow/check/programs/referee.ts` checks each commit, and prints
@@ -19,6 +22,8 @@ import { underRepairs } from "../../workflow/check/batches/batches.ts";
 import { BATCH_CASES } from "../../workflow/check/batches/repairer.ts";
 import { ERRAND_CASES } from "../../workflow/check/errands/errand_rules.ts";
 import { errands } from "../../workflow/check/errands/errands.ts";
+import { PAYOUT_CASES } from "../../workflow/check/payouts/cases.ts";
+import { underItemRepairs } from "../../workflow/check/payouts/payouts.ts";
 import { DEPLOY_CASES, UNCHANGED_CASES } from "../../workflow/check/programs/cases.ts";
 import { underDeploys } from "../../workflow/check/programs/deploys.ts";
 import { underUnchangedCode } from "../../workflow/check/programs/unchanged_code.ts";
@@ -61,6 +66,14 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     promise: "a finished step runs again only where the manual says so, and every batch finishes",
     cases: BATCH_CASES,
     run: async (trial) => assert.deepEqual((await underRepairs(trial)).slice(0, 5), []),
+  },
+  {
+    name: "payouts under every kind of retry",
+    promise:
+      "no item gets the sleep, approval or result of another, nobody is charged twice, and " +
+      "a run ends right or stops and names the cause",
+    cases: PAYOUT_CASES,
+    run: async (trial) => assert.deepEqual(await underItemRepairs(trial), []),
   },
   {
     name: "workflows in a rolling restart",

@@ -125,7 +125,7 @@ export class Clerk {
     for (const work of this.world.troubles.keys()) {
       if (trial.int(1, 3) > 1) this.world.troubles.delete(work);
     }
-    this.world.waiting.clear();
+    this.world.onRetry();
     const added = repeatedBy(options, steps).map(({ step }) => step.replace("#=", " "))
       .filter((work) => !this.world.repeatable.has(work));
     for (const work of added) this.world.repeatable.add(work);

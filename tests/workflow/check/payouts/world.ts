@@ -96,6 +96,12 @@ export class World {
     }
   }
 
+  /** Forgets what the failed execution has got. The next one reports its own. */
+  onRetry(): void {
+    this.waiting.clear();
+    this.#mixedUp.clear();
+  }
+
   onResult(work: string, owner: string): void {
     if (owner === work) return;
     this.violations.push(`each item gets its own result: ${work} has that of ${owner}`);
