@@ -393,6 +393,9 @@ export interface ServiceFigures {
   readonly entities: readonly EntityFigures[];
 }
 
+/** The lists of a report that count the runs which need attention. */
+export type RunList = "pausedRuns" | "failedRuns" | "blockingRuns";
+
 /**
  * The state of one node.
  *

@@ -18,6 +18,7 @@ import type {
   FollowedCall,
   QueueFigures,
   ReportQuery,
+  RunList,
   TopicFigures,
   WarningReport,
 } from "../../actors/system/node_report.ts";
@@ -189,10 +190,7 @@ export function groupRows(queues: readonly QueueFigures[]): readonly GroupRow[] 
 }
 
 /** The workflows that have paused, failed or blocking runs, those with the most first. */
-export function runsIn(
-  { nodes }: Snapshot,
-  list: `${"paused" | "failed" | "blocking"}Runs`,
-): RunFigures[] {
+export function runsIn({ nodes }: Snapshot, list: RunList): RunFigures[] {
   return byName(located(nodes, (report) => report[list]))
     .map(([name, parts]) => ({
       name,

@@ -29,7 +29,7 @@ import type { Random } from "../../../base/platform/random.ts";
 import { hasRelease, type MemberRelease } from "../../../base/releases.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { RefTable } from "../node/ref_table.ts";
-import type { NodeReport, ServiceFigures } from "../node_report.ts";
+import type { NodeReport, RunList, ServiceFigures } from "../node_report.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 
 export type { ObservedWork } from "../../actor/call_observer.ts";
@@ -76,8 +76,7 @@ export type ShutdownTask = (timeoutMs: number) => Promise<unknown> | undefined;
  */
 export type ReadFigures = () =>
   & Partial<ServiceFigures>
-  & Pick<NodeReport, "models" | "downServers" | "rateLimits">
-  & Pick<NodeReport, "pausedRuns" | "failedRuns" | "blockingRuns">
+  & Pick<NodeReport, "models" | "downServers" | "rateLimits" | RunList>
   & {
     readonly workflows?: readonly SlotFigures[];
     readonly storageFailures?: number;

@@ -13,6 +13,7 @@ import type {
   NodeReport,
   QueueFigures,
   ReportQuery,
+  RunList,
   ServiceFigures,
 } from "../node_report.ts";
 
@@ -24,13 +25,7 @@ const FIGURE_BYTES = 96;
 /** The lists that a report has only if they are not empty. `NodeReport` explains each. */
 type OptionalFigures = Pick<
   NodeReport,
-  | "models"
-  | "downServers"
-  | "pausedRuns"
-  | "failedRuns"
-  | "blockingRuns"
-  | "rateLimits"
-  | "storageTroubles"
+  "models" | "downServers" | RunList | "rateLimits" | "storageTroubles"
 >;
 
 interface Named {

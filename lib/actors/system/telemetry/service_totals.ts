@@ -6,7 +6,7 @@
  */
 
 import type { StorageTrouble } from "../../../base/platform/storage_failures.ts";
-import type { DownServer, ModelFigures, ServiceFigures } from "../node_report.ts";
+import type { DownServer, ModelFigures, RunList, ServiceFigures } from "../node_report.ts";
 import type {
   RateLimitFigures,
   ReadFigures,
@@ -19,13 +19,11 @@ interface Named {
 }
 
 /** The figures of all services of a node. */
-export interface AllFigures extends ServiceFigures {
+export interface AllFigures
+  extends ServiceFigures, Readonly<Record<RunList, readonly RunFigures[]>> {
   readonly models: readonly ModelFigures[];
   readonly downServers: readonly DownServer[];
   readonly workflows: readonly SlotFigures[];
-  readonly pausedRuns: readonly RunFigures[];
-  readonly failedRuns: readonly RunFigures[];
-  readonly blockingRuns: readonly RunFigures[];
   readonly rateLimits: readonly RateLimitFigures[];
   readonly storageFailures: number;
   readonly storageTroubles: readonly StorageTrouble[];

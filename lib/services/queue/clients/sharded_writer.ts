@@ -101,9 +101,8 @@ export class ShardedWriter<T extends object> implements JobWriter<T> {
     if (this.#isClosed) throw this.#closed("put into");
     const { timeoutMs = DEFAULT_TIMEOUT_MS, jobId } = options;
     const delayMs = checkDelay(options.delayMs);
-    if (
-      options.delayMs && isInSeconds({ afterMs: options.delayMs }, this.#options.clock.wallTime())
-    ) {
+    const { delayMs: afterMs } = options; // `delayMs` is never negative
+    if (afterMs && isInSeconds({ afterMs }, this.#options.clock.wallTime())) {
       this.#options.host.node.warnings.warn(IN_SECONDS, IN_SECONDS, { queue: this.queue });
     }
     if (jobId !== undefined && isList(what)) {
