@@ -175,7 +175,7 @@ test("onlyItem repairs an item whose failure was noted under its key, and the re
     await using rig = await batch.fail();
     await assert.rejects(rig.at().retry({ from }), {
       kind: "wrong-state",
-      message: /add onlyItem: true, .* runs the finished step "note#=bob" again, or add force/,
+      message: /add onlyItem: true, .* runs the finished step "note#=bob" again .*, or add force/,
     });
     await batch.repair(rig, { from, onlyItem: true });
     assert.deepEqual(batch.calls, ["charge bob again"]);
@@ -210,6 +210,15 @@ test("onlyItem with force starts its item anew, and still keeps the others", asy
   }
 });
 
+test("the refusal says that an item which its clean-up has undone needs a new stepId", async () => {
+  const batch = new Batch();
+  batch.onFailed = (run, key) => batch.step(run, "refund", key);
+  await using rig = await batch.fail();
+  await assert.rejects(rig.at().retry({ from }), /with force if a clean-up has undone only this/);
+  await batch.repair(rig, { from, onlyItem: true, force: true });
+  assert.equal(batch.effectsOf("charge bob") - batch.effectsOf("refund bob"), 1);
+});
+
 test("a wait with the key of a repaired item gets its event again", async () => {
   const batch = new Batch();
   const reviews: unknown[] = [];
@@ -241,31 +250,37 @@ test("onlyItem needs from, and a failed step or child with a key", async () => {
   assert.deepEqual(batch.calls, []);
 });
 
-test("the item that ended last is repaired like the others if a summary follows", async () => {
+test("the item that ended last is repaired with onlyItem if a summary follows", async () => {
   const batch = new Batch();
   batch.faults.set("charge cy", lost);
   batch.onEnd = (run) => run.step("summary", () => void batch.calls.push("summary"));
   await using rig = await batch.fail();
   batch.faults.clear();
-  await rig.at().retry({ from: "charge#=cy" });
+  await assert.rejects(rig.at().retry({ from: "charge#=cy" }), /add onlyItem: true/);
+  await rig.at().retry({ from: "charge#=cy", onlyItem: true });
   await rig.until("failed");
   await batch.repair(rig, { from });
   assert.deepEqual(batch.calls, ["charge cy again", "charge bob again"]);
 });
 
-test("a step without a key counts as a clean-up after a lone step, or one whose error ends the run", async () => {
-  for (const keys of [["bob"], ["ann", "bob"]]) {
+test("a retry does not go on after a catch has undone the batch, whatever became of the error", async () => {
+  const endings: [pul.RunState, (error: unknown) => unknown][] = [
+    ["failed", () => Promise.reject(new Error("given up"))],
+    ["failed", (error) => Promise.reject(error)],
+    ["done", () => "refunded"],
+  ];
+  for (const [state, end] of endings) {
     const batch = new Batch();
     await using rig = await Rig.start(async (run) => {
       try {
-        for (const key of keys) await batch.step(run, "charge", key);
+        for (const key of ["ann", "bob", "cy"]) await batch.step(run, "charge", key);
       } catch (error) {
-        await run.step("release all", () => {});
-        throw keys.length > 1 ? error : new Error("given up");
+        await run.step("refund all", () => {});
+        await end(error);
       }
     });
     await rig.started();
-    await rig.until("failed");
-    await assert.rejects(rig.at().retry({ from }), { kind: "wrong-state" });
+    await rig.until(state);
+    await assert.rejects(rig.at().retry({ from }), /would run the finished step "refund all#1"/);
   }
 });

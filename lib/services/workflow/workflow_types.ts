@@ -467,10 +467,9 @@ export interface RetryOptions extends ForceOptions {
    * `force`. The waits among them take their events again, but approvals are asked for anew.
    *
    * Without `force`, a retry from a failed step with a `key` keeps the steps that followed it if
-   * other items are among them, or if it is one of several items and its error has not ended the
-   * run. A failed child with a `key` goes on at its own failed step. Both need version 0.6.0 on all
-   * hosts of the workflow. Once a retry has found that such a child is gone, `force` starts only
-   * that item anew.
+   * other items are among them, and a failed child with a `key` goes on at its own failed step.
+   * That needs version 0.6.0 on all hosts of the workflow. Once a retry has found that such a child
+   * is gone, `force` starts only that item anew.
    *
    * Without `force`, an unfinished step with a `key` keeps its `stepId`, unless it has failed with
    * a `PulsingBusinessError`. That needs version 0.7.0 on all hosts.
@@ -487,8 +486,8 @@ export interface RetryOptions extends ForceOptions {
    * all with that key that began after its failure, even if they have finished. All other steps
    * keep their results, so check that none of them has undone the item's work.
    *
-   * With `force`, the failed step gets a new `stepId`, and a failed child starts anew. The option
-   * needs version 0.7.0 on all hosts of the workflow.
+   * With `force`, the failed step gets a new `stepId`, and a failed child starts anew. Add it if a
+   * clean-up has undone the item's effect. The option needs version 0.7.0 on all hosts.
    *
    * @default false
    */

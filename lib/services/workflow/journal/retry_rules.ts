@@ -44,7 +44,7 @@ export function mayUndo(entry: Entry): boolean {
  * failure that has ended it. A forced retry drops them.
  *
  * If the failed step has a `key`, steps with another key do not count. Neither do the steps of a
- * key that was retried alone since that failure; see {@link forgottenByRepair}.
+ * key that was retried alone since that failure; see {@link isRepair}.
  */
 export function cleanUpsOf({ entries, end, repairs }: History): Entry[] {
   const failed = entries.get(end?.culprit ?? "");
@@ -103,14 +103,14 @@ export function forgottenFrom(from: Entry, history: History): Entry[] {
   return [...new Set(later.flatMap((one) => [askerOf(one, history) ?? one, one]))];
 }
 
-/**
- * Returns the entries of a failed item: `from`, and those with its key that began after it had
- * failed. Returns `undefined` if `from` has not failed, or has no `key`.
- */
-export function restOfItem(from: Entry, history: History): Entry[] | undefined {
-  const key = keyOf(from.step);
-  if (key === undefined || from.end?.kind !== "failed") return undefined;
-  return forgottenFrom(from, history).filter(({ step }) => keyOf(step) === key);
+/** Returns what a repair drops: `from`, and the entries with its key that began after its end. */
+export function restOfItem(from: Entry, history: History): Entry[] {
+  return forgottenFrom(from, history).filter(({ step }) => keyOf(step) === keyOf(from.step));
+}
+
+/** Whether an entry has a `key` and has failed. */
+export function isFailedItem({ step, end }: Entry): boolean {
+  return end?.kind === "failed" && keyOf(step) !== undefined;
 }
 
 /**
@@ -127,8 +127,8 @@ export function isUnfinishedItem(entry: Entry, { keptIds }: History): boolean {
  * Whether an entry is a failed child with a `key`. A retry from such a child lets it go on at its
  * own failed step, and only a forced retry starts it anew.
  */
-export function isFailedChildItem({ kind, step, end }: Entry): boolean {
-  return kind === "child" && end?.kind === "failed" && keyOf(step) !== undefined;
+export function isFailedChildItem(entry: Entry): boolean {
+  return entry.kind === "child" && isFailedItem(entry);
 }
 
 /** Whether an entry is a failed child with a `key` that cannot go on, since it was deleted. */
@@ -137,46 +137,29 @@ export function isGoneItem(entry: Entry): boolean {
 }
 
 /**
- * Decides whether a retry from a failed step or child with a `key` is a repair, which runs only
- * that item again and keeps the later work of the batch. If so, returns the entries to drop: `from`
- * and the later ones with its key. A failed child is not dropped unless it was deleted, since it
- * goes on at its own failed step.
+ * Whether a retry from a failed step or child with a `key` is a repair even without `onlyItem`. A
+ * repair runs only that item again, and keeps the later work of the batch.
  *
- * Returns `undefined` if the ordinary rules of {@link forgottenFrom} apply instead:
+ * The ordinary rules of {@link forgottenFrom} apply instead in two cases:
  *
- * - No other item has finished work since the failure, so there is nothing to keep.
+ * - No other item has finished work since the failure. Later steps without a key may be a summary,
+ *   but they may as well have undone the whole batch, and the journal cannot tell which.
  * - The item itself has finished work since the failure, which may be its clean-up.
  *
- * If the workflow has caught the error of `from`, later steps without a key count as the work of
- * other items too, so that the last item before a summary is repaired like the earlier ones. That
- * holds for a step only if its name occurs with other keys: after a lone step, a clean-up is more
- * likely than a summary. It holds for any child, since a forced retry would start the child anew.
+ * If `from` is a child whose error the workflow has caught, later steps without a key count as the
+ * work of other items too, since a forced retry would start the child anew.
  */
-export function forgottenByRepair(from: Entry, history: History): Entry[] | undefined {
-  const item = restOfItem(from, history);
-  if (item === undefined || isGoneItem(from)) return item;
-  const later = forgottenFrom(from, history).filter((one) => one !== from);
-  const own = item.filter((one) => one !== from);
-  const isCaught = from.step !== history.end?.culprit;
-  const keepsAll = isCaught && (from.kind === "child" || hasSiblings(from, history));
-  const others = keepsAll ? later : later.filter(({ step }) => keyOf(step) !== undefined);
-  if (!others.some(hasFinishedWork) || own.some(hasFinishedWork)) return undefined;
-  return from.kind === "child" ? own : item;
+export function isRepair(from: Entry, history: History): boolean {
+  if (!isFailedItem(from)) return false;
+  if (isGoneItem(from)) return true;
+  const keys = repeatedAfter(from, history).map(keyOf);
+  const isCaughtChild = from.kind === "child" && from.step !== history.end?.culprit;
+  return !keys.includes(keyOf(from.step)) && keys.some((key) => isCaughtChild || key !== undefined);
 }
 
-/** Whether the name of a step with a `key` occurs with another key, as in a loop over items. */
-function hasSiblings({ step }: Entry, { entries }: History): boolean {
-  const prefix = step.slice(0, step.indexOf("=", step.lastIndexOf("#")) + 1);
-  return entries.keys().some((other) => other !== step && other.startsWith(prefix));
-}
-
-/**
- * The finished steps that `retry({ from, onlyItem: true })` would run again; `undefined` if `from`
- * is no failed item.
- */
-export function repeatedOfItem(from: Entry, history: History): string[] | undefined {
-  const item = restOfItem(from, history);
-  return item && repeatedOf(item.filter((one) => one !== from));
+/** The finished steps that `onlyItem` would run again, besides the failed item `from`. */
+export function repeatedOfItem(from: Entry, history: History): string[] {
+  return repeatedAfter(from, history).filter((step) => keyOf(step) === keyOf(from.step));
 }
 
 /** The finished steps that a retry from an entry would run again, besides that entry. */
@@ -208,9 +191,7 @@ export function itemLeftByIdleRetry({ entries, retryIndex }: History): Entry | u
   if (retryIndex === 0 || entries.values().some(({ end }) => end && end.index > retryIndex)) {
     return undefined;
   }
-  return entries.values().find(({ step, end }) =>
-    end?.kind === "failed" && keyOf(step) !== undefined
-  );
+  return entries.values().find(isFailedItem);
 }
 
 /**

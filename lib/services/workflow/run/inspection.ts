@@ -15,11 +15,13 @@ import type { Entry, History } from "../journal/history.ts";
 import type { JournalRecord, StoredError } from "../journal/journal_records.ts";
 import {
   cleanUpsOf,
-  forgottenByRepair,
+  isFailedItem,
   isGoneItem,
+  isRepair,
   repeatedAfter,
   repeatedOf,
   repeatedOfItem,
+  restOfItem,
 } from "../journal/retry_rules.ts";
 import type { Tokens } from "../journal/tokens.ts";
 import type { RunStatus, StepStatus } from "../workflow_types.ts";
@@ -40,7 +42,7 @@ export interface Repetition {
   readonly text: string;
   /**
    * Whether the retry is a repair: it runs one failed step or child with a `key` again, and keeps
-   * the work on the other keys. See `forgottenByRepair` in `journal/retry_rules.ts`.
+   * the work on the other keys. See `isRepair` in `journal/retry_rules.ts`.
    */
   readonly isRepair?: true;
   /** For a failed item that is not repaired so: what the option `onlyItem` would run again. */
@@ -158,15 +160,14 @@ export async function detailsOf(
 }
 
 function repetitionFrom(entry: Entry, history: History): Repetition {
-  // This is defined if the retry would run only this failed step with a `key` again (a repair).
-  const ofItem = forgottenByRepair(entry, history);
-  if (ofItem === undefined) {
-    const all = repetitionOf(repeatedAfter(entry, history));
-    const own = all.count > 0 ? repeatedOfItem(entry, history) : undefined;
-    return { ...all, ...(own && { onlyItem: repetitionOf(own) }) };
+  if (isRepair(entry, history)) {
+    // A repair repeats no finished work, unless it has to start a child anew that was deleted.
+    const repeated = isGoneItem(entry) ? repeatedOf(restOfItem(entry, history)) : [];
+    return { ...repetitionOf(repeated), isRepair: true };
   }
-  // A repair repeats no finished work, unless it has to start a child anew that was deleted.
-  return { ...repetitionOf(isGoneItem(entry) ? repeatedOf(ofItem) : []), isRepair: true };
+  const all = repetitionOf(repeatedAfter(entry, history));
+  if (all.count === 0 || !isFailedItem(entry)) return all;
+  return { ...all, onlyItem: repetitionOf(repeatedOfItem(entry, history)) };
 }
 
 function repetitionOf(steps: readonly string[]): Repetition {

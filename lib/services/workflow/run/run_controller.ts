@@ -50,7 +50,7 @@ import {
 } from "./run_lifecycle.ts";
 import { RunLoader } from "./run_loader.ts";
 import type { RunReader } from "./run_reader.ts";
-import { obstacleToRetryFrom, retryOnlyItem, retryRunFrom } from "./run_retries.ts";
+import { obstacleToRetryFrom, retryRunFrom } from "./run_retries.ts";
 
 /** Identifies a call of `start` in all its tries. */
 export interface StartCall {
@@ -282,8 +282,7 @@ export class RunController implements BackgroundWork {
     const obstacle = obstacleToRetryFrom(this.env, this.fields.state);
     if (obstacle) return Promise.reject(wrongState("retry", this.env.label, obstacle));
     this.#loader.current?.unload(); // reload the results of steps, which were dropped from memory
-    const retry = scope === "onlyItem" ? retryOnlyItem : retryRunFrom;
-    return this.#loader.change("retry", (run) => retry(run, step, mode));
+    return this.#loader.change("retry", (run) => retryRunFrom(run, step, mode, scope));
   }
 
   /**

@@ -32,10 +32,11 @@ import {
 import {
   askerOf,
   cleanUpsOf,
-  forgottenByRepair,
   forgottenFrom,
   isFailedChildItem,
+  isFailedItem,
   isGoneItem,
+  isRepair,
   isUnfinishedItem,
   keepsEvent,
   repeatedAfter,
@@ -118,66 +119,57 @@ export function obstacleToRetryFrom(
  * Reopens a failed or done run at one of its entries: a step, sleep, wait or child. Throws if other
  * finished steps would run again, unless the retry is forced. A retry from a failed child with a
  * `key` that has been deleted needs `force` too.
+ *
+ * An item is a step or child with a `key`. A repair runs one failed item again, with the later
+ * entries of its key, and keeps all others. With `onlyItem`, those entries may have finished.
  */
-export function retryRunFrom(run: LoadedRun, step: string, mode: ForceMode): Change {
+export function retryRunFrom(
+  run: LoadedRun,
+  step: string,
+  mode: ForceMode,
+  scope?: "onlyItem",
+): Change {
   const { journal, env: { label } } = run;
   const { history } = journal;
   const from = chosenEntry(run, step, mode);
-  // An item is a step or child with a `key`, and a gone one is a failed child that was deleted. A
-  // repair runs one failed item again, and keeps the results of the other items.
-  const ofItem = mode === "usual" || isGoneItem(from)
-    ? forgottenByRepair(from, history)
-    : undefined;
-  if (ofItem !== undefined) return repairItem(run, from, ofItem, mode);
-  const repeated = repeatedAfter(from, history);
-  // Without `force`, a failed child with a `key` is not started anew. It goes on at its own failed
-  // step.
-  const childGoesOn = mode === "usual" && isFailedChildItem(from);
-  if (mode === "usual" && repeated.length > 0) {
+  if (scope === "onlyItem") admitOnlyItem(run, from);
+  const repairs = scope === "onlyItem" ||
+    ((mode === "usual" || isGoneItem(from)) && isRepair(from, history));
+  const repeated = mode === "usual" && !repairs ? repeatedAfter(from, history) : [];
+  if (repeated.length > 0) {
     const advice = `check that and ${waysPastRefusal(from, history)}`;
     const why = `going on from "${step}" would run ${runAgain(repeated)}; ${advice}`;
     throw wrongState("retry", label, why);
   }
-  if (childGoesOn) admitRepair(run, from);
+  // Without `force`, a failed child with a `key` is not started anew. It goes on at its own failed
+  // step.
+  const childGoesOn = mode === "usual" && isFailedChildItem(from);
+  const isRepaired = repairs || childGoesOn;
+  if (isRepaired) admitRepair(run, from);
   else admitFormat3(run, RETRY_FROM);
-  const culprit = culpritBeside(from, history);
+  const culprit = repairs ? undefined : culpritBeside(from, history);
   const abortIndex = from.end?.index ?? history.length;
-  const forgotten = withDrafts(forgottenFrom(from, history), history);
+  const dropped = repairs ? restOfItem(from, history) : forgottenFrom(from, history);
+  const drafts = history.lastDrafts.flatMap((draft) => history.entries.get(draft) ?? []);
+  const forgotten = new Set([...dropped, ...drafts]);
   // `rewound` marks the record as a `retry({ from })`, and names a failed step to reopen as well.
   const rewound = culprit === undefined || forgotten.has(culprit) ? {} : { culprit: culprit.step };
   if (childGoesOn) forgotten.delete(from);
   admitMatchByItem(run, from);
   forget(run, forgotten, mode);
-  journal.add({ kind: "retry", abortIndex, rewound, ...(childGoesOn && { repaired: step }) });
+  journal.add({ kind: "retry", abortIndex, rewound, ...(isRepaired && { repaired: step }) });
   return resumed(run);
 }
 
 /** Names the options with which a refused retry from an entry is accepted, and what each costs. */
 function waysPastRefusal(from: Entry, history: History): string {
-  const own = repeatedOfItem(from, history);
-  if (own === undefined) return "add force: true";
-  const ofItem = `keeps the steps without its key and runs ${runAgain(own)}`;
+  if (!isFailedItem(from)) return "add force: true";
+  const own = runAgain(repeatedOfItem(from, history));
   const ofForce = from.kind === "child"
     ? "runs the finished steps of that child again"
     : "gives each step a new stepId";
-  return `add onlyItem: true, which ${ofItem}, or add force: true, which also ${ofForce}`;
-}
-
-/**
- * Retries one failed item with the later entries of its key, even if those have finished. This is
- * `retry({ from, onlyItem: true })`.
- */
-export function retryOnlyItem(run: LoadedRun, step: string, mode: ForceMode): Change {
-  const { journal, env: { entity, label } } = run;
-  if (!entity.hosts.allHave("0.7.0")) throw needsRelease("0.7.0", `use ${ONLY_ITEM}`);
-  const from = chosenEntry(run, step, mode);
-  const item = restOfItem(from, journal.history);
-  if (item === undefined) {
-    const why = `"${step}" is no failed step or child with a key, name one or leave out onlyItem`;
-    throw wrongState("retry", label, why);
-  }
-  const childGoesOn = mode === "usual" && isFailedChildItem(from);
-  return repairItem(run, from, childGoesOn ? item.filter((one) => one !== from) : item, mode);
+  return `add onlyItem: true, which keeps the steps without its key and runs ${own} (with force ` +
+    `if a clean-up has undone only this item), or add force: true, which also ${ofForce}`;
 }
 
 /** Returns the entry that `from` names. Throws if there is none, or if it cannot go on. */
@@ -190,20 +182,12 @@ function chosenEntry({ journal, env: { label } }: LoadedRun, step: string, mode:
   return from;
 }
 
-/**
- * Retries one failed item of a batch, which is a step or child with a `key`. All other items stay
- * as they have ended.
- *
- * @param ofItem The entries of that item that have to run anew.
- */
-function repairItem(run: LoadedRun, from: Entry, ofItem: Entry[], mode: ForceMode): Change {
-  const { journal } = run;
-  admitRepair(run, from);
-  const abortIndex = from.end?.index ?? journal.history.length;
-  admitMatchByItem(run, from);
-  forget(run, withDrafts(ofItem, journal.history), mode);
-  journal.add({ kind: "retry", abortIndex, rewound: {}, repaired: from.step });
-  return resumed(run);
+/** Throws unless `from` is a failed item, and all hosts know the option `onlyItem`. */
+function admitOnlyItem({ env: { entity, label } }: LoadedRun, from: Entry): void {
+  if (!entity.hosts.allHave("0.7.0")) throw needsRelease("0.7.0", `use ${ONLY_ITEM}`);
+  if (isFailedItem(from)) return;
+  const why = "is no failed step or child with a key, name one or leave out onlyItem";
+  throw wrongState("retry", label, `"${from.step}" ${why}`);
 }
 
 /**
@@ -240,11 +224,6 @@ function admitMatchByItem({ journal, env: { entity } }: LoadedRun, from?: Entry)
 function culpritBeside(from: Entry, { entries, end }: History): Entry | undefined {
   const failed = entries.get(end?.culprit ?? "");
   return failed?.end !== undefined && failed.end.index > from.begunIndex ? failed : undefined;
-}
-
-/** Adds the steps that have saved a draft because of the failure, which every retry drops. */
-function withDrafts(forgotten: readonly Entry[], { entries, lastDrafts }: History): Set<Entry> {
-  return new Set([...forgotten, ...lastDrafts.flatMap((draft) => entries.get(draft) ?? [])]);
 }
 
 /** Drops entries, so that they run again. */
