@@ -188,7 +188,8 @@ export class Referee {
 
   #onRecord(run: WatchedRun, record: JournalRecord): void {
     const { kind } = record;
-    if (kind === "retry") {
+    // The retry of a parent starts its child anew if the child has done nothing.
+    if (kind === "retry" || (kind === "start" && run.parent && run.ended < Infinity)) {
       run.isRetried = true;
       run.isCancelled = false;
       run.ended = Infinity;
