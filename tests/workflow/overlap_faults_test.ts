@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
+import { sleep } from "../../lib/base/platform/clock.ts";
 import { SLOTS_KEY } from "../../lib/services/entity/key.ts";
 import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.ts";
 import { ConcurrencyLimiter } from "../../lib/services/workflow/limits/concurrency_limiter.ts";
@@ -145,4 +146,42 @@ test('with "allow", a workflow stores exactly what it stores without the option'
   const writes = await writesWith("allow");
   assert.deepEqual(writes, await writesWith(undefined));
   assert.doesNotMatch(writes.join(), /claim|holder|lines|overlap/);
+});
+
+test("a read that fails for one key leaves no half-made change of another key", async () => {
+  const storage = new LimiterStorage();
+  /** How long the next read of a name takes, or that it fails. */
+  const plans = new Map<string, number | "fails">();
+  const backend: pul.EntityBackend = ({ clock }) => ({
+    load: (key) => storage.load(key),
+    store: (...write) => storage.store(...write),
+    commit: (...write) => storage.commit(...write),
+    delete: (key, expected) => storage.delete(key, expected),
+    due: (until) => storage.due(until),
+    count: () => storage.count(),
+    close() {},
+    async *readItems(key, query) {
+      const name = query.kind === "entry" ? query.key : query.kind === "map" ? query.prefix : "";
+      const plan = plans.get(name);
+      plans.delete(name);
+      if (plan === "fails") throw new Error("unreadable");
+      if (plan !== undefined) await sleep(clock, plan);
+      yield* storage.readItems(key, query);
+    },
+  });
+  await using t = await GatedRuns.start("wait", { backend });
+  await t.start("a1", "a2");
+  await t.rig.deploy(t.body); // the limiter has no ticket in memory after that
+  await t.rig.at("a1").cancel();
+  await t.rig.cluster.advance(500); // its clean-up needs no slot, and takes a second
+  // While the limiter reads for "c1", the end of "a1" and the start of "b1" join one batch.
+  plans.set('holder/"c"', 2_000);
+  const starts = [t.start("c1"), t.rig.cluster.advance(100).then(() => t.start("b1"))];
+  await t.rig.cluster.advance(1_000);
+  // The read for "a" returns while the call after the failed one loads the table.
+  plans.set('holder/"b"', "fails").set('lines/queue/"a"/', 1).set("share/", 5);
+  await Promise.all(starts);
+  await t.rig.cluster.advance(10_000);
+  assert.equal(plans.size, 0);
+  assert.deepEqual(await t.states("a1", "a2", "b1"), ["cancelled", "waiting", "waiting"]);
 });

@@ -106,7 +106,10 @@ export class KeyLines {
   async apply(changes: readonly RunTicketChange[]): Promise<LineEffects> {
     const effects: LineEffects = { passed: [], replaced: [], skipped: new Map() };
     const byKey = Map.groupBy(changes, ({ ticket }) => ticket.key);
-    await Promise.all(Array.from(byKey, ([key, ofKey]) => this.#applyToKey(key, ofKey, effects)));
+    const applying = Array.from(byKey, ([key, ofKey]) => this.#applyToKey(key, ofKey, effects));
+    // If one key fails, no other may go on changing the map after the call has been rolled back.
+    await Promise.allSettled(applying);
+    await Promise.all(applying);
     await this.waiting.grant(0); // stores its counts
     return effects;
   }
