@@ -428,3 +428,25 @@ test("a run stops if a repair would give an item that was repaired before anothe
   await run.retry({ from: "ask#=cy" });
   await assert.rejects(run.result(), /asks for "mail#2" before "ask#=di"/);
 });
+
+test("a repaired child does not get the step of a later one that had ended before it", async () => {
+  for (const kind of ["step", "child"]) {
+    const batch = new Batch();
+    const body = batch.body(async (run, key) => {
+      await run.child("ask", pul.workflow("w"), { key, args: [`ask ${key}`] });
+      if (kind === "step") await run.step("mail", () => batch.work(`mail ${key}`));
+      else await run.child("mail", pul.workflow("w"), { args: [`mail ${key}`] });
+    });
+    await using rig = await Rig.start(body, { version: 1 });
+    batch.down.add("ask cy").add("ask di");
+    const run = await batch.fail(rig);
+    // All three children go on at once, and Bob's is the last to end.
+    batch.down.add("ask bob");
+    batch.ms.set("ask bob", 500);
+    await run.retry();
+    await assert.rejects(run.result(), /some items/);
+    batch.down.clear();
+    await run.retry({ from });
+    await assert.rejects(run.result(), /asks for "mail#2" before "ask#=cy"/);
+  }
+});

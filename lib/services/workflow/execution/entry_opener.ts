@@ -189,9 +189,14 @@ export class EntryOpener {
     if (planned instanceof Step) pending.step = planned;
     entries.add(pending);
     if (entry?.end !== undefined) return entries.markReady(pending, entry.end.index);
-    if (planned instanceof Step) entries.steps.add(planned);
-    else if ("workflow" in planned) gate.hold(() => this.#openChild(pending.id, planned));
-    else this.#openWait(kind === "wait" ? kind : "sleep", pending.id, planned);
+    const isRetried = this.#run.journal.history.retryIndex > 0;
+    const follows = isRetried && keyOf(pending.id) === undefined ? replay.waits.follows : undefined;
+    if (planned instanceof Step) {
+      planned.code.follows = follows;
+      entries.steps.add(planned);
+    } else if ("workflow" in planned) {
+      gate.hold(() => this.#openChild(pending.id, planned, follows));
+    } else this.#openWait(kind === "wait" ? kind : "sleep", pending.id, planned);
     if (signal !== undefined) this.#rejectOnAbort(pending, signal);
   }
 
@@ -222,14 +227,14 @@ export class EntryOpener {
    * Records a child if it is new, and watches its timeout. A retry of the failed run clears the
    * child's `dueAt`, so the timeout is then recorded anew.
    */
-  #openChild(step: string, { workflow, args, timeoutMs }: ChildPlan): void {
+  #openChild(step: string, { workflow, args, timeoutMs }: ChildPlan, follows?: string): void {
     const { journal } = this.#run;
     const recorded = this.#entry(step);
     // The child may have ended while the replay gate deferred this call.
     if (recorded?.end !== undefined) return;
     if (recorded === undefined) {
       this.#hasNewChild = true;
-      journal.add({ kind: "child", step, workflow, args });
+      journal.add({ kind: "child", step, workflow, args, ...(follows && { follows }) });
     }
     if (recorded?.dueAt === undefined && timeoutMs < Infinity) {
       journal.add({ kind: "timeout", step, timeoutMs });

@@ -86,7 +86,8 @@ export interface Entry {
   /**
    * Keeps a retry from mixing up the items of a batch. It is set on a step, child or wait without a
    * `key` that a repair (see `History.repairs`) has kept, and is the id of the step or child with a
-   * key that had ended last when this entry began.
+   * key that had ended last when this entry began. A step or child that began after a retry has it
+   * from its record.
    *
    * Say that `"charge#=ann"` has failed, and `"mail#1"` follows `"charge#=bob"`. After the repair,
    * Ann's mail would be the first one, and get Bob's stored result. The replay fails instead,
@@ -347,6 +348,7 @@ export class History {
       case "child": {
         const { workflow, args } = record;
         entry.dueAt = Infinity;
+        entry.follows = record.follows;
         entry.inputIndex = this.length;
         this.children ??= new ChildTable();
         this.children.add({ step: entry.step, workflow, args, birth: this.length });
@@ -360,6 +362,7 @@ export class History {
         entry.group = record.group;
         entry.saves = record.saves;
         entry.model = record.model;
+        entry.follows ??= record.follows;
         if (record.input !== undefined) entry.inputIndex = this.length;
         this.retry = undefined;
         entry.hasOutput = false;

@@ -159,7 +159,13 @@ export type StepRecord =
      */
     readonly follows?: string;
   }
-  | { readonly kind: "child"; readonly workflow: string; readonly args: Uint8Array }
+  | {
+    readonly kind: "child";
+    readonly workflow: string;
+    readonly args: Uint8Array;
+    /** As in an `attempt`. */
+    readonly follows?: string;
+  }
   /**
    * In format 2: a child's timeout begins, at its start or after a retry. Older hosts ignore this
    * record.
@@ -189,6 +195,11 @@ export type StepRecord =
      * it again.
      */
     readonly input?: Uint8Array;
+    /**
+     * As in a `wait`, but only after a retry. From then on, the items of a batch may end in another
+     * order than the workflow awaits them.
+     */
+    readonly follows?: string;
   }
   /** In format 3: the step is queued at a rate limit, and asks the limit again at `dueAt`. */
   | {
