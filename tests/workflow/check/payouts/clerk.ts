@@ -28,10 +28,10 @@ const FORCED = ["force", "from and force", "from, onlyItem and force"] as const;
 type RetryKind = typeof MILD[number] | typeof FORCED[number];
 
 export class Clerk {
+  readonly world: World;
   readonly #trial: Trial;
   readonly #id: string;
   readonly #reach: Reach;
-  readonly world: World;
   readonly #plan: Plan;
   /** Whether the clerk uses `force` without need, and goes back to finished entries. */
   readonly #isRough: boolean;
@@ -167,7 +167,8 @@ export class Clerk {
   /** Returns whether the clerk gives the run up. */
   #onStop({ error = "", steps }: pul.RunStatus): boolean {
     const { violations } = this.world;
-    if (ASKS_FOR_FORCE.test(error) && this.#plan.onFailure.length > 0) return false;
+    const mayHaveCleanUp = this.#plan.onFailure.length > 0 || mayStop(this.#plan);
+    if (ASKS_FOR_FORCE.test(error) && mayHaveCleanUp) return false;
     const isNamed = steps.some(({ step }) => !hasKey(step) && error.includes(`"${step}"`));
     if (!mayStop(this.#plan)) violations.push("a run stops only for an entry without a key");
     else if (!isNamed) violations.push("a run that stops names the cause");
