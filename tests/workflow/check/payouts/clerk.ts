@@ -167,7 +167,8 @@ export class Clerk {
   /** Returns whether the clerk gives the run up. */
   #onStop({ error = "", steps }: pul.RunStatus): boolean {
     const { violations } = this.world;
-    const mayHaveCleanUp = this.#plan.onFailure.length > 0 || mayStop(this.#plan);
+    const hasCountedWait = this.#plan.inside.some(({ kind, hasKey }) => kind === "wait" && !hasKey);
+    const mayHaveCleanUp = this.#plan.onFailure.length > 0 || hasCountedWait || mayStop(this.#plan);
     if (ASKS_FOR_FORCE.test(error) && mayHaveCleanUp) return false;
     const isNamed = steps.some(({ step }) => !hasKey(step) && error.includes(`"${step}"`));
     if (!mayStop(this.#plan)) violations.push("a run stops only for an entry without a key");
@@ -207,15 +208,21 @@ function describeStage(stage: Plan["inside"][number] | string): string {
 
 /**
  * The entries that a retry may run again under a new `stepId`, as "When a finished step runs again"
- * in the manual has them. Without `force`, that is only a finished entry that `from` names.
+ * in the manual has them. Without `force`, that is only a finished entry that `from` names, or
+ * with `onlyItem` those of its key that began after its failure.
  */
 function repeatedBy(
   { from, force, onlyItem }: pul.RetryOptions,
   steps: readonly pul.StepStatus[],
 ): readonly pul.StepStatus[] {
   const named = steps.filter(({ step }) => step === from);
+  if (onlyItem) {
+    const key = from?.slice(from.indexOf("#="));
+    const endedAt = named[0]?.endedAt ?? Infinity;
+    const later = steps.filter((one) => one.step.endsWith(`${key}`) && one.startedAt >= endedAt);
+    return force ? [...named, ...later] : later;
+  }
   if (!force) return named.filter(({ state }) => state !== "failed");
-  if (onlyItem) return named;
   // Without `from`, steps with other keys than that of the failed one are kept.
   const counted = steps.filter(({ step, state }) => state === "failed" && !hasKey(step));
   const ends = (from === undefined ? counted : named).map(({ endedAt }) => endedAt ?? Infinity);
