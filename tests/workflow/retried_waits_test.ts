@@ -2,6 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { CONTROL, type RunControl } from "../../lib/services/workflow/run_control.ts";
+import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, ONCE, pause, Rig } from "./rig.ts";
 
@@ -78,7 +80,7 @@ async function expectWait(rig: Rig, name: string): Promise<void> {
 }
 
 function warningsOf(rig: Rig): string[] {
-  return rig.warnings.filter((text) => /replay|count/.test(text));
+  return rig.warnings.filter((text) => /replay|count|retried/.test(text));
 }
 
 for (const hasKey of [false, true]) {
@@ -123,7 +125,9 @@ for (const hasKey of [false, true]) {
       await run.send("approve", "bob");
       await run.result();
       assert.deepEqual(batch.valuesOf("pay"), KEYS);
-      assert.deepEqual(warningsOf(rig), []);
+      // With the later items dropped, the run cannot know that they will come to their waits.
+      const isUnsure = !hasKey && options.from && options.force;
+      assert.deepEqual(warningsOf(rig), isUnsure ? [WARNINGS.waitsAnew] : []);
     }
   });
 
@@ -449,4 +453,99 @@ test("a repaired child does not get the step of a later one that had ended befor
     await run.retry({ from });
     await assert.rejects(run.result(), /asks for "mail#2" before "ask#=cy"/);
   }
+});
+
+test("a loop of waits goes on after a retry, whether an item before it is mended or not", async () => {
+  for (const options of [{}, { from: "ask#=bob", force: true }]) {
+    const batch = new Batch();
+    await using rig = await Rig.start(async (run) => {
+      await batch.step(run, "ask", "bob").catch(() => {});
+      const messages = [];
+      while (messages.length < 2) {
+        messages.push(await run.waitFor("message"));
+        await run.step("answer", () => batch.work("answer"), ONCE);
+      }
+      if (!options.force) await batch.step(run, "close", "bob");
+      return messages;
+    });
+    batch.down.add("answer");
+    const run = await rig.started();
+    await run.send("message", 1);
+    await assert.rejects(run.result(), /down/);
+    batch.down.clear();
+    await run.retry(options);
+    await expectWait(rig, "message");
+    await run.send("message", 2);
+    assert.deepEqual(await run.result(), [1, 2]);
+    assert.deepEqual(warningsOf(rig), []);
+  }
+});
+
+test("a retried item warns if it passes a finished sleep or wait between two loops", async () => {
+  for (const isWait of [false, true]) {
+    const batch = new Batch();
+    await using rig = await Rig.start(async (run) => {
+      const asked: string[] = [];
+      for (const key of KEYS) {
+        await batch.step(run, "ask", key).then(() => asked.push(key), () => {});
+      }
+      await (isWait ? run.waitFor("go") : run.sleep("grace", { afterMs: DAY }));
+      for (const key of asked) await batch.step(run, "close", key);
+      assert.deepEqual(asked, KEYS, "some items have failed");
+    });
+    // The wait then follows a failure, and another item than before follows the wait.
+    if (isWait) batch.down = new Set(["ask ann", "ask di"]);
+    const run = await batch.fail(rig, "go", isWait ? ["yes"] : []);
+    await run.retry();
+    await run.result();
+    assert.deepEqual(warningsOf(rig), [WARNINGS.keptWait]);
+  }
+});
+
+test("a run warns if it waits anew since its list of items has changed", async () => {
+  for (const changed of [["ann"], ["ann", "bob", "cy"]]) {
+    let keys = ["ann", "bob"];
+    await using rig = await Rig.start(async (run) => {
+      for (const key of await run.step("list", () => keys)) await run.step("do", () => {}, { key });
+      await run.waitFor("publish");
+    });
+    const run = await rig.started();
+    await run.send("publish", "yes");
+    await run.result();
+    keys = changed;
+    await run.retry({ from: "list#1", force: true });
+    await expectWait(rig, "publish");
+    assert.deepEqual(warningsOf(rig), [WARNINGS.waitsAnew]);
+  }
+});
+
+test("a run stops if an item that had failed before its first key takes the next event", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await run.step("ask", () => batch.work(`ask ${key}`), ONCE);
+    await batch.step(run, "pay", key, await run.waitFor("approve"));
+  });
+  await using rig = await Rig.start(body);
+  const run = await batch.fail(rig, "approve", ["ann", "cy", "di"]);
+  await run.retry({ from: "ask#2", force: true });
+  await assert.rejects(run.result(), /"pay#=bob" after "approve#2"/);
+});
+
+test("a retry of a batch replays the timeout that has followed a model's step", async () => {
+  const batch = new Batch();
+  const items = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key);
+    await run.sleep("pace", { afterMs: 1 });
+  });
+  await using rig = await Rig.start(async (run) => {
+    await run.step("model", () => {});
+    const timeout = (run as Run & { [CONTROL]: RunControl })[CONTROL].timeoutAfterResult();
+    if (batch.down.size > 0) timeout.record(new Error("too slow"));
+    await timeout.recorded?.fired.catch(() => {});
+    await items(run);
+    return `${timeout.recorded?.reason}`;
+  });
+  const run = await batch.fail(rig);
+  await run.retry();
+  assert.match(`${await run.result()}`, /too slow/);
 });

@@ -164,13 +164,13 @@ export class EntryOpener {
     // also pauses for a step that has gained or lost its `key`.
     const mismatch = gate.checkAsk(pending.id, kind);
     if (mismatch !== undefined) return this.#target.pause(mismatch);
-    replay.forgetIfOutdated(pending.id);
+    replay.waits.forgetIfOutdated(pending.id);
     const entry = this.#entry(pending.id);
     // After a retry of one failed item of a batch, a step of that item could get the recorded
     // result of a later item. `Replay.checkRecorded` detects that from where the workflow stands.
     const point = { lastSettled: gate.lastSettled, pending: entries.byId };
     const refusal = entry === undefined
-      ? replay.checkNew(pending.id) ?? this.#checkNewEntry(kind)
+      ? replay.waits.checkNew(pending.id, kind) ?? this.#checkNewEntry(kind)
       : replay.checkRecorded(entry, kind, point);
     if (refusal !== undefined) return this.#target.fail(refusal);
     const isNewKey = entry === undefined && keyOf(pending.id) !== undefined;

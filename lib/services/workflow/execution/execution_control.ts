@@ -125,7 +125,7 @@ export class ExecutionControl implements RunControl {
     const { ask, blame, gate, replay, wake } = this.#target;
     // The timeout after the step `"model#2"` is the sleep with the name `"model:2:timeout"`.
     const name = `${gate.lastSettled?.step.replace("#", ":")}:timeout`;
-    const step = replay.nextId("step", name);
+    const step = replay.nextId("sleep", name);
     const fire = (reason: unknown) => {
       this.#timeouts.push({ step, reason });
       const plan = { dueAt: Infinity, signal: AbortSignal.abort(reason) };

@@ -15,7 +15,7 @@
  * @module
  */
 
-import { changedKind, keyIsUsed, leftOut, takesLaterStep, takesNextWait } from "../errors.ts";
+import { changedKind, keyIsUsed, leftOut, takesLaterStep } from "../errors.ts";
 import { type Entry, nameOf } from "../journal/history.ts";
 import { countIn, idInRound } from "../journal/rounds.ts";
 import { keyedId, keyOf } from "../journal/step_keys.ts";
@@ -52,7 +52,7 @@ export class Replay {
 
   constructor(run: ReplayableRun) {
     this.#run = run;
-    this.waits = new WaitMatcher(run.journal.history, (id) => this.hasAsked(id));
+    this.waits = new WaitMatcher(run, (id) => this.hasAsked(id));
   }
 
   /**
@@ -117,19 +117,6 @@ export class Replay {
       (history.places.matchesByItem && isRepaired(this.waits.follows));
     if (repairs.length === 0 || (isOtherBranch && !isAfterItem)) return undefined;
     return takesLaterStep(label, entry);
-  }
-
-  /** Drops a sleep with a `key` whose item has run again since, so that it begins anew. */
-  forgetIfOutdated(step: string): void {
-    const { journal } = this.#run;
-    const entry = journal.history.entries.get(step);
-    if (entry && this.waits.isOutdated(entry)) journal.add({ kind: "forgotten", step });
-  }
-
-  /** Returns an error if a new entry of a retried item would go on with the next item's event. */
-  checkNew(id: string): Error | undefined {
-    const wait = this.waits.doubtAbout(id);
-    return wait === undefined ? undefined : takesNextWait(this.#run.env.label, id, wait);
   }
 
   /**

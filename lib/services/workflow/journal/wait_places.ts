@@ -62,19 +62,20 @@ export class WaitPlaces {
     if (key === undefined && isWaiting && !this.#open.has(step)) this.#add(entry, record.follows);
     this.#open.delete(step);
     const place = this.#places.get(step);
-    if (record.kind === "failed") this.#failedItems.add(key ?? place?.item);
-    if (record.kind === "forgotten") {
-      if (kind === "sleep") this.#places.delete(step);
-      return;
-    }
-    if (place !== undefined && this.#open.size > 0) place.isConcurrent = true;
+    // A step without a key belongs to the item before it, as a wait does.
+    const owner = key === undefined ? place?.follows ?? this.#lastEnded : step;
+    if (record.kind === "failed") this.#failedItems.add(keyOf(owner ?? ""));
+    if (record.kind === "forgotten" && kind === "sleep") this.#places.delete(step);
+    if (record.kind === "forgotten") return;
+    const isNew = place !== undefined && place !== this.beforeRetry.get(step);
+    if (isNew && this.#open.size > 0) place.isConcurrent = true;
     if (end === undefined) this.#open.add(step);
   }
 
   onRetry(): void {
     this.#latest = [];
     this.#failedItems.clear();
-    if (this.matchesByItem) this.beforeRetry = structuredClone(this.#places);
+    if (this.matchesByItem) this.beforeRetry = new Map(this.#places);
   }
 
   /**
