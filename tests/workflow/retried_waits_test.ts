@@ -549,3 +549,21 @@ test("a retry of a batch replays the timeout that has followed a model's step", 
   await run.retry();
   assert.match(`${await run.result()}`, /too slow/);
 });
+
+test("a retry from one of several concurrent sleeps repeats it for its own item", async () => {
+  const batch = new Batch();
+  batch.down.clear();
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key);
+    await run.sleep("grace", { afterMs: 60_000 });
+    await batch.step(run, "close", key);
+    await run.sleep("pace", { afterMs: 1 });
+  }, { lanes: 4 });
+  await using rig = await Rig.start(body);
+  const run = await rig.started();
+  await run.result();
+  batch.done.clear();
+  await run.retry({ from: "grace#1", force: true });
+  await rig.cluster.advance(1_000);
+  assert.deepEqual([...batch.done.keys()], ["close bob", "close cy", "close di"]);
+});

@@ -130,8 +130,7 @@ export class WaitMatcher {
     for (const group of groups) this.#left.get(group)?.delete(place);
     // An item that has failed takes its old path again, unless it has had a new result.
     const mayBeMended = place.followsFailure && resultIndex > place.begunIndex;
-    const wasOtherPath = mayBeMended || !this.#hasReached(place);
-    const isDoubtful = place.item === item ? wasOtherPath : this.#named.has(place);
+    const isDoubtful = place.item === item ? mayBeMended : this.#named.has(place);
     if (place.kind === "wait" && isDoubtful) {
       this.#branches.set(id, { ...this.#branch, doubtful: place });
     }

@@ -40,7 +40,7 @@ export class WaitPlaces {
    * do not change them, so every replay matches in the same way.
    */
   beforeRetry: ReadonlyMap<string, WaitPlace> = new Map();
-  /** A forgotten wait keeps its place, so that the waits after it do not move up. */
+  /** A forgotten entry keeps its place, so that the later ones do not move up. */
   readonly #places = new Map<string, WaitPlace>();
   readonly #open = new Set<string>();
   /** The places that have no `precedes` yet. */
@@ -52,7 +52,7 @@ export class WaitPlaces {
 
   /** Notes a record that the history has just applied to its entry. */
   onRecord(entry: Entry, record: StepRecord, index: number): void {
-    const { step, kind, end } = entry;
+    const { step, end } = entry;
     const key = keyOf(step);
     if (key !== undefined && end?.index === index) this.#lastEnded = step;
     if (key !== undefined && entry.begunIndex === index) {
@@ -65,7 +65,6 @@ export class WaitPlaces {
     // A step without a key belongs to the item before it, as a wait does.
     const owner = key === undefined ? place?.follows ?? this.#lastEnded : step;
     if (record.kind === "failed") this.#failedItems.add(keyOf(owner ?? ""));
-    if (record.kind === "forgotten" && kind === "sleep") this.#places.delete(step);
     if (record.kind === "forgotten") return;
     const isNew = place !== undefined && place !== this.beforeRetry.get(step);
     if (isNew && this.#open.size > 0) place.isConcurrent = true;
