@@ -567,3 +567,18 @@ test("a retry from one of several concurrent sleeps repeats it for its own item"
   await rig.cluster.advance(1_000);
   assert.deepEqual([...batch.done.keys()], ["close bob", "close cy", "close di"]);
 });
+
+test("waits with keys stay with their items in a second loop, and cause no warning", async () => {
+  const batch = new Batch();
+  await using rig = await Rig.start(async (run) => {
+    const asked: string[] = [];
+    for (const key of KEYS) await batch.step(run, "ask", key).then(() => asked.push(key), () => {});
+    for (const key of asked) await batch.step(run, "pay", key, await run.waitFor("go", { key }));
+    assert.deepEqual(asked, KEYS, "some items have failed");
+  });
+  const run = await batch.fail(rig, "go", ["ann", "cy", "di"]);
+  await run.retry();
+  await run.send("go", "bob");
+  await run.result();
+  assert.deepEqual([batch.valuesOf("pay"), warningsOf(rig)], [KEYS, []]);
+});

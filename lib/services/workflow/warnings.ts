@@ -45,7 +45,7 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
     "earlier attempts have taken effect, it takes effect twice",
   countedWaits: "a retry matches sleeps and waits by their count, since a host is older than " +
     "0.7.0: a retried item may get the finished sleep or the event of another",
-  keptWait: "a retried item goes on after an earlier sleep or wait: put that within each item",
+  keptWait: "a retried item passes an old sleep or wait: give each item its own, with a key",
   waitsAnew: "a retried run waits anew for an event that it may have had: if so, send it again",
   childRefused: "a child has refused the retry of its parent, and stays failed",
   untaken: "a run has ended with events that no waitFor() has taken",

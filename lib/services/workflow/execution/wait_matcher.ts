@@ -62,7 +62,7 @@ export class WaitMatcher {
   readonly #branches = new Map<string, Branch>();
   /** The items from which a branch has gone on to another, each with its `resultIndex` then. */
   readonly #passed = new Map<string | undefined, number>();
-  /** The last old sleep or wait that the workflow has passed since its last new result. */
+  /** The last old sleep or wait without a key that was settled since the last new result. */
   #lastKept: string | undefined = undefined;
   /** The branch that runs now. */
   #branch: Branch = { resultIndex: 0 };
@@ -147,7 +147,7 @@ export class WaitMatcher {
       ? { ...branch, resultIndex }
       : { follows: step, item, resultIndex };
     if (index > this.#history.retryIndex) this.#lastKept = undefined;
-    else if (!hasEffects({ kind })) this.#lastKept = step;
+    else if (item === undefined && !hasEffects({ kind })) this.#lastKept = step;
   }
 
   /** Returns an error if a new entry would go on with another item's event. May log a warning. */
