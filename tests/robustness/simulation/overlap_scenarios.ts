@@ -2,6 +2,11 @@
  * Runs with `concurrency.overlap`, whose nodes crash, freeze, join, leave and lose sight of each
  * other or of the storage. `tests/workflow/check/overlap/referee.ts` has the rules.
  *
+ * ```sh
+ * deno task sim --seeds 1000 --scenario "overlap wait" --scenario "overlap skip" \
+ *   --scenario "overlap latest"
+ * ```
+ *
  * @module
  */
 
