@@ -17,7 +17,7 @@ class Batch {
   readonly #effects = new Map<string, string>();
   readonly calls: string[] = [];
   item = (run: pul.WorkflowContext, key: string): Promise<unknown> => this.step(run, "charge", key);
-  onFailed: (run: pul.WorkflowContext, key: string) => unknown = () => {};
+  onFailed: (run: pul.WorkflowContext, key: string, error: unknown) => unknown = () => {};
   onEnd: (run: pul.WorkflowContext, errors: unknown[]) => unknown = () => {};
 
   step(run: pul.WorkflowContext, name: string, key: string, options: pul.StepOptions = {}) {
@@ -35,7 +35,7 @@ class Batch {
       await run.step("read", () => {});
       await this.item(run, key).catch((error) => {
         errors.push(error);
-        return this.onFailed(run, key);
+        return this.onFailed(run, key, error);
       });
     }
     await this.onEnd(run, errors);
@@ -282,5 +282,91 @@ test("a retry does not go on after a catch has undone the batch, whatever became
     await rig.started();
     await rig.until(state);
     await assert.rejects(rig.at().retry({ from }), /would run the finished step "refund all#1"/);
+  }
+});
+
+test("a plain retry keeps the stepId of a declined step, and so does from in a child", async () => {
+  const cases: [Batch, pul.RetryOptions][] = [
+    [new Batch(), {}],
+    [inChildren(new Batch()), {}],
+    [inChildren(new Batch()), { from }],
+  ];
+  for (const [batch, options] of cases) {
+    batch.faults.set("charge bob", declined);
+    batch.onFailed = (_run, _key, error) => Promise.reject(error);
+    await using rig = await batch.fail();
+    await batch.repair(rig, options);
+    assert.equal(batch.calls[0], "charge bob again");
+    assert.equal(batch.effectsOf("charge bob"), 1);
+  }
+});
+
+test("onlyItem gives the declined step of a child a new stepId, and repeats no finished one", async () => {
+  const batch = inChildren(new Batch());
+  batch.faults.set("charge bob", declined);
+  await using rig = await batch.fail();
+  const effects = [];
+  for (const fault of [declined, lost, lost]) {
+    batch.faults.set("charge bob", fault);
+    await rig.at().retry({ from, onlyItem: true });
+    await rig.until("failed");
+    await rig.crash();
+    effects.push(batch.effectsOf("charge bob"));
+  }
+  await batch.repair(rig, {});
+  assert.deepEqual([...effects, batch.effectsOf("charge bob")], [2, 3, 3, 3]);
+  assert.deepEqual(batch.calls, Array(4).fill("charge bob again"));
+});
+
+test("onlyItem renews declined steps at any depth and without a key, but no lost answer", async () => {
+  const batch = inChildren(new Batch());
+  batch.child = async (run, key) => {
+    if (key === "bob") await run.child("inner", pul.workflow("w"), { args: ["inner"] });
+    if (key !== "inner") return;
+    const ends = await Promise.allSettled([
+      batch.step(run, "pay", "fee", { key: undefined }),
+      batch.step(run, "pay", "tax"),
+      batch.step(run, "pay", "tip"),
+    ]);
+    for (const end of ends) if (end.status === "rejected") throw end.reason;
+  };
+  batch.faults.set("pay fee", declined).set("pay tax", lost).set("pay tip", declined);
+  await using rig = await batch.fail();
+  await batch.repair(rig, { from, onlyItem: true });
+  assert.deepEqual(["fee", "tax", "tip"].map((key) => batch.effectsOf(`pay ${key}`)), [2, 1, 2]);
+});
+
+test("onlyItem does not let a child go on after its own clean-up", async () => {
+  const batch = inChildren(new Batch());
+  batch.child = (run, key) =>
+    batch.step(run, "charge", key).catch(async (error) => {
+      await batch.step(run, "release", key);
+      throw error;
+    });
+  batch.faults.set("charge bob", declined);
+  await using rig = await batch.fail();
+  batch.faults.clear();
+  await rig.at().retry({ from, onlyItem: true });
+  const { steps } = await rig.until("failed");
+  assert.match(`${steps.find(({ step }) => step === from)?.error}`, /may have undone/);
+  assert.deepEqual(batch.calls, []);
+});
+
+test("a refusal names the unfinished steps with a key that force would give a new stepId", async () => {
+  const batch = new Batch();
+  batch.faults.set("charge ann", declined).set("charge cy", lost);
+  await using rig = await Rig.start(async (run) => {
+    const error = await run.step("plan", lost, ONCE).catch((error) => error);
+    for (const key of ["ann", "bob", "cy"]) await batch.step(run, "charge", key).catch(() => {});
+    await run.step("summary", () => {});
+    throw error;
+  });
+  await rig.started();
+  await rig.until("failed");
+  for (const options of [{}, { from: "plan#1" }, { from: "charge#=ann" }, { from }]) {
+    await assert.rejects(
+      rig.at().retry(options),
+      /"summary#1" again.*; force gives the unfinished steps "charge#=bob", "charge#=cy" a new/,
+    );
   }
 });

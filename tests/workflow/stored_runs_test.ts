@@ -67,3 +67,16 @@ test("a run of version 5 goes on with the waits that its retry has matched by it
   await run.send("approval", "for bob");
   assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
 });
+
+// In the file, the child's charge was declined, and has lost its answer after `onlyItem`.
+test("a child of version 5 goes on with the stepId that a retry has renewed", async () => {
+  await using folder = await temporaryFolder();
+  cpSync(VERSION_5, folder.path, { recursive: true });
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const run = pul.workflow("orders", (run, isChild?: boolean): Promise<unknown> => {
+    if (isChild) return run.step("charge", ({ stepId }) => stepId, { attempts: 1 });
+    return run.child("order", pul.workflow("orders"), { key: "bob", args: [true] });
+  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  await run.retry();
+  assert.equal(await run.result(), "74b37a5d4ebe773ef0f68176c91f41ec.1/charge#1");
+});

@@ -130,17 +130,19 @@ export function killsProcess(label: string, times: number): Error {
  * `journal/retry_rules.ts`.
  *
  * @param repeated The finished steps that a forced retry would run again.
+ * @param unsure The steps for {@link losesIds}.
  */
 export function mayBeUndone(
   label: string,
   { failed, later, repeated }: { failed: Entry; later: string; repeated: readonly string[] },
+  unsure: readonly Entry[],
 ): Error {
   const inChild = failed.kind === "child"
     ? `, and is forced for the child "${failed.step}" too`
     : "";
   const why = `step "${later}" has begun after "${failed.step}" failed; it may have undone ` +
     "earlier steps, so check that and use retry({ force: true }), which runs work under a new " +
-    `name or key anew, and otherwise would run ${runAgain(repeated)}${inChild}`;
+    `name or key anew, and otherwise would run ${runAgain(repeated)}${inChild}${losesIds(unsure)}`;
   return wrongState("retry", label, why);
 }
 
@@ -186,15 +188,26 @@ export function idleRetryAdvice({ step }: Entry): string {
     `one with retry({ from: ${JSON.stringify(step)} })`;
 }
 
-/**
- * Lists finished steps for a message that says "would run …". Of a long list, it names the first
- * steps and counts the rest.
- */
+/** Lists finished steps for a message that says "would run …". */
 export function runAgain(steps: readonly string[]): string {
-  if (steps.length === 0) return "no finished step again";
+  return steps.length === 0 ? "no finished step again" : `the finished ${listed(steps)} again`;
+}
+
+/**
+ * Ends a refusal that offers `force` with the unfinished steps that may have had their effect, and
+ * would lose their `stepId`.
+ */
+export function losesIds(unsure: readonly Entry[]): string {
+  if (unsure.length === 0) return "";
+  const steps = listed(unsure.map(({ step }) => step));
+  return `; force gives the unfinished ${steps} a new stepId, which may repeat an effect`;
+}
+
+/** Names steps. Of a long list, it names the first ones and counts the rest. */
+function listed(steps: readonly string[]): string {
   const names = steps.slice(0, MAX_NAMED_STEPS).map((step) => `"${step}"`).join(", ");
   const more = steps.length > MAX_NAMED_STEPS ? ` and ${steps.length - MAX_NAMED_STEPS} more` : "";
-  return `the finished ${steps.length === 1 ? "step" : "steps"} ${names}${more} again`;
+  return `${steps.length === 1 ? "step" : "steps"} ${names}${more}`;
 }
 
 export function keyIsUsed(name: string, key: string): Error {

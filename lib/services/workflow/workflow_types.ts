@@ -486,6 +486,9 @@ export interface RetryOptions extends ForceOptions {
    * all with that key that began after its failure, even if they have finished. All other steps
    * keep their results, so check that none of them has undone the item's work.
    *
+   * A failed child goes on, and its steps that have failed with a `PulsingBusinessError` get new
+   * `stepId`s, which they do not without this option.
+   *
    * With `force`, the failed step gets a new `stepId`, and a failed child starts anew. Add it if a
    * clean-up has undone the item's effect. The option needs version 0.7.0 on all hosts.
    *

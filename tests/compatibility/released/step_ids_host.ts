@@ -45,6 +45,27 @@ export class BankHost {
     }, { backend: "sqlite", storagePath, system, version: 1 });
   }
 
+  /** Hosts the workflow `"order"`, whose charge is always declined. */
+  hostOrders(storagePath: string): void {
+    pul.workflow("order", (run) =>
+      run.step("charge", ({ stepId, isRepeat }) => {
+        this.#charges.push({ run: `${run.id}`, stepId, isRepeat });
+        throw new pul.PulsingBusinessError(402, "declined");
+      }), { backend: "sqlite", storagePath, system: this.system, version: 1 });
+  }
+
+  /** Lets the parent of an order fail, and repairs that child with `onlyItem`. */
+  async repairOrder(storagePath: string): Promise<void> {
+    const run = pul.workflow("shop", (run) =>
+      run.child("order", pul.workflow("order"), {
+        key: "bob",
+      }), { backend: "sqlite", storagePath, system: this.system, version: 1 }).at("r");
+    await run.start();
+    await run.result().catch(() => {});
+    await run.retry({ from: "order#=bob", onlyItem: true });
+    await run.result().catch(() => {});
+  }
+
   /** Starts a run, and waits until it has failed. */
   async fail(id: string): Promise<void> {
     await this.#runs.at(id).start();

@@ -53,6 +53,16 @@ if (isLong || runtime === "deno") {
     await assert.rejects(back.host.stateOf("repaired"), /has version 5/);
   });
 
+  test("under onlyItem a declined child on 0.6.0 goes on with its stepId", async () => {
+    await using folder = await temporaryFolder();
+    await using old = await startHost("0.6.0", folder.path);
+    await old.host.hostOrders(folder.path);
+    await using today = await startHost("today", folder.path, [old.addr]);
+    await today.host.repairOrder(folder.path);
+    const [first, ...later] = await old.host.takeCharges();
+    assert.deepEqual(later, [{ ...first, isRepeat: true }]);
+  });
+
   test("beside 0.6.0 a repair gives a new stepId and warns, and onlyItem asks for an upgrade", async () => {
     await using folder = await temporaryFolder();
     // With so many, both nodes own some.

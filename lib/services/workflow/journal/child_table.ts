@@ -14,9 +14,10 @@ import type { ChildState } from "../workflow_types.ts";
 
 /**
  * The state that a parent desires of a child, as spelled on the wire. `"forceRun"` forces the retry
- * of a failed child.
+ * of a failed child. With `"renewRun"`, a usual retry gives new `stepId`s to the steps that have
+ * failed with a business error. Versions up to 0.6.0 take it for `"run"`.
  */
-export type DesiredState = "run" | "forceRun" | "cancel" | "forceCancel";
+export type DesiredState = "run" | "renewRun" | "forceRun" | "cancel" | "forceCancel";
 
 /**
  * One child, as its parent sees it. The journal record `leftChild`, which carries an open child

@@ -167,8 +167,8 @@ export class History {
    */
   readonly repairs: { readonly step: string; readonly index: number }[] = [];
   /**
-   * How often each step was dropped by a `forgotten` record, so that it runs anew. The count goes
-   * into its `stepId`, so that other services do not take the new call for a duplicate.
+   * How often each step was dropped by a `forgotten` record, or `renewed` by a retry. The count
+   * goes into its `stepId`, so that other services do not take the new call for a duplicate.
    */
   readonly generations: Map<string, number> = new Map();
   /** The dropped steps that have kept a `stepId` under which they may have acted. */
@@ -514,7 +514,8 @@ export class History {
    * the steps that failed concurrently with it, the failed steps and children with a `key`, and the
    * entries that the failure has aborted.
    */
-  #retry({ isForced, abortIndex = Infinity, rewound, repaired }: RecordOf<"retry">): void {
+  #retry({ isForced, abortIndex = Infinity, rewound, repaired, ...rest }: RecordOf<"retry">): void {
+    const renewed = new Set(rest.renewed);
     if (this.cancelled !== undefined) this.#takeCancelBack(this.cancelled.index);
     // `rewound` is set by `retry({ from })`, and `repaired` by a repair; see `journal_records.ts`.
     const { culprit } = rewound ?? this.end ?? {};
@@ -552,9 +553,10 @@ export class History {
       // A step has failed concurrently with the culprit if no step or child has begun since.
       const isBeside = culprit !== undefined && end?.kind === "failed" &&
         end.index >= lastBegunIndex;
-      const isRenewed = hasEffects(entry) &&
+      const isReopened = hasEffects(entry) &&
         (entry.end === undefined || isBeside || items.has(entry));
-      if (step !== culprit && step !== repaired && !isRenewed) continue;
+      if (step !== culprit && step !== repaired && !isReopened) continue;
+      if (renewed.has(step)) this.generations.set(step, (this.generations.get(step) ?? 0) + 1);
       entry.attempts = 0;
       entry.failures = 0;
       entry.firstFailedAt = undefined;
@@ -567,7 +569,7 @@ export class History {
     this.openWaits = new Set(
       this.entries.values().filter((one) => one.kind === "wait" && !one.end),
     );
-    this.#resumeChildren(isForced ? "forceRun" : "run");
+    this.#resumeChildren(isForced ? "forceRun" : "run", renewed);
   }
 
   /**
@@ -603,9 +605,10 @@ export class History {
   }
 
   /** Asks again for each child whose entry is open, so that a failed or cancelled child goes on. */
-  #resumeChildren(wish: "run" | "forceRun"): void {
+  #resumeChildren(usual: "run" | "forceRun", renewed: ReadonlySet<string>): void {
     for (const { step, kind, end } of this.entries.values()) {
       if (kind !== "child" || end !== undefined) continue;
+      const wish = renewed.has(step) ? "renewRun" : usual;
       const wasCancelled = this.children?.get(step)?.wish === "cancel";
       this.children?.update(step, { wish, wasCancelled, round: this.length, phase: "unconfirmed" });
     }

@@ -10,9 +10,10 @@
  * step or child with a `key`, which keeps the results of the other keys; see `retry_rules.ts`.
  *
  * Format 5 and entity version 5 came with 0.7.0. They protect a sleep or a wait with a `key`, a
- * step that a retry has dropped without changing its `stepId`, and a retried batch whose sleeps and
- * waits are matched by item; see `run/run_retries.ts`. A run under `concurrency.overlap` has that
- * version too, since 0.6.0 would let it work without its key; see `limits/run_slot.ts`.
+ * step that a retry has dropped without changing its `stepId` or reopened under a new one, and a
+ * retried batch whose sleeps and waits are matched by item; see `run/run_retries.ts`. A run under
+ * `concurrency.overlap` has that version too, since 0.6.0 would let it work without its key; see
+ * `limits/run_slot.ts`.
  *
  * A journal format says which kinds and fields of records a release understands. It is not stored.
  * What is stored is the version of the run's entity, which a node checks before it loads the run.

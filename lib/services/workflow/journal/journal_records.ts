@@ -120,6 +120,11 @@ export type RunRecord =
      * child that no `forgotten` record has dropped, it goes on at its own failed step.
      */
     readonly repaired?: string;
+    /**
+     * In format 5: if the retry reopens one of these entries, a step gets a new `stepId`, and a
+     * child gets the wish `"renewRun"`.
+     */
+    readonly renewed?: readonly string[];
   };
 
 /** What the start of a round says about the rounds before it. */

@@ -11,7 +11,8 @@
  * earlier step needs `force` if it would run other finished steps again.
  *
  * A dropped step gets a new `stepId`, since it is meant to act again. An unfinished step with a
- * `key` is meant to act once, so without `force` it keeps its id; see `admitKeptId`.
+ * `key` is meant to act once, so without `force` it keeps its id; see `admitKeptId`. A step that
+ * is reopened instead of dropped keeps its id, except for those of `admitRenewed`.
  *
  * Like those of `run_changes.ts`, these functions work in memory. `RunLoader.change` loads the run
  * before it calls one of them, and continues and stores the run afterwards.
@@ -21,7 +22,7 @@
 
 import { isPulsingError } from "../../../base/errors.ts";
 import { needsRelease } from "../../../base/releases.ts";
-import { childIsGone, mayBeUndone, runAgain, wrongState } from "../errors.ts";
+import { childIsGone, losesIds, mayBeUndone, runAgain, wrongState } from "../errors.ts";
 import type { Entry, History } from "../journal/history.ts";
 import {
   admitFormat3,
@@ -62,9 +63,9 @@ export const ONLY_ITEM = 'the option "onlyItem" of retry';
  * after the failure, and so may have undone earlier work. A step that only saves a result or a
  * draft (a partial result) undoes nothing. Such steps come from `lib/ai`, and have the field
  * `saves`. The `lastDrafts`, which were saved because of this failure, are dropped so that they can
- * save the next draft.
+ * save the next draft. `"renewing"` is the usual retry of a child under its parent's `onlyItem`.
  */
-export function retryRun(run: LoadedRun, mode: ForceMode): Change {
+export function retryRun(run: LoadedRun, mode: ForceMode | "renewing"): Change {
   const { label, entity } = run.env;
   const { journal } = run;
   const { entries, end, lastDrafts } = journal.history;
@@ -73,8 +74,9 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
   const cleanUps = cleanUpsOf(journal.history);
   const canForget = mode === "forced" || entity.hosts.allHave("0.3.0");
   const later = cleanUps.find(({ saves }) => !canForget || saves === undefined);
-  if (mode === "usual" && failed !== undefined && later !== undefined) {
-    throw mayBeUndone(label, { failed, later: later.step, repeated: repeatedOf(cleanUps) });
+  if (mode !== "forced" && failed !== undefined && later !== undefined) {
+    const unsure = cleanUps.filter((one) => isUnsure(run, one));
+    throw mayBeUndone(label, { failed, later: later.step, repeated: repeatedOf(cleanUps) }, unsure);
   }
   // If the workflow has thrown because of a finished step's result, the later steps that saved that
   // result are outdated, and have to run again.
@@ -91,6 +93,7 @@ export function retryRun(run: LoadedRun, mode: ForceMode): Change {
     kind: "retry",
     ...(mode === "forced" && { isForced: true }),
     ...(abortIndex !== undefined && { abortIndex }),
+    ...(mode === "renewing" && admitRenewed(run, [...entries.values()])),
   });
   return resumed(run);
 }
@@ -137,7 +140,8 @@ export function retryRunFrom(
     ((mode === "usual" || isGoneItem(from)) && isRepair(from, history));
   const repeated = mode === "usual" && !repairs ? repeatedAfter(from, history) : [];
   if (repeated.length > 0) {
-    const advice = `check that and ${waysPastRefusal(from, history)}`;
+    const unsure = forgottenFrom(from, history).filter((one) => isUnsure(run, one));
+    const advice = `check that and ${waysPastRefusal(from, history)}${losesIds(unsure)}`;
     const why = `going on from "${step}" would run ${runAgain(repeated)}; ${advice}`;
     throw wrongState("retry", label, why);
   }
@@ -157,7 +161,9 @@ export function retryRunFrom(
   if (childGoesOn) forgotten.delete(from);
   admitMatchByItem(run, from);
   forget(run, forgotten, mode);
-  journal.add({ kind: "retry", abortIndex, rewound, ...(isRepaired && { repaired: step }) });
+  const renewal = childGoesOn && scope === "onlyItem" && admitRenewed(run, [from]);
+  const repair = isRepaired && { repaired: step, ...renewal };
+  journal.add({ kind: "retry", abortIndex, rewound, ...repair });
   return resumed(run);
 }
 
@@ -165,11 +171,9 @@ export function retryRunFrom(
 function waysPastRefusal(from: Entry, history: History): string {
   if (!isFailedItem(from)) return "add force: true";
   const own = runAgain(repeatedOfItem(from, history));
-  const ofForce = from.kind === "child"
-    ? "runs the finished steps of that child again"
-    : "gives each step a new stepId";
+  const ofForce = from.kind === "child" ? ", which also runs all steps of that child again" : "";
   return `add onlyItem: true, which keeps the steps without its key and runs ${own} (with force ` +
-    `if a clean-up has undone only this item), or add force: true, which also ${ofForce}`;
+    `if a clean-up has undone only this item), or add force: true${ofForce}`;
 }
 
 /** Returns the entry that `from` names. Throws if there is none, or if it cannot go on. */
@@ -232,25 +236,45 @@ function forget(run: LoadedRun, entries: Set<Entry>, mode: ForceMode): void {
   // Adding a record changes the history that the others are made from, so all are made first.
   const records = [...entries].filter((one) => !keepsEvent(one, journal.history)).map((entry) => ({
     ...forgetting(entry, journal.history),
-    ...(mode === "usual" && admitKeptId(run, entry) && { keepsId: true } as const),
+    ...(mode === "usual" && isUnsure(run, entry) && admitKeptId(run, entry)),
   }));
   for (const record of records) journal.add(record);
 }
 
 /**
- * Decides whether a dropped step keeps its `stepId`, and if so marks the run, so that 0.6.0 refuses
- * to load it. Beside a host of 0.6.0, which would ignore the kept id, it only warns.
- *
- * A business error is a clear refusal. A service would answer the same id with that refusal again.
+ * Returns the field that lets a dropped step keep its `stepId`, and marks the run, so that 0.6.0
+ * refuses to load it. Beside a host of 0.6.0, which would ignore the kept id, it only warns.
  */
-function admitKeptId({ journal, env: { entity, values } }: LoadedRun, entry: Entry): boolean {
-  if (!isUnfinishedItem(entry, journal.history)) return false;
-  const error = entry.end?.kind === "failed" && entry.error && values.decodeError(entry.error);
-  if (isPulsingError(error, "business")) return false;
+function admitKeptId({ env: { entity } }: LoadedRun, entry: Entry): { keepsId?: true } {
   const canKeep = entity.hosts.allHave("0.7.0");
   if (canKeep) entity.raiseVersion(RUN_VERSION_SINCE_0_7);
   else entity.warn(WARNINGS.newStepId, { step: entry.step });
-  return canKeep;
+  return canKeep ? { keepsId: true } : {};
+}
+
+/**
+ * Returns the field `renewed` of a retry record: the declined steps among the entries, and the
+ * children, which may contain some. Marks the run, since 0.6.0 would go back to the old `stepId`s.
+ * Beside such a host, all steps keep their ids.
+ */
+function admitRenewed(run: LoadedRun, entries: readonly Entry[]): { renewed?: string[] } {
+  const renewed = entries.filter((one) => one.kind === "child" || isDeclined(run, one));
+  if (renewed.length === 0 || !run.env.entity.hosts.allHave("0.7.0")) return {};
+  run.env.entity.raiseVersion(RUN_VERSION_SINCE_0_7);
+  return { renewed: renewed.map(({ step }) => step) };
+}
+
+/** Whether an entry is a step with a `key` that has no result, but may have had its effect. */
+function isUnsure(run: LoadedRun, entry: Entry): boolean {
+  return isUnfinishedItem(entry, run.journal.history) && !isDeclined(run, entry);
+}
+
+/**
+ * Whether an entry has failed with a business error. That is a clear refusal, which a service would
+ * repeat for the same `stepId`.
+ */
+function isDeclined({ env: { values } }: LoadedRun, { end, error }: Entry): boolean {
+  return end?.kind === "failed" && isPulsingError(error && values.decodeError(error), "business");
 }
 
 /**
