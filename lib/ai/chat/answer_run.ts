@@ -22,7 +22,7 @@ import type {
   WorkflowRun,
 } from "../../services/workflow/workflow_types.ts";
 import type { Failure } from "../history/turn.ts";
-import { isFinal, isRefusedForGood, lacksAccess } from "../model/model_errors.ts";
+import { isAboutSetup, isFinal, isRefusedAfterRetries } from "../model/model_errors.ts";
 import { RULE_STEP_SUFFIX } from "../tools/approvals.ts";
 import { outputEvent } from "../tools/client_tools.ts";
 import type { ChatApproval, ChatInput } from "./chat_types.ts";
@@ -120,7 +120,7 @@ export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage
     ? !causes.some(isOutage)
     : isRefused || (causes.some(isFinal) && !causes.some(isAboutAccount));
   const withheld = isLasting ? "files" : "nothing";
-  return { failure, withheld, wasRefused: isRefusedForGood(error) };
+  return { failure, withheld, wasRefused: isRefusedAfterRetries(error) };
 }
 
 /**
@@ -143,10 +143,10 @@ function isOutage(error: unknown): boolean {
   return Boolean(retryable || isRetryable) || name === "TimeoutError" || name === "AbortError";
 }
 
-/** Whether a provider has refused the app's key or credit, which is no fault of a file. */
+/** Whether a provider has refused the app's key, credit or settings, which is no fault of a file. */
 function isAboutAccount(error: unknown): boolean {
   const { statusCode } = propertiesOf(error);
-  return statusCode === 401 || statusCode === 402 || statusCode === 403 || lacksAccess(error);
+  return statusCode === 401 || statusCode === 402 || statusCode === 403 || isAboutSetup(error);
 }
 
 /** Returns the text that a client gets for a failed answer. Only a business error is revealed. */

@@ -24,7 +24,7 @@ import {
 } from "../history/model_outputs.ts";
 import type { Origin } from "../history/turn.ts";
 import { type FitPlan, HistoryFit } from "../model/history_fit.ts";
-import { refusalOf } from "../model/refusals.ts";
+import { lacksRoom, refusalOf } from "../model/refusals.ts";
 import type { Prompt } from "../model_parts.ts";
 import type { ChatClient } from "../tools/client_tools.ts";
 import { tooLong } from "./answer_run.ts";
@@ -40,6 +40,8 @@ import { nextSummary } from "./summary.ts";
  */
 const MAX_RETRY_AFTER_MS = 60_000;
 
+const NO_ROOM = 'Cannot answer the message: "maxOutputTokens" fills the context, so lower it';
+
 /** The functions that the app has given to `chat`, and the chat's workflow and entities. */
 export interface ChatCode extends Pick<ChatOptions, "summarize" | "fitHistory"> {
   readonly answer: ChatAnswer<ai.UIMessage, string>;
@@ -49,8 +51,8 @@ export interface ChatCode extends Pick<ChatOptions, "summarize" | "fitHistory"> 
 /**
  * Answers one question, and returns the message.
  *
- * @throws A business error if the question is too long for the model. The app's code gets the
- * model's own error first, so that it can fall back on another model.
+ * @throws A business error if the question is too long for the model, and a `RangeError` if the
+ * output leaves no room for it. The app's code gets the model's own error first.
  */
 export async function answerIn(
   run: WorkflowContext,
@@ -60,9 +62,10 @@ export async function answerIn(
   try {
     return await answerAndSave(run, input, code);
   } catch (error) {
-    const isTooLong = refusalOf(error) === "too-long" && !isPulsingError(error, "business");
+    if (isPulsingError(error, "business")) throw error;
+    if (lacksRoom(error)) throw new RangeError(NO_ROOM, { cause: error });
     // Without a cut, nothing says that the question is to blame, and not its history.
-    throw isTooLong && code.fitHistory ? tooLong(error) : error;
+    throw refusalOf(error) === "too-long" && code.fitHistory ? tooLong(error) : error;
   }
 }
 
@@ -122,8 +125,7 @@ async function answerAndSave(
   ): Promise<void> {
     const stored = await withModelOutputs(message, client.declaredTools ?? {});
     // Record what the model has not got, so that later histories leave it out.
-    const wasRefused = author?.isFromApp && fit?.wasRefused;
-    const origin = { ...author, ...fit?.changes, wasRefused };
+    const origin = { ...author, ...fit?.changes, wasRefused: fit?.wasRefused || undefined };
     const conversation = parts.conversations.at([user, chatId]);
     await retryInterrupted(servicesOf(undefined), () => conversation.save(stored, origin), signal);
   }

@@ -45,8 +45,9 @@ export interface Origin extends HistoryChanges {
    */
   readonly isFromApp?: boolean;
   /**
-   * Whether a provider has refused a request for good, so that the answer has failed or the app has
-   * written it instead; see `suspects.ts`. Releases before 0.7.0 neither set nor read it.
+   * Whether a provider has refused a request for good, so that the answer has failed, the app has
+   * written it instead, or a filter has ended it; see `suspects.ts`. Releases before 0.7.0 neither
+   * set nor read it.
    */
   readonly wasRefused?: boolean | undefined;
 }

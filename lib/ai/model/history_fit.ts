@@ -9,7 +9,9 @@
  * again until it fits. For example, a prompt with eight turns is sent with the newest four, then
  * with two, and then with the question alone. If the model demands that the user and the assistant
  * alternate, the history is rewritten. After any other refusal, the request is repeated without the
- * turns whose own answers were refused (`history/suspects.ts`).
+ * turns whose own answers were refused (`history/suspects.ts`). If that does not help, the history
+ * may be too long in words that are not known, so it is cut too. An empty answer that a content
+ * filter has ended is also a refusal, although it is no error.
  *
  * All of these requests are within one attempt of the workflow step that calls the model. So the
  * app's code does not run again, and the journal has the same steps as without a refusal. The
@@ -24,7 +26,7 @@ import type { Prompt } from "../model_parts.ts";
 import type { EmitChunk } from "../steps.ts";
 import { withAlternatingRoles } from "./alternating_roles.ts";
 import { hasLargeResults, withoutLargeResults } from "./large_results.ts";
-import { isRefusedForGood } from "./model_errors.ts";
+import { isFinal, isRefusedAfterRetries, isRefusedForGood } from "./model_errors.ts";
 import { type PromptTurn, restOf, type SplitPrompt, splitPrompt } from "./prompt_turns.ts";
 import { refusalOf } from "./refusals.ts";
 
@@ -62,7 +64,7 @@ export interface HistoryChanges {
 export interface FitPlan {
   /** The earlier messages, and then the question. Only the earlier ones are ever changed. */
   readonly history: readonly UIMessage[];
-  /** What to leave out after a refusal, in the order to try. Each includes the one before it. */
+  /** What to leave out after a refusal, in the order to try. */
   readonly omissions: readonly Omission[];
   /** Whether a history that is too long may be shortened. */
   readonly mayShorten: boolean;
@@ -80,8 +82,12 @@ interface Attempt<Result> {
    * tool, a change is not remembered.
    */
   readonly isAnswer: boolean;
+  /** Whether the step has failed all its other attempts. */
+  readonly isLast: boolean;
   readonly emitChunk: EmitChunk;
   call(prompt: Prompt, emitChunk: EmitChunk): Promise<Result>;
+  /** Whether a content filter has ended an answer without an error, and left nothing of it. */
+  isBlocked(result: Result): boolean;
 }
 
 const UNCHANGED: Fitted = Object.freeze({});
@@ -91,7 +97,7 @@ const UNCHANGED: Fitted = Object.freeze({});
  * one, so a replay has to restore the changes with {@link follow}.
  */
 export class HistoryFit {
-  /** Whether the last failure of the answer's model was a provider's refusal for good. */
+  /** Whether the last call of the answer's model was refused for good, or ended by a filter. */
   wasRefused = false;
   readonly #plan: FitPlan;
   #fitted = UNCHANGED;
@@ -115,7 +121,7 @@ export class HistoryFit {
 
   /** Undoes the changes after the answer's model has failed, since a fallback may need none. */
   onFailed(error: unknown): void {
-    this.wasRefused = isRefusedForGood(error);
+    this.wasRefused = isRefusedAfterRetries(error);
     this.#fitted = UNCHANGED;
   }
 
@@ -132,20 +138,30 @@ export class HistoryFit {
     const first = isAnswer ? this.#fitted : UNCHANGED;
     let fitted = first;
     let mustAlternate = false;
+    const uncut = () => split().earlier.filter((one) => one.inHistory >= (fitted.cutCount ?? 0));
     for (;;) {
       const kept = fitted === UNCHANGED ? prompt : await this.#changed(split(), fitted);
       try {
         const sent = mustAlternate ? withAlternatingRoles(kept) : kept;
-        const result = await attempt.call(sent, withOneStart(attempt.emitChunk, emitted));
-        if (fitted === first) return { ...result, ...first };
+        const result = await attempt.call(sent, asOneCall(attempt.emitChunk, emitted));
+        // A filter may also end an answer within the input of a call, which the client has seen.
+        const isBlocked = attempt.isBlocked(result) && !emitted.has("tool-input-start");
+        const next = isBlocked ? this.#omitting(uncut(), fitted) : undefined;
+        if (next !== undefined) {
+          fitted = next;
+          continue;
+        }
+        if (emitted.size > 0) await attempt.emitChunk({ type: "finish-step" });
+        if (fitted === first || isBlocked) return { ...result, ...first };
         // A cut that has made room for a large result of this answer does not last. The model has
         // to read that result now, but the next answer can do without it.
         const isForResult = fitted.cutCount !== first.cutCount && hasLargeResults(split().current);
         this.#plan.log({ ...this.#describe(fitted), isLasting: isAnswer && !isForResult });
         return { ...result, ...isAnswer && fitted, ...isForResult && { cutCount: first.cutCount } };
       } catch (error) {
-        if (emitted.size > 1) throw error; // the client has got more than `start-step`
-        const next = this.#next(error, split(), fitted);
+        const mayPass = !attempt.isLast && !isFinal(error) && !isRefusedForGood(error);
+        if (emitted.size > 1 || mayPass) throw error; // above 1, the client has got content
+        const next = this.#next(error, uncut(), fitted);
         if (refusalOf(error) === "roles" && !mustAlternate) mustAlternate = true;
         else if (next !== undefined) fitted = next;
         else throw error;
@@ -154,20 +170,29 @@ export class HistoryFit {
   }
 
   /** Returns the changes to try after an error, if any are left that could help. */
-  #next(error: unknown, { earlier }: SplitPrompt, fitted: Fitted): Fitted | undefined {
-    const { cutCount = 0, shortCount = 0, omissionCount = 0 } = fitted;
-    const kept = earlier.filter(({ inHistory }) => inHistory >= cutCount);
-    if (refusalOf(error) === "too-long") {
-      if (kept.length === 0 || !this.#plan.mayShorten) return undefined;
-      const large = kept.filter((one) => one.inHistory >= shortCount && hasLargeResults(one.sent));
-      if (large.length > 0) return { ...fitted, shortCount: endOfOlderHalf(large) };
-      return { ...fitted, cutCount: endOfOlderHalf(kept) };
-    }
+  #next(error: unknown, kept: PromptTurn[], fitted: Fitted): Fitted | undefined {
+    if (refusalOf(error) === "too-long") return this.#shortening(kept, fitted);
+    if (!isRefusedAfterRetries(error)) return undefined;
+    // Only a second refusal in a chat may cost its history, and none that may be an outage.
+    const mayCut = fitted.omissionCount !== undefined && isRefusedForGood(error);
+    return this.#omitting(kept, fitted) ?? (mayCut ? this.#shortening(kept, fitted) : undefined);
+  }
+
+  #shortening(kept: PromptTurn[], fitted: Fitted): Fitted | undefined {
+    const { shortCount = 0 } = fitted;
+    if (kept.length === 0 || !this.#plan.mayShorten) return undefined;
+    const large = kept.filter((one) => one.inHistory >= shortCount && hasLargeResults(one.sent));
+    if (large.length > 0) return { ...fitted, shortCount: endOfOlderHalf(large) };
+    // Turns that are left out take hardly any room, so they do not count toward the half.
+    const whole = kept.filter((turn) => !isOmitted(turn, this.#describe(fitted).omission));
+    return { ...fitted, cutCount: endOfOlderHalf(whole.length > 0 ? whole : kept) };
+  }
+
+  #omitting(kept: PromptTurn[], fitted: Fitted): Fitted | undefined {
     const next = this.#plan.omissions.findIndex((omission, index) =>
-      index >= omissionCount && kept.some((turn) => isOmitted(turn, omission))
+      index >= (fitted.omissionCount ?? 0) && kept.some((turn) => isOmitted(turn, omission))
     );
-    if (next < 0 || !isRefusedForGood(error)) return undefined;
-    return { ...fitted, omissionCount: next + 1 };
+    return next < 0 ? undefined : { ...fitted, omissionCount: next + 1 };
   }
 
   async #changed({ before, earlier, current }: SplitPrompt, fitted: Fitted): Promise<Prompt> {
@@ -197,19 +222,21 @@ function endOfOlderHalf(turns: readonly PromptTurn[]): number {
   return inHistory + stored.length;
 }
 
-function isOmitted({ stored }: PromptTurn, { ids }: Omission): boolean {
-  return ids.includes(stored[0]?.id ?? "");
+function isOmitted({ stored }: PromptTurn, omission: Omission | undefined): boolean {
+  return omission?.ids.includes(stored[0]?.id ?? "") ?? false;
 }
 
 /**
  * Returns the output that the repeated requests of one attempt share. Each request emits the chunk
- * `start-step` before its stream can report a refusal. The client should see one model call and not
- * several, so only the first such chunk is passed on.
+ * `start-step` before its stream can report a refusal, and a blocked one also `finish-step`. The
+ * client should see one model call and not several, so only the first start is passed on, and the
+ * caller emits the finish.
  *
  * @param types Collects the types of the emitted chunks.
  */
-function withOneStart(emitChunk: EmitChunk, types: Set<string>): EmitChunk {
+function asOneCall(emitChunk: EmitChunk, types: Set<string>): EmitChunk {
   return (chunk) => {
+    if (chunk.type === "finish-step") return Promise.resolve();
     if (chunk.type === "start-step" && types.has(chunk.type)) return Promise.resolve();
     types.add(chunk.type);
     return emitChunk(chunk);

@@ -7,12 +7,13 @@
 
 import { APICallError, TypeValidationError } from "ai";
 import { isObject } from "../../base/options.ts";
+import { propertiesOf } from "../../base/properties.ts";
 import { causeChain } from "../../services/workflow/journal/error_fields.ts";
 import { type InternalStepOptions, KEEPS_SLOT } from "../../services/workflow/run_control.ts";
 import { stepBackoffOf } from "../../services/workflow/step_options.ts";
 import type { StepOptions } from "../../services/workflow/workflow_types.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
-import { hasCode, refusalOf } from "./refusals.ts";
+import { hasCode, lacksRoom, refusalOf } from "./refusals.ts";
 
 /**
  * The milliseconds before a retry, `"never"` for no retry, or `undefined` for the step's backoff.
@@ -30,8 +31,12 @@ const MISTAKE =
  */
 const IMPERSONAL_STATUSES: readonly number[] = [401, 402, 404, 407, 408, 409, 425, 429];
 
-/** What Gemini says of a wrong key, and Anthropic of a missing credit. Both answer 400. */
-const NO_ACCESS = /^(?:API key (?:not valid|expired)|Your credit balance is too low)/;
+/** What Gemini and xAI say of a wrong key, and Anthropic of credit and limits. All answer 400. */
+const NO_ACCESS =
+  /^(?:API key (?:not valid|expired)|Incorrect API key|Your credit balance|You have reached your)/;
+
+/** The types and codes of errors within a stream that say nothing of a request's content. */
+const IMPERSONAL_TYPE = /server|internal|api_error|overload|unavailable|timeout|rate_limit|auth/i;
 
 /** Gemini sends no `Retry-After`. Its 429 has the pause in seconds, in a `google.rpc.RetryInfo`. */
 const RETRY_DELAY = /"retryDelay":\s*"([\d.]+)s"/;
@@ -116,16 +121,28 @@ export function isRefusal(error: unknown): boolean {
 
 /** Whether a provider will never accept the content of a request, whatever its words for that. */
 export function isRefusedForGood(error: unknown): boolean {
-  if (lacksAccess(error)) return false;
+  if (isAboutSetup(error)) return false;
   const statuses = causeChain(error).flatMap((one) => asCallError(one).statusCode ?? []);
   // An error within a stream may have only a type.
   if (statuses.length === 0) return hasCode(error, "invalid_request_error");
   return statuses.some((one) => one >= 400 && one < 500 && !IMPERSONAL_STATUSES.includes(one));
 }
 
-/** Whether the key or the credit is to blame, although the status of the error does not say so. */
-export function lacksAccess(error: unknown): boolean {
-  return hasCode(error, "insufficient_quota") || // OpenAI's 429
+/**
+ * Like {@link isRefusedForGood}, for a request that has failed all attempts. An error of an unknown
+ * type within a stream then counts too. Before that, it may be a passing outage.
+ */
+export function isRefusedAfterRetries(error: unknown): boolean {
+  const isUnknown = causeChain(error).map(propertiesOf).some((one) =>
+    one["name"] === "AI_StreamProviderError" && one["statusCode"] === undefined &&
+    !one["isRetryable"] && !IMPERSONAL_TYPE.test(`${one["type"]} ${one["code"]}`)
+  );
+  return isRefusedForGood(error) || (isUnknown && !isAboutSetup(error));
+}
+
+/** Whether the key, the credit or `maxOutputTokens` is to blame, whatever the error's status. */
+export function isAboutSetup(error: unknown): boolean {
+  return lacksRoom(error) || hasCode(error, "insufficient_quota") || // OpenAI's 429
     causeChain(error).some(({ message }) => NO_ACCESS.test(message));
 }
 
@@ -135,7 +152,7 @@ export function lacksAccess(error: unknown): boolean {
  */
 export function isFinal(error: unknown): boolean {
   if (refusalOf(error) !== undefined) return true; // its status may be 500, or 200 in a stream
-  if (lacksAccess(error)) return true;
+  if (isAboutSetup(error)) return true;
   const { name = "", isRetryable, statusCode } = asCallError(error);
   const wasAccepted = statusCode !== undefined
     ? statusCode < 300

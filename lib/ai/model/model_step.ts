@@ -64,6 +64,9 @@ import { withRefusal } from "./refusals.ts";
 import { blameIfRejected } from "./rejected_answers.ts";
 import { type RunStreams, trackStream } from "./streamed_calls.ts";
 
+/** The default of `StepOptions.attempts`. */
+const DEFAULT_ATTEMPTS = 5;
+
 /** What `chat` adds to each model in the run of an answer. Other workflows have none of this. */
 export interface ModelRules {
   /** The longest `Retry-After` that is obeyed. For a longer one, the step's backoff applies. */
@@ -121,6 +124,7 @@ type Ask = (
 /** Wraps a model so that each of its calls is a step. */
 export function durableModel(given: Exclude<LanguageModel, string>, settings: ModelPlan): Model {
   const { modelId, provider } = given;
+  const usageOf = (answer: ModelResponse) => endOf(answer)?.usage;
   const callee: Callee = { kind: "model", model: modelId, provider, usageOf, pauseMsOf };
   const plan = { ...settings, callee };
   const inStep: LanguageModelMiddleware = {
@@ -178,7 +182,7 @@ async function stream(model: Model, params: ModelRequest, plan: StepPlan): Promi
  * Only after such a retry does `refuseResult` return.
  */
 async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Promise<ModelResponse> {
-  const { steps, verdicts } = plan;
+  const { steps, verdicts, fit } = plan;
   const control = controlOf(steps.run);
   const stored = await runModelStep(request, plan, ask);
   if (!isStoredResponse(stored)) {
@@ -188,7 +192,9 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
     );
     return await responseTo(request, plan, ask); // a forced retry skips that step
   }
-  plan.fit?.follow(stored);
+  fit?.follow(stored);
+  // A call that does not write the answer says nothing of the turn, unless a filter has ended it.
+  if (fit && (steps.isEmitting || isFiltered(stored))) fit.wasRefused = isFiltered(stored);
   const { calls, cutCount: _cut, shortCount: _short, omissionCount: _omitted, ...answer } = stored;
   // The SDK parses a structured answer only after the step has succeeded. If it rejects the answer,
   // a retry of the run has to repeat this step; see `rejected_answers.ts`.
@@ -210,20 +216,21 @@ async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Pr
   const retries = modelStepOptions(plan.options, plan.maxRetryAfterMs);
   const options = { ...retries, [WATCHER]: watcher, [CALLS]: callee };
   try {
-    return await steps.runStep<StoredResponse>(name, async ({ signal: abortSignal }, emitChunk) => {
+    return await steps.runStep<StoredResponse>(name, async ({ signal, attempt }, emitChunk) => {
       async function call(prompt: Prompt, emitChunk: EmitChunk): Promise<ModelResponse> {
-        abortSignal.throwIfAborted();
+        signal.throwIfAborted();
         const output = outputFor(request, { tools, emitChunk });
         try {
-          return await ask({ ...request, prompt, abortSignal }, output);
+          return await ask({ ...request, prompt, abortSignal: signal }, output);
         } catch (error) {
           throw withRefusal(error, request.maxOutputTokens);
         }
       }
       const { prompt } = request;
-      const answer = fit === undefined
-        ? await call(prompt, emitChunk)
-        : await fit.send({ prompt, isAnswer: steps.isEmitting, emitChunk, call });
+      const isLast = attempt >= (retries.attempts ?? DEFAULT_ATTEMPTS);
+      const sending = { prompt, isAnswer: steps.isEmitting, isLast, emitChunk, call, isBlocked };
+      const answer = fit === undefined ? await call(prompt, emitChunk) : await fit.send(sending);
+      if (fit && isFiltered(answer)) controlOf(steps.run).warn("a filter has ended an answer");
       return { ...answer, calls: await verdicts.judge(contentOf(answer), activeTools(request)) };
     }, withSignal(options, request.abortSignal));
   } catch (error) {
@@ -242,10 +249,18 @@ function contentOf(answer: ModelResponse): ModelPart[] | Generated["content"] {
   return "parts" in answer ? answer.parts : answer.content;
 }
 
-function usageOf(answer: ModelResponse): unknown {
-  return "parts" in answer
-    ? answer.parts.findLast((part) => part.type === "finish")?.usage
-    : answer.usage;
+function endOf(answer: ModelResponse): Pick<Generated, "usage" | "finishReason"> | undefined {
+  return "parts" in answer ? answer.parts.findLast((part) => part.type === "finish") : answer;
+}
+
+function isFiltered(answer: ModelResponse): boolean {
+  return endOf(answer)?.finishReason.unified === "content-filter";
+}
+
+function isBlocked(answer: ModelResponse): boolean {
+  if (!isFiltered(answer)) return false;
+  const { content } = "parts" in answer ? joinParts(answer.parts, undefined) : answer;
+  return content.every((one) => one.type === "custom" || ("text" in one && one.text === ""));
 }
 
 /**

@@ -3,8 +3,8 @@
  * the model, or the user and the assistant do not alternate in it. A chat can mend both, and then
  * send the request again (`history_fit.ts`).
  *
- * The errors are recognized by their text. The HTTP status does not identify them: it may be 400,
- * 500, or 200 with an error in the stream.
+ * The errors are recognized by their text. Except for 413, the HTTP status does not identify them:
+ * it may be 400, 500, or 200 with an error in the stream.
  *
  * Not every server has both refusals. Ollama silently leaves out the oldest messages, so it can
  * refuse only a last message that is too long by itself. OpenAI is not known to refuse any order of
@@ -28,6 +28,12 @@ type Patterns = readonly (readonly [Refusal, RegExp])[];
  * Journals store it, so its spelling is fixed.
  */
 const FIELD = "historyRefusal";
+
+/**
+ * The share of the context above which `max_tokens` leaves no room for a history. Cutting it would
+ * hide that mistake, and leave a chat with hardly any memory.
+ */
+const MAX_OUTPUT_SHARE = 0.95;
 
 /** Finds the size of the context in the texts of the servers that count `max_tokens`. */
 const LIMIT = /(?:context length (?:is|of)|exceed context limit:[\s\d+]+>|\(TPM\): Limit) (\d+)/;
@@ -88,6 +94,12 @@ const REFUSALS: Patterns = [
   ["too-long", /Trying to keep the first \d+ tokens|n_keep.{0,20}>= n_ctx/],
   // SGLang
   ["too-long", /is longer than the model's context length/],
+  // Mistral's API
+  ["too-long", /too large for model with \d+ maximum context length/],
+  // xAI, and Amazon Bedrock
+  ["too-long", /maximum prompt length is \d+|Input is too long for requested model/],
+  // Any server or proxy that limits the bytes of a request
+  ["too-long", /^status 413$/m],
   // Mistral's API, and its tokenizer in vLLM: mistralai/mistral-vibe#578
   ["roles", /Unexpected role 'user' after role 'tool'/],
 ];
@@ -102,6 +114,11 @@ export function refusalOf(error: unknown, patterns: Patterns = REFUSALS): Refusa
   const noted = chainOf(error).map((one) => propertiesOf(one)[FIELD]).find(isFinding);
   const found = noted ?? findingOf(error, patterns, undefined);
   return found === "none" ? undefined : found;
+}
+
+/** Whether a model's step has failed since `maxOutputTokens` takes nearly the whole context. */
+export function lacksRoom(error: unknown): boolean {
+  return chainOf(error).some((one) => propertiesOf(one)[FIELD] === "none");
 }
 
 /**
@@ -123,12 +140,7 @@ export function hasCode(error: unknown, code: string): boolean {
   );
 }
 
-/**
- * Reads the texts of an error.
- *
- * If `max_tokens` reserves more than half of the context, the history is not to blame. Cutting it
- * would hide that mistake, and leave a chat with hardly any memory.
- */
+/** Reads the texts of an error. */
 function findingOf(
   error: unknown,
   patterns: Patterns,
@@ -139,7 +151,9 @@ function findingOf(
   // OpenAI gives these errors a code. A model actor behind our router can throw it too.
   if (refusal !== "too-long" && !hasCode(error, "context_length_exceeded")) return refusal;
   const output = maxOutputTokens ?? Number(pattern?.exec(text)?.groups?.["output"]);
-  return output > Number(LIMIT.exec(text)?.[1]) / 2 ? "none" : "too-long";
+  // Release 0.6.0 had the share 0.5, which the replay of its summaries needs.
+  const share = patterns === REPLAYED_REFUSALS ? 0.5 : MAX_OUTPUT_SHARE;
+  return output > Number(LIMIT.exec(text)?.[1]) * share ? "none" : "too-long";
 }
 
 function isFinding(value: unknown): value is Finding {
@@ -156,6 +170,7 @@ function chainOf(error: unknown): unknown[] {
  * provider's package extracts no message from a body whose format it does not know.
  */
 function textsOf(error: unknown): string[] {
-  const { message, responseBody, error: inner } = propertiesOf(error);
-  return [error, message, responseBody, propertiesOf(inner)["message"]].filter(isText);
+  const { message, responseBody, statusCode, error: inner } = propertiesOf(error);
+  const status = `status ${statusCode}`;
+  return [error, message, responseBody, status, propertiesOf(inner)["message"]].filter(isText);
 }

@@ -9,7 +9,7 @@ import * as ai from "ai";
 import * as pul from "../../../mod.ts";
 import { durable } from "../../../lib/ai/mod.ts";
 import { isFinal, pauseMsOf } from "../../../lib/ai/model/model_errors.ts";
-import { refusalOf } from "../../../lib/ai/model/refusals.ts";
+import { refusalOf, REPLAYED_REFUSALS } from "../../../lib/ai/model/refusals.ts";
 import type { Model } from "../../../lib/ai/model_parts.ts";
 import { openai, serveUpstream } from "../../../lib/openai/mod.ts";
 import { test } from "../../harness.ts";
@@ -126,7 +126,7 @@ test("a rate limit, a full cache or too large a max_tokens is no refusal of the 
   }
 });
 
-test("a history is not too long if maxOutputTokens takes more than half of the context", async () => {
+test("a history is not too long if maxOutputTokens takes more than 95% of the context", async () => {
   await using server = await startServer();
   const Ask = pul.workflow("ask", async (run, maxOutputTokens: number) => {
     const model = connect(server.answer.api, server.url);
@@ -135,11 +135,19 @@ test("a history is not too long if maxOutputTokens takes more than half of the c
   }, { system: server.system, version: 1 });
   for (const [index, answer] of COUNTING_OUTPUT.entries()) {
     server.answering(answer);
-    for (const [tokens, refusal] of [[15_000, "too-long"], [15_001, "none"]] as const) {
+    for (const [tokens, refusal] of [[28_500, "too-long"], [28_501, "none"]] as const) {
       const run = Ask.at(`${index} ${tokens}`);
       await run.start(tokens);
       assert.equal(await run.result(), refusal, JSON.stringify(answer));
     }
+  }
+});
+
+test("a summary replays with the refusals that release 0.6.0 has known", () => {
+  const large = new Error("exceed context limit: 73000 + 128000 > 200000");
+  for (const error of [large, Object.assign(new Error("No"), { statusCode: 413 })]) {
+    assert.equal(refusalOf(error), "too-long");
+    assert.equal(refusalOf(error, REPLAYED_REFUSALS), undefined);
   }
 });
 

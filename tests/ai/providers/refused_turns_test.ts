@@ -1,11 +1,14 @@
 /** Chats in which a provider refuses each request that has a certain turn. */
 
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { createAnthropic } from "@ai-sdk/anthropic";
 import * as ai from "ai";
 import { PulsingBusinessError } from "../../../mod.ts";
 import { type ChatAnswer, type ChatOptions, durable } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
 import * as fc from "../../tools/properties.ts";
+import { ROOT } from "../../tools/source_file.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { inputSchema, photo, question, reply, Site } from "../chat/site.ts";
 import { APIS, App, PROVIDERS, TOOLS } from "./app.ts";
@@ -26,12 +29,27 @@ const NOTE = "[Left out]";
 const NO_OUTPUT = "[The tool ran. Its result is left out]";
 const LOGGED = "a model has refused the history of a chat, and gets less of it";
 
+const FILTERED = "a filter has ended an answer";
+
+/** A filter that answers with the status 200, and ends the answer before its first word. */
+const SILENT: Rule = (all) => filter()(all) && filtered("");
+const IN_STREAM: Rule = (all) => filter()(all) && errorInStream("data_inspection_failed");
+const FILTERS = [filter(), SILENT, IN_STREAM];
+/** Failures that say nothing of a request's content, but look like those of a filter. */
+const UNKNOWN_OUTAGES: readonly Rule[] = [
+  () => refusal(400, "Come back next month"),
+  () => refusal(403),
+  () => errorInStream("hiccup"),
+];
+
 const NOT_FOUND: Rule = () => refusal(404);
 /** Failures that say nothing of a request's content. */
 const OUTAGES: readonly Rule[] = [
   ...[401, 402, 408, 429, 500, 503].map((status) => () => refusal(status)),
   () => refusal(400, "API key not valid. Please pass a valid API key."),
   () => refusal(400, "Your credit balance is too low to access the Anthropic API."),
+  () => refusal(400, "You have reached your specified API usage limits."),
+  () => refusal(400, "Incorrect API key provided: xa***."),
   () => errorInStream("server_error"),
   NOT_FOUND,
   () => Response.json(NO_CREDIT.body, NO_CREDIT),
@@ -59,9 +77,17 @@ async function start(
   return Object.assign(site, { ask, askDuring, logged });
 }
 
+function streamOf(...events: object[]): Response {
+  const body = events.map((event) => `data: ${JSON.stringify(event)}\n\n`).join("");
+  return new Response(body, { headers: { "content-type": "text/event-stream" } });
+}
+
 function errorInStream(type: string): Response {
-  const event = JSON.stringify({ error: { message: "No", type } });
-  return new Response(`data: ${event}\n\n`, { headers: { "content-type": "text/event-stream" } });
+  return streamOf({ error: { message: "No", type } });
+}
+
+function filtered(content: string): Response {
+  return streamOf({ choices: [{ index: 0, delta: { content }, finish_reason: "content_filter" }] });
 }
 
 /** Answers with `generateText`, which throws if the model fails. */
@@ -77,7 +103,7 @@ function refund(order: number): string {
 }
 
 test("a filtered question stays on the page, and costs later answers one request in all", async () => {
-  for (const status of [400, 403, 413, 422]) {
+  for (const status of [400, 403, 422]) {
     const shop = new Shop(filter(status));
     await using site = await start(shop);
     assert.equal(await site.ask("1", `2 ${POISON}`, "3"), ".X.");
@@ -105,6 +131,126 @@ test("a refusal within a stream counts without a status", async () => {
   await using site = await start(shop);
   assert.equal(await site.ask("1", `2 ${POISON}`, "3"), ".X.");
   assert.deepEqual(shop.lines, ["1", "ok", "3"]);
+});
+
+test("an unknown error within a stream counts as a refusal once it has failed all attempts", async () => {
+  const shop = new Shop(IN_STREAM);
+  await using site = await start(shop);
+  assert.equal(await site.ask("1", `2 ${POISON}`, "3", "4"), ".X..");
+  assert.deepEqual([shop.lines, shop.refused.length], [["1", "ok", "3", "ok", "4"], 10]);
+});
+
+test("an unknown error within a stream removes nothing if it passes, and never cuts", async () => {
+  const shop = new Shop();
+  await using site = await start(shop);
+  await site.ask("1");
+  await site.askDuring(() => errorInStream("hiccup"), "2");
+  await site.askDuring((all) => all.length > 1 ? errorInStream("hiccup") : undefined, "3");
+  let failures = 4;
+  shop.rules = [() => failures-- > 0 ? errorInStream("hiccup") : undefined];
+  await site.ask("4");
+  assert.deepEqual(shop.lines, ["1", "ok", "2", "3", "4"]);
+});
+
+test("an answer that a filter ends without an error is logged, and counts as refused", async () => {
+  const shop = new Shop(SILENT);
+  await using site = await start(shop);
+  await site.ask("1");
+  assert.deepEqual((await site.handle.send(`2 ${POISON}`)).parts, []);
+  assert.deepEqual(site.warnings, [FILTERED]);
+  await site.restart();
+  const blocked = await (await site.post(question("a", `3 ${POISON}`))).text();
+  assert.match(blocked, /"finishReason":"content-filter"/);
+  const answered = await (await site.post(question("b", "4"))).text();
+  for (const stream of [blocked, answered]) {
+    assert.deepEqual(stream.match(/\w+-step/g), ["start-step", "finish-step"]);
+  }
+  await site.ask("5");
+  assert.deepEqual(shop.lines, ["1", "ok", "4", "ok", "5"]);
+});
+
+test("an answer of generateText that a filter ends counts as refused too", async () => {
+  const choices = [{ index: 0, message: { content: "" }, finish_reason: "content_filter" }];
+  for (const emit of [true, false]) {
+    const shop = new Shop((all) => filter()(all) && Response.json({ choices }));
+    await using site = await start(shop, {}, async (run, { messages }) => {
+      const settings = durable(run, { model: shop.model, emit });
+      return (await ai.generateText({ ...settings, messages })).text;
+    });
+    await site.ask("1", `2 ${POISON}`, "3");
+    assert.deepEqual(shop.lines, ["1", "ok", "3"]);
+  }
+});
+
+test("an answer that a filter ends after some text is not repeated, and keeps that text", async () => {
+  const shop = new Shop((all) => filter()(all) && filtered("Well"));
+  await using site = await start(shop);
+  await site.ask(`1 ${POISON}`, "2");
+  assert.deepEqual(await site.lines(), [`1 ${POISON}`, "Well", "2", "Well"]);
+  shop.rules = [SILENT];
+  await site.ask("3");
+  assert.deepEqual(shop.lines, ["2", "Well", "3"]);
+});
+
+test("Claude's refusal counts as empty, although its stream has a block without text", async () => {
+  const stream = (text: string) =>
+    streamOf(
+      { type: "message_start", message: { id: "m", usage: { input_tokens: 1 } } },
+      { type: "content_block_start", index: 0, content_block: { type: "text", text: "" } },
+      { type: "content_block_delta", index: 0, delta: { type: "text_delta", text } },
+      { type: "content_block_stop", index: 0 },
+      {
+        type: "message_delta",
+        delta: { stop_reason: text ? "end_turn" : "refusal" },
+        usage: { output_tokens: 0 },
+      },
+      { type: "message_stop" },
+    );
+  const send = (_: unknown, init?: RequestInit) =>
+    Promise.resolve(stream(`${init?.body}`.includes(POISON) ? "" : "ok"));
+  const model = createAnthropic({ apiKey: "unused", fetch: send as typeof fetch })("claude");
+  await using site = await Site.start((run, { messages }) =>
+    ai.streamText({ ...durable(run, { model }), messages, maxOutputTokens: 9 })
+  );
+  await site.handle.send(POISON);
+  const answered = await (await site.post(question("a"))).text();
+  assert.match(answered, /"delta":"ok"/);
+  const [, , , answer] = await site.handle.messages();
+  assert.deepEqual(answer!.parts.filter(ai.isTextUIPart).map(({ text }) => text), ["ok"]);
+});
+
+test("a history that is too long in unknown words is cut after one failure", async () => {
+  const shop = new Shop(window(1_000, 400, "No"));
+  await using site = await start(shop);
+  const texts = [..."ABCDE"].map((letter) => letter.repeat(300));
+  assert.equal(await site.ask(...texts.slice(0, 4)), "..X.");
+  assert.deepEqual([shop.lines.map(([first]) => first).join(""), site.logged()], ["BoD", 1]);
+  await site.ask("5");
+  assert.equal(shop.lines.map(([first]) => first).join(""), "BoDo5");
+});
+
+test("a refusal that no shorter history mends cuts nothing", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  assert.equal(await site.ask("1", `2 ${POISON}`, `3 ${POISON}`, "4"), ".XX.");
+  assert.deepEqual(shop.lines, ["1", "ok", "4"]);
+});
+
+test("a large maxOutputTokens cuts the history, or fails with advice if it leaves no room", async () => {
+  const shop = new Shop(window(100, 400, "This model's maximum context length is 1000 tokens"));
+  let maxOutputTokens = 990;
+  await using site = await start(
+    shop,
+    {},
+    (run, { messages }) =>
+      ai.streamText({ ...durable(run, { model: shop.model }), messages, maxOutputTokens }),
+  );
+  assert.equal(await site.ask("1", "2", "3"), "..X");
+  await assert.rejects(site.handle.send("4"), /"maxOutputTokens" fills the context, so lower it/);
+  assert.deepEqual([shop.refused.length, site.logged()], [2, 0]);
+  maxOutputTokens = 640;
+  assert.equal(await site.ask("5"), ".");
+  assert.deepEqual([shop.lines, site.logged()], [["3", "4", "5"], 1]);
 });
 
 test("a turn that has failed with a 403 outlives the other refused ones", async () => {
@@ -197,8 +343,8 @@ test("only the answer of a poisoned turn fails, and no tool runs twice", async (
     restarts: fc.constantFrom(false, false, false, true),
   });
   const turns = fc.array(turn, { minLength: 3, maxLength: 8 });
-  const property = fc.asyncProperty(turns, async (turns) => {
-    const shop = new Shop(filter());
+  const property = fc.asyncProperty(turns, fc.constantFrom(...FILTERS), async (turns, rule) => {
+    const shop = new Shop(rule);
     await using site = await start(shop);
     const harmless: string[] = [];
     let order = 0;
@@ -210,15 +356,52 @@ test("only the answer of a poisoned turn fails, and no tool runs twice", async (
       if (restarts) await site.restart();
       if (!isRepeated || poison) order++;
       const text = `${order}${hasRefund ? " refund" : ""}${poison} #${index}`;
-      assert.equal(await site.ask(text), poison ? "X" : ".");
-      if (!poison) harmless.push(text);
+      assert.equal(await site.ask(text), poison && rule !== SILENT ? "X" : ".");
+      if (poison) continue;
+      assert.ok(shop.lines.includes(text));
+      harmless.push(text);
     }
     assert.equal(await site.ask("Last"), ".");
     assert.deepEqual(shop.lines.filter((line) => harmless.includes(line)), harmless);
     assert.deepEqual(shop.runs, [...new Set(shop.runs)]);
     assert.equal(shop.lines.filter((line) => line.includes('{"order"')).length, shop.runs.length);
   });
-  await fc.assert(property, { numRuns: repetitions({ short: 10, long: 300 }) });
+  await fc.assert(property, { numRuns: repetitions({ short: 15, long: 300 }) });
+});
+
+test("among up to four failed turns in a row, only the poisoned ones are left out", async () => {
+  const turn = fc.record({
+    poison: fc.constantFrom("", ` ${POISON}`),
+    outage: fc.constantFrom(undefined, undefined, () => refusal(503), ...UNKNOWN_OUTAGES),
+  });
+  const rounds = fc.array(fc.array(turn, { maxLength: 3 }), { minLength: 1, maxLength: 3 });
+  const property = fc.asyncProperty(rounds, fc.constantFrom(...FILTERS), async (rounds, rule) => {
+    const shop = new Shop(rule);
+    await using site = await start(shop);
+    const harmless: string[] = [];
+    // A poisoned question that no model has read fails one more answer.
+    const probe = { poison: "", outage: undefined };
+    for (const [round, turns] of rounds.entries()) {
+      for (const [index, { poison, outage }] of [...turns, probe, probe].entries()) {
+        const text = `${round}.${index}${poison}`;
+        await (outage ? site.askDuring(outage, text) : site.ask(text));
+        if (!poison) harmless.push(text);
+      }
+      assert.deepEqual(shop.lines.filter((line) => line !== "ok"), harmless);
+    }
+  });
+  await fc.assert(property, { numRuns: repetitions({ short: 15, long: 300 }) });
+});
+
+test("one poisoned turn is found among many failed ones, with a bounded number of requests", async () => {
+  const shop = new Shop(filter());
+  await using site = await start(shop);
+  await site.ask(POISON);
+  const texts = [..."ABCDEFGH"];
+  for (const text of texts) await site.askDuring(UNKNOWN_OUTAGES[0]!, text);
+  const { length } = shop.refused;
+  await site.ask("Last");
+  assert.deepEqual([shop.lines, shop.refused.length - length], [[...texts, "Last"], 20]);
 });
 
 test("a wrong key, a missing credit or an outage removes no turn, not even a refused one", async () => {
@@ -264,7 +447,7 @@ test("a poisoned question that no model has read fails only the next answer", as
   await site.ask("1");
   await site.askDuring(() => refusal(503), `2 ${POISON}`);
   assert.equal(await site.ask("3", "4"), "X.");
-  assert.deepEqual(shop.lines, ["1", "ok", "4"]);
+  assert.deepEqual(shop.lines, ["1", "ok", "3", "4"]);
 });
 
 test("a refused turn is found again if the answer that has left it out is gone", async () => {
@@ -431,6 +614,39 @@ test("with fitHistory: false, a refused request is never changed", async () => {
     shop.rules = [];
     await site.ask("4");
     assert.deepEqual([shop.refused.length, shop.lines.slice(3)], [2, ["2", "3", "4"]]);
+  }
+});
+
+test("the fallback of the manual runs no tool again, with streamText and with generateText", async () => {
+  const page = readFileSync(`${ROOT}docs/reference/agents.md`, "utf8");
+  const [, body] = /function withFallback.*?\{$(.*?)^\}$/ms.exec(page)!;
+  const modelOf = new Function("wrapLanguageModel", "first", "other", body!);
+  for (const answerOf of [(shop: Shop) => shop.answerWith(durable), generating]) {
+    const [small, large] = [new Shop(window(2_000)), new Shop()];
+    Object.assign(small, { model: modelOf(ai.wrapLanguageModel, small.model, large.model) });
+    await using site = await start(small, {}, answerOf(small));
+    assert.equal(await site.ask("1", "2 refund read"), "..");
+    assert.deepEqual([small.runs, large.accepted.length], [["refund 2", "read 2"], 1]);
+    assert.deepEqual(large.lines.slice(0, 5), ["1", "ok", "2 refund read", refund(2), "paid"]);
+  }
+});
+
+test("a regeneration runs the tools of a failed answer again, unlike a retry or a new message", async () => {
+  for (const [way, count] of [["regenerate", 2], ["retry", 1], ["message", 1]] as const) {
+    const shop = new Shop((all) => all.at(-1)!.role === "tool" ? refusal(503) : undefined);
+    await using site = await start(shop);
+    const asked = question("a", "1 refund");
+    await (await site.post(asked)).text();
+    shop.rules = [];
+    if (way === "message") await site.ask("1 refund");
+    else if (way === "retry") {
+      const [, answer] = await site.handle.messages();
+      const run = site.chat.workflow.at(["ann", "1", answer!.id]);
+      await run.retry();
+      await run.result();
+    } else await (await site.post(asked, { trigger: "regenerate-message" })).text();
+    assert.match((await site.lines()).at(-1)!, /ok$/);
+    assert.equal(shop.runs.length, count, way);
   }
 });
 

@@ -39,7 +39,13 @@ export async function continueStuckChats(storage: Storage): Promise<void> {
   await today.host.finish("summary");
   assert.equal(await today.host.summaryCount(), 0);
   for (const [user] of STUCK) assert.equal(await today.host.ask(user, "1 refund"), ".", user);
-  assert.deepEqual((await today.host.lines("question")).slice(0, 3), ["1", "ok", "1 refund"]);
+  assert.deepEqual((await today.host.lines("question")).slice(0, 5), [
+    "1",
+    "ok",
+    "3",
+    "4",
+    "1 refund",
+  ]);
   assert.deepEqual(await today.host.runs("result"), []);
   assert.deepEqual(await today.host.runs("large"), []);
   assert.equal(await today.host.ask("summary", `9 ${POISON}`, "10 pay"), "X.");
