@@ -334,3 +334,26 @@ test("postgres: under an overlap, the starts of a key go in the order of their r
     target: '"no key"',
   }]);
 });
+
+test("postgres: under an overlap, an old event whose start is still in the backlog gets no warning", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = storageAt(server.url);
+  const system = await nodes.start({ discovery: storage });
+  await server.sql(
+    `SELECT pulsing.start_run('hook', to_jsonb(n::text)) FROM generate_series(1, 300) n`,
+    `SELECT pulsing.send_event('hook', '"300"', 'go', '7')`,
+    `UPDATE pulsing.requests SET requested_at = now() - interval '10 min 1 s'`,
+  );
+  const concurrency = { key: String, perKey: 1, overlap: "wait" } as const;
+  const hooks = pul.workflow("hook", (run) => run.waitFor("go"), {
+    ...storage,
+    system,
+    concurrency,
+  });
+  const starts = "SELECT FROM pulsing.requests WHERE kind = 'start' LIMIT 1";
+  await eventually(async () => (await server.sql(starts)).length === 0, PATIENT);
+  await server.sql("UPDATE pulsing.requests SET due_at = now()"); // its pause is a minute
+  assert.equal(await hooks.at("300").result(), 7);
+  assert.deepEqual(nodes.warnings(/found no run/), []);
+});

@@ -57,7 +57,7 @@ interface RequestRow {
   readonly value: string;
   /** Why its last try has failed. */
   readonly error: string | null;
-  /** Whether it was made more than ten minutes ago. */
+  /** Whether it was made more than ten minutes ago, and no start of its run is open. */
   readonly isOld: boolean;
 }
 
@@ -220,24 +220,26 @@ export class RequestRelay implements Disposable {
    *
    * The targets take turns, so that a run with very many waiting events cannot fill the result.
    * `BETWEEN` with an order leaves the planner only the index of targets, whatever its statistics.
+   * Starts that keep their order by key are left to `#startsStatement`.
    */
   #takeStatement(): Statement {
     const table = this.#table;
-    const isOwn = isFor("$1", "$2") + (this.#handler.keyOf ? " AND kind <> 'start'" : "");
+    const isOwn = isFor("$1", "$2");
+    const isTaken = this.#handler.keyOf ? "kind <> 'start'" : "true";
     const sql = `WITH taken AS (
       UPDATE ${table} SET due_at = now() + ${LEASE} WHERE id = ANY (ARRAY(
-        SELECT id FROM ${table} r WHERE ${isOwn} AND due_at <= now()
+        SELECT id FROM ${table} r WHERE ${isOwn} AND ${isTaken} AND due_at <= now()
         ORDER BY due_at LIMIT ${TAKEN} FOR UPDATE SKIP LOCKED
       )) RETURNING target
     ) SELECT id, kind, target, event, value, error,
-      requested_at < now() - interval '10 min' AS "isOld" FROM (
+      requested_at < now() - interval '10 min' AND first_kind <> 'start' AS "isOld" FROM (
       SELECT r.*, sum(octet_length(value)) OVER (ORDER BY turn, id) AS total
       FROM (SELECT DISTINCT target FROM taken) t, LATERAL (
-        SELECT *, row_number() OVER (ORDER BY kind = 'event', serial, id) AS turn FROM (
+        SELECT *, row_number() OVER w AS turn, first_value(kind) OVER w AS first_kind FROM (
           SELECT * FROM ${table} WHERE target BETWEEN t.target AND t.target AND due_at IS NOT NULL
           ORDER BY target OFFSET 0
-        ) r WHERE ${isOwn}
-      ) r
+        ) r WHERE ${isOwn} WINDOW w AS (ORDER BY kind = 'event', serial, id)
+      ) r WHERE ${isTaken}
     ) open WHERE total - octet_length(value) < ${MAX_BYTES} ORDER BY total LIMIT ${MAX_REQUESTS}`;
     return [sql, ...this.#values()];
   }
