@@ -8,6 +8,7 @@ import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.
 import { ConcurrencyLimiter } from "../../lib/services/workflow/limits/concurrency_limiter.ts";
 import { sendChange } from "../../lib/services/workflow/limits/limiter_calls.ts";
 import type { RunTicketChange } from "../../lib/services/workflow/limits/tickets.ts";
+import { callRun } from "../../lib/services/workflow/messages/run_calls.ts";
 import { RunController } from "../../lib/services/workflow/run/run_controller.ts";
 import * as pul from "../../mod.ts";
 import { replaced } from "../entity/check/planting.ts";
@@ -21,6 +22,8 @@ class LimiterStorage extends MemoryStorage {
   isDown = false;
   isUnreadable = false;
   items = 0;
+  /** The names in the limiter's map. */
+  readonly names: Set<unknown> = new Set();
   /** The bytes and names of all that was written, as text. */
   readonly writes: string[] = [];
 
@@ -28,6 +31,10 @@ class LimiterStorage extends MemoryStorage {
     const [key, { changes }] = write;
     if (key === LIMITER && this.isDown) throw new Error("down");
     if (key === LIMITER) this.items += changes.length;
+    for (const change of key === LIMITER ? changes : []) {
+      if (change.kind === "put") this.names.add(change.key);
+      if (change.kind === "delete") this.names.delete(change.key);
+    }
     const asText = (_: string, one: unknown) =>
       one instanceof Uint8Array ? String.fromCharCode(...one) : one;
     this.writes.push(JSON.stringify(write, asText));
@@ -70,6 +77,21 @@ for (const overlap of ["wait", "skip", "latest"] as const) {
     await t.go("a3");
     await t.rig.cluster.advance(1_000);
     assert.deepEqual(t.log.slice(3), overlap === "skip" ? ["-a3"] : ["-a3", "+a4"]);
+  });
+}
+
+for (const overlap of ["wait", "skip", "latest"] as const) {
+  test(`with "${overlap}", nothing stays stored for a key whose runs have ended`, async () => {
+    const storage = new LimiterStorage();
+    await using t = await GatedRuns.start(overlap, { backend: () => storage });
+    await t.start("a1", "b1");
+    await t.start("a2", "a3", "a4");
+    await t.rig.at("a3").$delete();
+    await t.go("a1", "b1");
+    for (const id of ["a2", "a4"]) await t.rig.at(id).cancel();
+    await t.rig.cluster.advance(5_000);
+    assert.deepEqual([...storage.names].filter((name) => !`${name}`.endsWith("arrivals")), []);
+    assert.ok(storage.names.has("arrivals"));
   });
 }
 
@@ -133,6 +155,37 @@ test("the limiter's work for one run grows neither with its line nor with the ot
     return storage.items;
   };
   assert.equal(await itemsWith(60), await itemsWith(6));
+});
+
+test("a slot that a limiter of 0.6.0 returns does not give a key to the plain request behind it", async () => {
+  await using t = await GatedRuns.start("wait");
+  const ticket = { id: "a0", uid: "plain", key: "a", number: 1, startedAt: 0, since: 0 };
+  const argument: RunTicketChange[] = [
+    { kind: "return", ticket: { ...ticket, uid: "declined", claim: 1 } },
+    { kind: "request", ticket },
+  ];
+  const call = { to: { workflow: "w", id: SLOTS_KEY }, method: "changeTickets", argument };
+  await callRun(hostOf(t.rig.cluster.at(0).system), call);
+  await t.start("a1");
+  assert.deepEqual(t.log, ["+a1"]);
+});
+
+test("the limiter wakes about one waiting holder a second, however busy the other keys are", async () => {
+  let asked = 0;
+  const { hasClaim } = RunController.prototype;
+  using _ = replaced(RunController.prototype, "hasClaim", function (this: unknown, ticket) {
+    asked++;
+    return hasClaim.call(this, ticket);
+  });
+  await using t = await GatedRuns.start("wait");
+  const keys = Array.from({ length: 200 }, (_, index) => String.fromCodePoint(0x100 + index));
+  await t.start(...keys.flatMap((key) => [`${key}1`, `${key}2`]));
+  for (let count = 0; count < 10; count++) {
+    await t.start(`z${count}`);
+    await t.go(`z${count}`);
+    await t.rig.cluster.advance(30_000);
+  }
+  assert.equal(asked, 2 * keys.length);
 });
 
 test('with "allow", a workflow stores exactly what it stores without the option', async () => {

@@ -45,11 +45,17 @@ const TIMER = "checkTickets";
  * shorter period, the limiter would look like such a run, and time could not be skipped.
  */
 const CHECK_MS = RESEND_MS + 1_000;
-/** The time between audits, which repeat all grants. An audit frees the slots of vanished runs. */
+/**
+ * The shortest time between audits, which repeat all grants. An audit frees the slots and keys of
+ * vanished runs.
+ */
 const AUDIT_MS = 60_000;
+/** An audit wakes the holder of each key with a line, so audits are this far apart for each. */
+const AUDIT_MS_PER_LINE = 1_000;
 /**
  * The longest period of the timer while runs wait only for their keys, which may take weeks. The
- * period is as long as no ticket has changed, so that a simulated test can skip those weeks.
+ * period is as long as no ticket has changed, so that a simulated test can skip those weeks. An
+ * audit is also due after this time at the latest.
  */
 const MAX_QUIET_MS = 3_600_000;
 
@@ -72,7 +78,7 @@ export class ConcurrencyLimiter implements BackgroundWork {
   #lines: KeyLines | undefined = undefined;
   /** The wall time since which the longest-waiting run has been queued, if any, for the metrics. */
   #oldestSince = Infinity;
-  #auditedAt = -Infinity;
+  #auditDueAt = 0;
   /** The wall time at which a ticket has last changed, or this instance has loaded the table. */
   #changedAt = 0;
   /** The wall time of the stored timer, if this instance has set it. */
@@ -97,25 +103,24 @@ export class ConcurrencyLimiter implements BackgroundWork {
   }
 
   /**
-   * Applies the tickets that runs request or return. Either all of them have a claim, or none.
+   * Applies the tickets that runs request or return.
    *
    * @returns For each change, the number of queued runs, or 0 if its ticket holds a slot. A request
    * with `"skip"` whose key is taken gets the ticket of the holder instead.
    */
   async change(changes: readonly RunTicketChange[]): Promise<(number | RunTicket)[]> {
     const skipped = await this.#update(async (table, lines) => {
-      const effects = changes[0]?.ticket.claim ? await lines.apply(changes) : undefined;
-      await table.apply(effects?.passed ?? changes);
-      for (const ticket of effects?.replaced ?? []) this.#dismiss(ticket);
-      for (const { kind, ticket } of changes) {
-        if (kind === "request") this.#oldestSince = Math.min(this.#oldestSince, ticket.since);
-      }
+      const effects = await lines.apply(changes);
+      await table.apply(effects.passed);
+      for (const ticket of effects.replaced) this.#dismiss(ticket);
+      const requests = changes.filter(({ kind }) => kind === "request");
+      this.#oldestSince = Math.min(this.#oldestSince, ...requests.map((one) => one.ticket.since));
       this.#changedAt = this.#entity.services.clock.wallTime();
-      return effects?.skipped;
+      return effects.skipped;
     });
     const { held } = this.#table as SlotTable; // the update has loaded it
     const queuedBefore = (ticket: RunTicket) => held.has(nameOfTicket(ticket)) ? 0 : this.#queued;
-    return changes.map(({ ticket }) => skipped?.get(ticket) ?? queuedBefore(ticket));
+    return changes.map(({ ticket }) => skipped.get(ticket) ?? queuedBefore(ticket));
   }
 
   /** Reads the ticket of the run that has a key, if any. */
@@ -127,8 +132,7 @@ export class ConcurrencyLimiter implements BackgroundWork {
   check(): Promise<void> {
     this.#timerAt = Infinity;
     return this.#update(async (table, lines) => {
-      const isAuditDue = this.#entity.services.clock.now() >= this.#auditedAt + AUDIT_MS;
-      if (isAuditDue) await this.#audit(table, lines);
+      if (this.#entity.services.clock.now() >= this.#auditDueAt) await this.#audit(table, lines);
       table.shares.reconsider();
       this.#oldestSince = await oldestSince(table, lines.waiting);
     });
@@ -205,8 +209,9 @@ export class ConcurrencyLimiter implements BackgroundWork {
    * repeats the replacements, and asks each run for whose key others wait whether it still has it.
    */
   async #audit({ held }: SlotTable, { replaced, waiting }: KeyLines): Promise<void> {
-    this.#auditedAt = this.#entity.services.clock.now();
-    const holders = await Promise.all(waiting.shares.keys.map((key) => holderOf(this.#map, key)));
+    const holders = await Promise.all(waiting.shares.keys.map((key) => this.holderOf(key)));
+    const pauseMs = Math.min(MAX_QUIET_MS, Math.max(AUDIT_MS, holders.length * AUDIT_MS_PER_LINE));
+    this.#auditDueAt = this.#entity.services.clock.now() + pauseMs;
     for (const ticket of held.values()) this.#offer(ticket);
     for (const ticket of replaced) this.#dismiss(ticket);
     for (const ticket of holders as RunTicket[]) { // a key with a line has a holder

@@ -102,9 +102,15 @@ export class KeyLines {
     return index >= 0 && index < rivals.length - 1 ? rivals.at(-1) : undefined;
   }
 
-  /** Applies the changes of tickets with a claim in order. A repeated change has no effect. */
+  /**
+   * Applies the changes of tickets in order. A repeated change has no effect.
+   *
+   * A list that has a ticket without a claim concerns only slots. It may have others too, since a
+   * limiter of 0.6.0 returns any declined grant among its node's plain changes.
+   */
   async apply(changes: readonly RunTicketChange[]): Promise<LineEffects> {
     const effects: LineEffects = { passed: [], replaced: [], skipped: new Map() };
+    if (changes.some(({ ticket }) => !ticket.claim)) return { ...effects, passed: [...changes] };
     const byKey = Map.groupBy(changes, ({ ticket }) => ticket.key);
     const applying = Array.from(byKey, ([key, ofKey]) => this.#applyToKey(key, ofKey, effects));
     // If one key fails, no other may go on changing the map after the call has been rolled back.
@@ -132,9 +138,7 @@ export class KeyLines {
       if (decision === "take") holder = ticket;
       if (decision === "line") lined.push(change);
       if (decision === "skip") effects.skipped.set(ticket, holder as RunTicket); // it has one
-      if (kind === "return" || holder === ticket || decision === "pass") {
-        effects.passed.push(change);
-      }
+      if (kind === "return" || ["take", "pass"].includes(decision)) effects.passed.push(change);
       if (kind === "return" || ticket.overlap !== "latest") this.#dropRival(ticket);
       else if (decision !== "pass") this.#addRival(ticket, effects);
     }
