@@ -6,7 +6,7 @@
  * @module
  */
 
-type Mistake =
+export type Mistake =
   | "awaitOutside"
   | "notAwaited"
   | "notAsked"
@@ -17,6 +17,7 @@ type Mistake =
   | "continueIgnored"
   | "idleRetry"
   | "newStepId"
+  | "oldStepId"
   | "countedWaits"
   | "keptWait"
   | "waitsAnew"
@@ -43,6 +44,7 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
     "retry({ from })",
   newStepId: "a retry gives a failed item a new stepId, since a host is older than 0.7.0: if its " +
     "earlier attempts have taken effect, it takes effect twice",
+  oldStepId: "a retry keeps the stepIds of declined steps, since a host is older than 0.7.0",
   countedWaits: "a retry matches sleeps and waits by their count, since a host is older than " +
     "0.7.0: a retried item may get the finished sleep or the event of another",
   keptWait: "a retried item passes an old sleep or wait: give each item its own, with a key",

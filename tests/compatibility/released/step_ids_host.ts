@@ -54,16 +54,18 @@ export class BankHost {
       }), { backend: "sqlite", storagePath, system: this.system, version: 1 });
   }
 
-  /** Lets the parent of an order fail, and repairs that child with `onlyItem`. */
-  async repairOrder(storagePath: string): Promise<void> {
-    const run = pul.workflow("shop", (run) =>
+  /** Lets parents of an order fail, and repairs their children with `onlyItem`. */
+  async repairOrders(storagePath: string, ids: string[]): Promise<void> {
+    const shops = pul.workflow("shop", (run) =>
       run.child("order", pul.workflow("order"), {
         key: "bob",
-      }), { backend: "sqlite", storagePath, system: this.system, version: 1 }).at("r");
-    await run.start();
-    await run.result().catch(() => {});
-    await run.retry({ from: "order#=bob", onlyItem: true });
-    await run.result().catch(() => {});
+      }), { backend: "sqlite", storagePath, system: this.system, version: 1 });
+    for (const run of ids.map((id) => shops.at(id))) {
+      await run.start();
+      await run.result().catch(() => {});
+      await run.retry({ from: "order#=bob", onlyItem: true });
+      await run.result().catch(() => {});
+    }
   }
 
   /** Starts a run, and waits until it has failed. */
@@ -83,8 +85,8 @@ export class BankHost {
   }
 
   /** Waits until this node knows that another one hosts the workflow too. */
-  async awaitHost(nodeId: string): Promise<void> {
-    await this.system.resolve("system/entities/workflow-batch", { nodeId, timeoutMs: 60_000 });
+  async awaitHost(nodeId: string, name = "batch"): Promise<void> {
+    await this.system.resolve(`system/entities/workflow-${name}`, { nodeId, timeoutMs: 60_000 });
   }
 
   nodeId(): string {
@@ -95,8 +97,8 @@ export class BankHost {
     return this.#charges.splice(0);
   }
 
-  hasWarnedOfIds(): boolean {
-    return this.#warnings.some((message) => message.includes("new stepId"));
+  hasWarnedOfIds(text = "new stepId"): boolean {
+    return this.#warnings.some((message) => message.includes(text));
   }
 
   leave(): Promise<void> {

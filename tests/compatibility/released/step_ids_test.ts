@@ -10,6 +10,8 @@ import type { Charge, start } from "./step_ids_host.ts";
 
 const PROGRAM = new URL("./step_ids_host.ts", import.meta.url);
 const from = "charge#=bob";
+/** With so many runs, both nodes own some. */
+const IDS = Array.from({ length: 32 }, (_, index) => `${index}`);
 
 const startHost = (version: Version, path: string, seeds: string[] = []) =>
   startNode<typeof start>(version, PROGRAM, path, seeds);
@@ -53,41 +55,47 @@ if (isLong || runtime === "deno") {
     await assert.rejects(back.host.stateOf("repaired"), /has version 5/);
   });
 
-  test("under onlyItem a declined child on 0.6.0 goes on with its stepId", async () => {
+  test("under onlyItem a declined child keeps its stepId beside 0.6.0, and today warns", async () => {
     await using folder = await temporaryFolder();
     await using old = await startHost("0.6.0", folder.path);
     await old.host.hostOrders(folder.path);
     await using today = await startHost("today", folder.path, [old.addr]);
-    await today.host.repairOrder(folder.path);
-    const [first, ...later] = await old.host.takeCharges();
-    assert.deepEqual(later, [{ ...first, isRepeat: true }]);
+    await today.host.hostOrders(folder.path);
+    await old.host.awaitHost(await today.host.nodeId(), "order");
+    await today.host.awaitHost(await old.host.nodeId(), "order");
+    await today.host.repairOrders(folder.path, IDS);
+    for (const { host } of [old, today]) {
+      const charges = await host.takeCharges();
+      const firsts = charges.filter(({ isRepeat }) => !isRepeat);
+      assert.ok(firsts.length > 0);
+      assert.deepEqual(charges, firsts.flatMap((one) => [one, { ...one, isRepeat: true }]));
+    }
+    assert.equal(await today.host.hasWarnedOfIds("keeps the stepIds"), true);
   });
 
   test("beside 0.6.0 a repair gives a new stepId and warns, and onlyItem asks for an upgrade", async () => {
     await using folder = await temporaryFolder();
-    // With so many, both nodes own some.
-    const ids = Array.from({ length: 32 }, (_, index) => `${index}`);
     await using old = await startHost("0.6.0", folder.path);
-    for (const id of ids) await old.host.fail(id);
-    for (const id of ids) await old.host.retry(id, { from });
+    for (const id of IDS) await old.host.fail(id);
+    for (const id of IDS) await old.host.retry(id, { from });
     const stored = lastIds(await old.host.takeCharges());
     await using today = await startHost("today", folder.path, [old.addr]);
     await old.host.awaitHost(await today.host.nodeId());
     await today.host.awaitHost(await old.host.nodeId());
     const retryAll = async (options: { from?: string }) => {
-      for (const id of ids) await today.host.retry(id, options);
+      for (const id of IDS) await today.host.retry(id, options);
       const ofNodes = [await old.host.takeCharges(), await today.host.takeCharges()];
       assert.ok(ofNodes.every((charges) => charges.length > 0));
       return lastIds(ofNodes.flat());
     };
 
     assert.deepEqual(await retryAll({}), stored);
-    for (const id of ids) {
+    for (const id of IDS) {
       await assert.rejects(today.host.retry(id, { from, onlyItem: true }), /needs version 0\.7\.0/);
     }
     assert.equal(await today.host.hasWarnedOfIds(), false);
     const repaired = await retryAll({ from });
-    for (const id of ids) assert.equal(repaired.get(id), stored.get(id)?.replace(".1/", ".2/"));
+    for (const id of IDS) assert.equal(repaired.get(id), stored.get(id)?.replace(".1/", ".2/"));
     assert.equal(await today.host.hasWarnedOfIds(), true);
 
     await old.host.leave();
@@ -97,6 +105,6 @@ if (isLong || runtime === "deno") {
     ]);
     await today.host.leave();
     await using back = await startHost("0.6.0", folder.path);
-    for (const id of ids.slice(1)) assert.equal(await back.host.stateOf(id), "failed");
+    for (const id of IDS.slice(1)) assert.equal(await back.host.stateOf(id), "failed");
   });
 }

@@ -11,7 +11,7 @@
  * earlier step needs `force` if it would run other finished steps again.
  *
  * A dropped step gets a new `stepId`, since it is meant to act again. An unfinished step with a
- * `key` is meant to act once, so without `force` it keeps its id; see `admitKeptId`. A step that
+ * `key` is meant to act once, so without `force` it keeps its id; see `forget`. A step that
  * is reopened instead of dropped keeps its id, except for those of `admitRenewed`.
  *
  * Like those of `run_changes.ts`, these functions work in memory. `RunLoader.change` loads the run
@@ -47,7 +47,7 @@ import {
 } from "../journal/retry_rules.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import { TroubledRuns } from "../troubled_runs.ts";
-import { WARNINGS } from "../warnings.ts";
+import { type Mistake, WARNINGS } from "../warnings.ts";
 import type { LoadedRun } from "./loaded_run.ts";
 import { type Change, type ForceMode, RESUME } from "./run_changes.ts";
 import type { RunSummary } from "./run_fields.ts";
@@ -209,15 +209,12 @@ function admitRepair({ env: { entity, label } }: LoadedRun, { step }: Entry): vo
  * Lets the run match its sleeps and waits by item, if the retry could otherwise mix them up; see
  * `journal/wait_places.ts`. Beside a host of 0.6.0, which goes by their count, it only warns.
  */
-function admitMatchByItem({ journal, env: { entity } }: LoadedRun, from?: Entry): void {
-  const { entries, places } = journal.history;
+function admitMatchByItem(run: LoadedRun, from?: Entry): void {
+  const { entries, places } = run.journal.history;
   const retried = entries.values().filter((one) => one === from || one.end?.kind === "failed");
   const index = retried.reduce((first, { end }) => Math.min(first, end?.index ?? first), Infinity);
   const step = places.matchesByItem ? undefined : places.firstAfter(index);
-  if (step === undefined) return;
-  if (!entity.hosts.allHave("0.7.0")) return entity.warn(WARNINGS.countedWaits, { step });
-  entity.raiseVersion(RUN_VERSION_SINCE_0_7);
-  journal.add({ kind: "matchByItem" });
+  if (step && admitFormat5(run, "countedWaits", step)) run.journal.add({ kind: "matchByItem" });
 }
 
 /**
@@ -236,31 +233,30 @@ function forget(run: LoadedRun, entries: Set<Entry>, mode: ForceMode): void {
   // Adding a record changes the history that the others are made from, so all are made first.
   const records = [...entries].filter((one) => !keepsEvent(one, journal.history)).map((entry) => ({
     ...forgetting(entry, journal.history),
-    ...(mode === "usual" && isUnsure(run, entry) && admitKeptId(run, entry)),
+    ...(mode === "usual" && isUnsure(run, entry) && admitFormat5(run, "newStepId", entry.step) &&
+      { keepsId: true } as const),
   }));
   for (const record of records) journal.add(record);
 }
 
 /**
- * Returns the field that lets a dropped step keep its `stepId`, and marks the run, so that 0.6.0
- * refuses to load it. Beside a host of 0.6.0, which would ignore the kept id, it only warns.
+ * Returns whether a retry may use journal format 5, and marks the run, so that 0.6.0 refuses to
+ * load it. Beside a host of 0.6.0, which would ignore the new fields, it only warns.
  */
-function admitKeptId({ env: { entity } }: LoadedRun, entry: Entry): { keepsId?: true } {
-  const canKeep = entity.hosts.allHave("0.7.0");
-  if (canKeep) entity.raiseVersion(RUN_VERSION_SINCE_0_7);
-  else entity.warn(WARNINGS.newStepId, { step: entry.step });
-  return canKeep ? { keepsId: true } : {};
+function admitFormat5({ env: { entity } }: LoadedRun, warning: Mistake, step: string): boolean {
+  const isAdmitted = entity.hosts.allHave("0.7.0");
+  if (isAdmitted) entity.raiseVersion(RUN_VERSION_SINCE_0_7);
+  else entity.warn(WARNINGS[warning], { step });
+  return isAdmitted;
 }
 
 /**
  * Returns the field `renewed` of a retry record: the declined steps among the entries, and the
- * children, which may contain some. Marks the run, since 0.6.0 would go back to the old `stepId`s.
- * Beside such a host, all steps keep their ids.
+ * children, which may contain some. Beside a host of 0.6.0, all steps keep their ids.
  */
 function admitRenewed(run: LoadedRun, entries: readonly Entry[]): { renewed?: string[] } {
   const renewed = entries.filter((one) => one.kind === "child" || isDeclined(run, one));
-  if (renewed.length === 0 || !run.env.entity.hosts.allHave("0.7.0")) return {};
-  run.env.entity.raiseVersion(RUN_VERSION_SINCE_0_7);
+  if (!renewed[0] || !admitFormat5(run, "oldStepId", renewed[0].step)) return {};
   return { renewed: renewed.map(({ step }) => step) };
 }
 
