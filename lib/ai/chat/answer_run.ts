@@ -22,7 +22,7 @@ import type {
   WorkflowRun,
 } from "../../services/workflow/workflow_types.ts";
 import type { Failure } from "../history/turn.ts";
-import { isAboutSetup, isFinal, isRefusedAfterRetries } from "../model/model_errors.ts";
+import { isAboutSetup, isFinal, mayBeRefused } from "../model/model_errors.ts";
 import { RULE_STEP_SUFFIX } from "../tools/approvals.ts";
 import { outputEvent } from "../tools/client_tools.ts";
 import type { ChatApproval, ChatInput } from "./chat_types.ts";
@@ -120,7 +120,7 @@ export function failureOf({ error, failedStep }: FailureCause, answer: UIMessage
     ? !causes.some(isOutage)
     : isRefused || (causes.some(isFinal) && !causes.some(isAboutAccount));
   const withheld = isLasting ? "files" : "nothing";
-  return { failure, withheld, wasRefused: isRefusedAfterRetries(error) };
+  return { failure, withheld, wasRefused: mayBeRefused(error) };
 }
 
 /**

@@ -14,10 +14,8 @@ import type { Omission } from "../model/history_fit.ts";
 import { hasCalls } from "./kept_messages.ts";
 import { isAnswered, type Turn } from "./turn.ts";
 
-/** How many of the likeliest suspects are tried in all their combinations, which are 15. */
-const MAX_COMBINED = 4;
-/** How many of the likeliest suspects are tried alone. */
-const MAX_SINGLE = 12;
+/** How many omissions of suspects are tried. It has to leave room for the groups, at most 8. */
+const MAX_OMISSIONS = 8;
 
 /**
  * Returns what to leave out after a refusal, in the order to try. The suspects are, the likeliest
@@ -30,10 +28,11 @@ const MAX_SINGLE = 12;
  * 4. Those refused earlier. That answer may have been stopped before it could store what it had
  *    left out, or it may have used another model.
  *
- * A suspect may be harmless, since a usage limit in unknown words looks like a filter. So each set
- * of turns comes before the sets that include it, and the smallest that works wins. There are too
- * many sets to try them all, so the last ones are whole groups. A set with calls of tools is tried
- * with their inputs, and then without.
+ * A suspect may be harmless, since a usage limit in unknown words looks like a filter. So the
+ * likeliest are first tried alone, the oldest first, since the later ones may have failed because
+ * of it. Then come ever larger groups. A group with calls of tools is tried with their inputs, and
+ * then without. The last omission has the other turns that no request has had in full: the last
+ * answered one, and those appended since.
  *
  * It returns nothing unless an answer was refused, so a stop or an outage alone costs no turn.
  *
@@ -43,26 +42,23 @@ export function omissionsOf(turns: readonly Turn[]): Omission[] {
   const refused = turns.filter(wasRefused);
   if (refused.length === 0) return [];
   const last = turns.findIndex(hasSucceeded);
-  const recent = last < 0 ? turns : turns.slice(0, last + 1);
+  const recent = (last < 0 ? turns : turns.slice(0, last + 1)).toReversed();
   const latest = recent.filter(wasRefused);
   const likeliest = latest.filter(({ withheld }) => withheld !== "nothing");
   const suspects = [...new Set([likeliest, latest, recent.filter(isUnread), refused].flat())];
-  const singles = suspects.slice(MAX_COMBINED, MAX_SINGLE).map((turn) => [turn]);
   const groups = [likeliest, latest, refused, suspects]
     .filter(({ length }, index, all) => length > (all[index - 1]?.length ?? 0))
-    .filter((group) => group.some((turn) => suspects.indexOf(turn) >= MAX_COMBINED));
-  return [...combinationsOf(suspects), ...singles, ...groups].flatMap((set) => {
-    const ids = set.flatMap(({ question, answer }) => [question.id, answer.id]);
-    const choices = set.some(({ answer }) => hasCalls(answer)) ? [true, false] : [true];
-    return choices.map((keepsInputs) => ({ ids, keepsInputs }));
-  });
+    .flatMap((group) => [
+      ...group.length > 1 ? [omissionOf(group)] : [],
+      ...group.some(({ answer }) => hasCalls(answer)) ? [omissionOf(group, "bare")] : [],
+    ]);
+  const singles = suspects.slice(0, MAX_OMISSIONS - groups.length).map((one) => omissionOf([one]));
+  return [...singles, ...groups, omissionOf(recent.filter((one) => !suspects.includes(one)))];
 }
 
-/** Combines the first turns. For a, b and c, it returns a, b, ab, c, ac, bc and abc. */
-function combinationsOf(turns: readonly Turn[]): Turn[][] {
-  const sets: Turn[][] = [[]];
-  for (const turn of turns.slice(0, MAX_COMBINED)) sets.push(...sets.map((set) => [...set, turn]));
-  return sets.slice(1);
+function omissionOf(turns: readonly Turn[], calls?: "bare"): Omission {
+  const ids = turns.flatMap(({ question, answer }) => [question.id, answer.id]);
+  return { ids, keepsInputs: calls !== "bare" };
 }
 
 /** Releases before 0.7.0 have only stored whether a retry of the answer would fail too. */

@@ -9,9 +9,9 @@
  * again until it fits. For example, a prompt with eight turns is sent with the newest four, then
  * with two, and then with the question alone. If the model demands that the user and the assistant
  * alternate, the history is rewritten. After any other refusal, the request is repeated without the
- * turns whose own answers were refused (`history/suspects.ts`). If that does not help, the history
- * may be too long in words that are not known, so it is cut too. An empty answer that a content
- * filter has ended is also a refusal, although it is no error.
+ * turns whose own answers were refused (`history/suspects.ts`). If that does not help, there are
+ * three last resorts; see `#next`. An empty answer that a content filter has ended is also a
+ * refusal, although it is no error.
  *
  * All of these requests are within one attempt of the workflow step that calls the model. So the
  * app's code does not run again, and the journal has the same steps as without a refusal. The
@@ -26,7 +26,7 @@ import type { Prompt } from "../model_parts.ts";
 import type { EmitChunk } from "../steps.ts";
 import { withAlternatingRoles } from "./alternating_roles.ts";
 import { hasLargeResults, withoutLargeResults } from "./large_results.ts";
-import { isFinal, isRefusedAfterRetries, isRefusedForGood } from "./model_errors.ts";
+import { isFinal, isRefusedForGood, mayBeRefused } from "./model_errors.ts";
 import { type PromptTurn, restOf, type SplitPrompt, splitPrompt } from "./prompt_turns.ts";
 import { refusalOf } from "./refusals.ts";
 
@@ -64,7 +64,7 @@ export interface HistoryChanges {
 export interface FitPlan {
   /** The earlier messages, and then the question. Only the earlier ones are ever changed. */
   readonly history: readonly UIMessage[];
-  /** What to leave out after a refusal, in the order to try. */
+  /** What to leave out after a refusal, in the order to try. The last is a last resort. */
   readonly omissions: readonly Omission[];
   /** Whether a history that is too long may be shortened. */
   readonly mayShorten: boolean;
@@ -82,8 +82,11 @@ interface Attempt<Result> {
    * tool, a change is not remembered.
    */
   readonly isAnswer: boolean;
-  /** Whether the step has failed all its other attempts. */
-  readonly isLast: boolean;
+  /**
+   * Whether to try other histories after an error that the step will retry, such as one within a
+   * stream. To bound the requests, only the first and the last attempt do.
+   */
+  readonly mayProbe: boolean;
   readonly emitChunk: EmitChunk;
   call(prompt: Prompt, emitChunk: EmitChunk): Promise<Result>;
   /** Whether a content filter has ended an answer without an error, and left nothing of it. */
@@ -121,7 +124,7 @@ export class HistoryFit {
 
   /** Undoes the changes after the answer's model has failed, since a fallback may need none. */
   onFailed(error: unknown): void {
-    this.wasRefused = isRefusedAfterRetries(error);
+    this.wasRefused = mayBeRefused(error);
     this.#fitted = UNCHANGED;
   }
 
@@ -138,6 +141,7 @@ export class HistoryFit {
     const first = isAnswer ? this.#fitted : UNCHANGED;
     let fitted = first;
     let mustAlternate = false;
+    let isKept = isAnswer;
     const uncut = () => split().earlier.filter((one) => one.inHistory >= (fitted.cutCount ?? 0));
     for (;;) {
       const kept = fitted === UNCHANGED ? prompt : await this.#changed(split(), fitted);
@@ -156,11 +160,13 @@ export class HistoryFit {
         // A cut that has made room for a large result of this answer does not last. The model has
         // to read that result now, but the next answer can do without it.
         const isForResult = fitted.cutCount !== first.cutCount && hasLargeResults(split().current);
-        this.#plan.log({ ...this.#describe(fitted), isLasting: isAnswer && !isForResult });
-        return { ...result, ...isAnswer && fitted, ...isForResult && { cutCount: first.cutCount } };
+        this.#plan.log({ ...this.#describe(fitted), isLasting: isKept && !isForResult });
+        return { ...result, ...isKept && fitted, ...isForResult && { cutCount: first.cutCount } };
       } catch (error) {
-        const mayPass = !attempt.isLast && !isFinal(error) && !isRefusedForGood(error);
-        if (emitted.size > 1 || mayPass) throw error; // above 1, the client has got content
+        // Above 1, the client has got content.
+        if (emitted.size > 1 || (!attempt.mayProbe && !isFinal(error))) throw error;
+        // An unknown error may be an outage, whose end lets any request work, so no change lasts.
+        isKept &&= refusalOf(error) !== undefined || isRefusedForGood(error);
         const next = this.#next(error, uncut(), fitted);
         if (refusalOf(error) === "roles" && !mustAlternate) mustAlternate = true;
         else if (next !== undefined) fitted = next;
@@ -169,13 +175,24 @@ export class HistoryFit {
     }
   }
 
-  /** Returns the changes to try after an error, if any are left that could help. */
+  /**
+   * Returns the changes to try after an error, if any are left that could help.
+   *
+   * If no suspect is to blame, there are three last resorts. The history may be too long in words
+   * that are not known, so it loses its older half and its large results. Then the text of the last
+   * answer may be refused, so only that turn is left out. The other order would make a full chat
+   * forget each new turn. At last the question goes alone.
+   */
   #next(error: unknown, kept: PromptTurn[], fitted: Fitted): Fitted | undefined {
     if (refusalOf(error) === "too-long") return this.#shortening(kept, fitted);
-    if (!isRefusedAfterRetries(error)) return undefined;
+    const next = mayBeRefused(error) ? this.#omitting(kept, fitted) : undefined;
+    const { history, omissions, mayShorten } = this.#plan;
     // Only a second refusal in a chat may cost its history, and none that may be an outage.
-    const mayCut = fitted.omissionCount !== undefined && isRefusedForGood(error);
-    return this.#omitting(kept, fitted) ?? (mayCut ? this.#shortening(kept, fitted) : undefined);
+    if (next || !fitted.omissionCount || !mayShorten || !isRefusedForGood(error)) return next;
+    const all = history.length - 1;
+    if (fitted.omissionCount === omissions.length) return { cutCount: all };
+    if (fitted.shortCount === all) return { omissionCount: omissions.length };
+    return this.#shortening(kept, { ...fitted, shortCount: all });
   }
 
   #shortening(kept: PromptTurn[], fitted: Fitted): Fitted | undefined {
@@ -189,7 +206,7 @@ export class HistoryFit {
   }
 
   #omitting(kept: PromptTurn[], fitted: Fitted): Fitted | undefined {
-    const next = this.#plan.omissions.findIndex((omission, index) =>
+    const next = this.#plan.omissions.slice(0, -1).findIndex((omission, index) =>
       index >= (fitted.omissionCount ?? 0) && kept.some((turn) => isOmitted(turn, omission))
     );
     return next < 0 ? undefined : { ...fitted, omissionCount: next + 1 };

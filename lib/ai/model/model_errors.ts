@@ -35,6 +35,9 @@ const IMPERSONAL_STATUSES: readonly number[] = [401, 402, 404, 407, 408, 409, 42
 const NO_ACCESS =
   /^(?:API key (?:not valid|expired)|Incorrect API key|Your credit balance|You have reached your)/;
 
+/** The types and codes of errors within a stream that refuse a request. The last is Alibaba's. */
+const REFUSAL_TYPES = ["invalid_request_error", "content_filter", "data_inspection_failed"];
+
 /** The types and codes of errors within a stream that say nothing of a request's content. */
 const IMPERSONAL_TYPE = /server|internal|api_error|overload|unavailable|timeout|rate_limit|auth/i;
 
@@ -124,15 +127,15 @@ export function isRefusedForGood(error: unknown): boolean {
   if (isAboutSetup(error)) return false;
   const statuses = causeChain(error).flatMap((one) => asCallError(one).statusCode ?? []);
   // An error within a stream may have only a type.
-  if (statuses.length === 0) return hasCode(error, "invalid_request_error");
+  if (statuses.length === 0) return REFUSAL_TYPES.some((type) => hasCode(error, type));
   return statuses.some((one) => one >= 400 && one < 500 && !IMPERSONAL_STATUSES.includes(one));
 }
 
 /**
- * Like {@link isRefusedForGood}, for a request that has failed all attempts. An error of an unknown
- * type within a stream then counts too. Before that, it may be a passing outage.
+ * Like {@link isRefusedForGood}, but an error of an unknown type within a stream counts too. That
+ * may also be an outage, so it must remove no turn for good.
  */
-export function isRefusedAfterRetries(error: unknown): boolean {
+export function mayBeRefused(error: unknown): boolean {
   const isUnknown = causeChain(error).map(propertiesOf).some((one) =>
     one["name"] === "AI_StreamProviderError" && one["statusCode"] === undefined &&
     !one["isRetryable"] && !IMPERSONAL_TYPE.test(`${one["type"]} ${one["code"]}`)
@@ -151,15 +154,14 @@ export function isAboutSetup(error: unknown): boolean {
  * refused, for example as too long (`refusalOf`).
  */
 export function isFinal(error: unknown): boolean {
-  if (refusalOf(error) !== undefined) return true; // its status may be 500, or 200 in a stream
-  if (isAboutSetup(error)) return true;
+  // The status of a refused history may be 500, or 200 in a stream.
+  if (refusalOf(error) !== undefined || isAboutSetup(error)) return true;
   const { name = "", isRetryable, statusCode } = asCallError(error);
   const wasAccepted = statusCode !== undefined
     ? statusCode < 300
     : name === "AI_StreamProviderError";
   // The SDK marks an answer that breaks off as not retryable, but the server has refused nothing.
-  if (wasAccepted) return false;
-  return isRetryable === false || MISTAKE.test(name);
+  return !wasAccepted && (isRetryable === false || MISTAKE.test(name));
 }
 
 /** Rebuilds an `APICallError` from its stored copy, so that `isInstance` recognizes it. */

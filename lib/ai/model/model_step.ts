@@ -227,8 +227,8 @@ async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Pr
         }
       }
       const { prompt } = request;
-      const isLast = attempt >= (retries.attempts ?? DEFAULT_ATTEMPTS);
-      const sending = { prompt, isAnswer: steps.isEmitting, isLast, emitChunk, call, isBlocked };
+      const mayProbe = attempt === 1 || attempt === (retries.attempts ?? DEFAULT_ATTEMPTS);
+      const sending = { prompt, isAnswer: steps.isEmitting, mayProbe, emitChunk, call, isBlocked };
       const answer = fit === undefined ? await call(prompt, emitChunk) : await fit.send(sending);
       if (fit && isFiltered(answer)) controlOf(steps.run).warn("a filter has ended an answer");
       return { ...answer, calls: await verdicts.judge(contentOf(answer), activeTools(request)) };

@@ -133,23 +133,36 @@ test("a refusal within a stream counts without a status", async () => {
   assert.deepEqual(shop.lines, ["1", "ok", "3"]);
 });
 
-test("an unknown error within a stream counts as a refusal once it has failed all attempts", async () => {
+test("a filter's error within a stream costs later answers one request in all", async () => {
   const shop = new Shop(IN_STREAM);
   await using site = await start(shop);
   assert.equal(await site.ask("1", `2 ${POISON}`, "3", "4"), ".X..");
-  assert.deepEqual([shop.lines, shop.refused.length], [["1", "ok", "3", "ok", "4"], 10]);
+  assert.deepEqual([shop.lines, shop.refused.length], [["1", "ok", "3", "ok", "4"], 5 + 1]);
 });
 
-test("an unknown error within a stream removes nothing if it passes, and never cuts", async () => {
-  const shop = new Shop();
+test("an unknown error within a stream ends no chat, and leaves a turn out of one request", async () => {
+  const shop = new Shop((all) => filter()(all) && errorInStream("nope"));
   await using site = await start(shop);
-  await site.ask("1");
-  await site.askDuring(() => errorInStream("hiccup"), "2");
-  await site.askDuring((all) => all.length > 1 ? errorInStream("hiccup") : undefined, "3");
-  let failures = 4;
-  shop.rules = [() => failures-- > 0 ? errorInStream("hiccup") : undefined];
-  await site.ask("4");
-  assert.deepEqual(shop.lines, ["1", "ok", "2", "3", "4"]);
+  assert.equal(await site.ask("1", `2 ${POISON}`, "3", "4"), ".X..");
+  assert.deepEqual([shop.lines, shop.refused.length], [["1", "ok", "3", "ok", "4"], 5 + 2]);
+});
+
+test("an outage within a stream removes nothing, whenever it ends", async () => {
+  for (const type of ["hiccup", "overloaded_error"]) {
+    for (const count of [1, 2, 4, 5, 7, 9, 10]) {
+      const shop = new Shop();
+      await using site = await start(shop);
+      await site.ask("1");
+      await site.askDuring(() => errorInStream("hiccup"), "2");
+      await site.askDuring((all) => all.length > 1 ? errorInStream(type) : undefined, "3");
+      let failures = count;
+      shop.rules = [() => failures-- > 0 ? errorInStream(type) : undefined];
+      await site.ask("4");
+      shop.rules = [];
+      await site.ask("5");
+      assert.deepEqual(shop.lines.filter((line) => line !== "ok"), [..."12345"]);
+    }
+  }
 });
 
 test("an answer that a filter ends without an error is logged, and counts as refused", async () => {
@@ -227,6 +240,29 @@ test("a history that is too long in unknown words is cut after one failure", asy
   assert.deepEqual([shop.lines.map(([first]) => first).join(""), site.logged()], ["BoD", 1]);
   await site.ask("5");
   assert.equal(shop.lines.map(([first]) => first).join(""), "BoDo5");
+});
+
+test("a refused answer or appended turn costs no older turn", async () => {
+  for (const isAppended of [false, true]) {
+    const shop = new Shop();
+    await using site = await start(shop);
+    await site.ask("1", "2", "3", isAppended ? "4" : `4 ${POISON}`);
+    if (isAppended) await site.handle.append([question("a", "Note"), reply(POISON)]);
+    shop.rules = [filter()];
+    assert.equal(await site.ask("5", "6", "7"), "X..");
+    assert.deepEqual(shop.lines.filter((line) => line !== "ok"), [..."123567"]);
+  }
+});
+
+test("a chat goes on if any of its answered turns is refused later", async () => {
+  for (const [refused, kept] of ["1346", "36"].map((one) => [one[0], one.slice(1)])) {
+    const shop = new Shop();
+    await using site = await start(shop);
+    await site.ask(...[..."1234"].map((text) => text === refused ? POISON : text));
+    shop.rules = [filter()];
+    assert.equal(await site.ask("5", "6"), "X.");
+    assert.equal(shop.lines.filter((line) => line !== "ok").join(""), kept);
+  }
 });
 
 test("a refusal that no shorter history mends cuts nothing", async () => {
@@ -369,23 +405,21 @@ test("only the answer of a poisoned turn fails, and no tool runs twice", async (
   await fc.assert(property, { numRuns: repetitions({ short: 15, long: 300 }) });
 });
 
-test("among up to four failed turns in a row, only the poisoned ones are left out", async () => {
-  const turn = fc.record({
-    poison: fc.constantFrom("", ` ${POISON}`),
-    outage: fc.constantFrom(undefined, undefined, () => refusal(503), ...UNKNOWN_OUTAGES),
-  });
-  const rounds = fc.array(fc.array(turn, { maxLength: 3 }), { minLength: 1, maxLength: 3 });
+test("among a few failed turns in a row, only the poisoned one is left out", async () => {
+  const outage = fc.constantFrom(undefined, () => refusal(503), ...UNKNOWN_OUTAGES);
+  const round = fc.tuple(fc.array(outage, { maxLength: 4 }), fc.nat(3));
+  const rounds = fc.array(round, { minLength: 1, maxLength: 3 });
   const property = fc.asyncProperty(rounds, fc.constantFrom(...FILTERS), async (rounds, rule) => {
     const shop = new Shop(rule);
     await using site = await start(shop);
     const harmless: string[] = [];
-    // A poisoned question that no model has read fails one more answer.
-    const probe = { poison: "", outage: undefined };
-    for (const [round, turns] of rounds.entries()) {
-      for (const [index, { poison, outage }] of [...turns, probe, probe].entries()) {
-        const text = `${round}.${index}${poison}`;
+    for (const [round, [outages, poisoned]] of rounds.entries()) {
+      // A poisoned question that no model has read fails one more answer.
+      for (const [index, outage] of [...outages, undefined, undefined].entries()) {
+        const isPoisoned = index === poisoned && index < outages.length;
+        const text = `${round}.${index}${isPoisoned ? POISON : ""}`;
         await (outage ? site.askDuring(outage, text) : site.ask(text));
-        if (!poison) harmless.push(text);
+        if (!isPoisoned) harmless.push(text);
       }
       assert.deepEqual(shop.lines.filter((line) => line !== "ok"), harmless);
     }
@@ -393,15 +427,41 @@ test("among up to four failed turns in a row, only the poisoned ones are left ou
   await fc.assert(property, { numRuns: repetitions({ short: 15, long: 300 }) });
 });
 
-test("one poisoned turn is found among many failed ones, with a bounded number of requests", async () => {
-  const shop = new Shop(filter());
-  await using site = await start(shop);
-  await site.ask(POISON);
-  const texts = [..."ABCDEFGH"];
-  for (const text of texts) await site.askDuring(UNKNOWN_OUTAGES[0]!, text);
-  const { length } = shop.refused;
+test("a refused turn takes no turn of an outage or a wrong key with it, however many", async () => {
+  for (const poisoned of [POISON, "1 search"]) {
+    const shop = new Shop(filter());
+    await using site = await start(shop);
+    const texts = [..."ABCDEFGHIJKLMNOPQR"];
+    for (const [index, text] of texts.entries()) {
+      if (index === 9) await site.ask(poisoned);
+      await site.askDuring(() => refusal([401, 403, 503][index % 3]!), text);
+    }
+    assert.equal(await site.ask("Last"), ".");
+    assert.deepEqual(shop.lines.filter((line) => texts.includes(line)), texts);
+  }
+});
+
+test("an attempt makes at most 12 requests, whatever has failed before", async () => {
+  const shop = new Shop();
+  await using site = await start(shop, { maxHistory: 200 });
+  const afterTool = (status: number): Rule => (all) =>
+    all.at(-1)!.role === "tool" ? refusal(status) : undefined;
+  for (const order of "123456") await site.ask(`${order} read`);
+  await site.askDuring(afterTool(400), "7 refund");
+  await site.ask("8");
+  for (const [index, status] of [400, 403, 503, 400, 403, 503].entries()) {
+    await site.askDuring(afterTool(status), `1${index} refund`);
+  }
+  const counts = [];
+  for (const rule of [() => refusal(400), () => errorInStream("invalid_request_error")]) {
+    const { length } = shop.refused;
+    await site.askDuring(rule, "Again");
+    counts.push(shop.refused.length - length);
+  }
+  // An error within a stream has five attempts.
+  assert.deepEqual(counts, [12, 12 + 3 + 12]);
   await site.ask("Last");
-  assert.deepEqual([shop.lines, shop.refused.length - length], [[...texts, "Last"], 20]);
+  assert.equal(site.logged(), 0);
 });
 
 test("a wrong key, a missing credit or an outage removes no turn, not even a refused one", async () => {

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { generateText } from "ai";
+import { generateText, isStepCount, type UIMessage } from "ai";
 import type * as agents from "../../../../lib/ai/mod.ts";
 import type { ActorSystem } from "../../../../mod.ts";
 import {
@@ -26,6 +26,9 @@ const LM_STUDIO = "Trying to keep the first 9 tokens";
 export type User =
   | "input"
   | "question"
+  | "many"
+  | "failed"
+  | "open"
   | "result"
   | "roles"
   | "minute"
@@ -37,6 +40,9 @@ export type User =
 const RULES: Record<User, Rule> = {
   input: OBJECT_INPUTS,
   question: filter(),
+  many: filter(),
+  failed: filter(),
+  open: filter(),
   result: filter(),
   roles: noUserAfterTool(),
   minute: window(1_000, 429, "Request too large for gpt-4o on tokens per min (TPM)"),
@@ -52,6 +58,8 @@ export interface StuckChatHost {
   ask(user: User, ...texts: string[]): Promise<string>;
   /** Approves, and waits for the end of the answer. */
   finish(user: User): Promise<void>;
+  /** Retries the last answer, and waits for its end. The provider may stop refusing first. */
+  retry(user: User, provider?: "accepting"): Promise<void>;
   /** The last request that this node's model has accepted. */
   lines(user: User): string[];
   /** The tools that have run on this node. */
@@ -66,8 +74,16 @@ export async function start(storage: Storage): Promise<StuckChatHost> {
   const system = await startSystem({ limits: { shutdownTimeoutMs: 60_000 } });
   const shops = new Map(Object.entries(RULES).map(([user, rule]) => [user, new Shop(rule)]));
   const summarizer = new Shop(window(0, 400, LM_STUDIO));
-  const answer: agents.ChatAnswer = (run, asked) =>
-    shops.get(asked.user)!.answerWith(durable)(run, asked);
+  const answer: agents.ChatAnswer<UIMessage, string> = (run, asked) => {
+    const shop = shops.get(asked.user)!;
+    if (!["failed", "open"].includes(asked.user)) return shop.answerWith(durable)(run, asked);
+    const settings = durable(run, { model: shop.model, tools: shop.tools });
+    const { messages } = asked;
+    return generateText({ ...settings, messages, stopWhen: isStepCount(5) }).then(({ text }) =>
+      text
+    );
+  };
+  const long = chat("long", answer, { ...storage, system, version: 1 });
   const support = chat("support", answer, {
     ...storage,
     system,
@@ -84,7 +100,7 @@ export async function start(storage: Storage): Promise<StuckChatHost> {
       headers: { "content-type": "application/json" },
       body: JSON.stringify({ id: "1", messages: [message] }),
     });
-    return await (await support.fetch(request, { user })).text();
+    return await (await (user === "many" ? long : support).fetch(request, { user })).text();
   }
 
   return {
@@ -101,6 +117,13 @@ export async function start(storage: Storage): Promise<StuckChatHost> {
       const { id } = (await handle.messages()).at(-1)!;
       for (const approval of await handle.approvals()) await handle.approve(approval.id, true);
       await support.workflow.at([user, "1", id]).$with({ timeoutMs: 60_000 }).result();
+    },
+    async retry(user, provider) {
+      if (provider === "accepting") shops.get(user)!.rules = [];
+      const { id } = (await support.at(user, "1").messages()).at(-1)!;
+      const run = support.workflow.at([user, "1", id]).$with({ timeoutMs: 60_000 });
+      await run.retry();
+      await run.result();
     },
     lines: (user) => shops.get(user)!.lines,
     runs: (user) => shops.get(user)!.runs,
