@@ -10,6 +10,7 @@ import { sendChange } from "../../lib/services/workflow/limits/limiter_calls.ts"
 import type { RunTicketChange } from "../../lib/services/workflow/limits/tickets.ts";
 import { callRun } from "../../lib/services/workflow/messages/run_calls.ts";
 import { RunController } from "../../lib/services/workflow/run/run_controller.ts";
+import { readFigures } from "../../lib/actors/system/telemetry/service_totals.ts";
 import * as pul from "../../mod.ts";
 import { replaced } from "../entity/check/planting.ts";
 import { test } from "../harness.ts";
@@ -186,6 +187,17 @@ test("the limiter wakes about one waiting holder a second, however busy the othe
     await t.rig.cluster.advance(30_000);
   }
   assert.equal(asked, 2 * keys.length);
+});
+
+test("runs at the end of a long line leave memory at once, and get their turn", async () => {
+  await using t = await GatedRuns.start("wait");
+  const ids = Array.from({ length: 150 }, (_, index) => `a${index}`);
+  await t.start(...ids);
+  const { entities } = readFigures(hostOf(t.rig.cluster.at(1).system).figures);
+  assert.ok(entities[0]!.awake < 110, `${entities[0]!.awake} are awake`);
+  await t.go(...ids);
+  await t.rig.until("done", ids.at(-1));
+  assert.deepEqual(t.log, ids.flatMap((id) => [`+${id}`, `-${id}`]));
 });
 
 test('with "allow", a workflow stores exactly what it stores without the option', async () => {

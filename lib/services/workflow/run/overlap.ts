@@ -31,14 +31,15 @@ export function whenPlaced<Answer>(loader: RunLoader, answer: Answer): Answer | 
 
 /** The run's outbox cannot send this request, because it waits for the end of the current call. */
 async function takePlace(loader: RunLoader): Promise<void> {
-  const { entity, label } = loader.env;
-  await entity.save();
+  await loader.env.entity.save();
   const run = await loader.load("start");
   loader.keep(run);
   const telling = Promise.allSettled([run.relations?.slot?.tell()]);
   const [outcome] = await loader.unlessMoving(telling) ?? [];
-  if (outcome?.status !== "fulfilled") throw lacksPlace(label, outcome?.reason);
-  run.resume();
+  if (outcome?.status !== "fulfilled") throw lacksPlace(loader.env.label, outcome?.reason);
+  // Only a write between calls lets the run leave memory.
+  if (run.isInLongQueue) run.writeSoon();
+  else run.resume();
 }
 
 /** Whether the stored run has the claim of a ticket, and so has its key or waits for it. */
