@@ -54,6 +54,16 @@ class Batch {
     };
   }
 
+  /** Like `body`, and then calls `second` with the keys whose step `"ask"` has succeeded. */
+  twoLoops(second: (run: Run, keys: string[]) => Promise<unknown>): Body {
+    return async (run) => {
+      const keys: string[] = [];
+      for (const key of KEYS) await this.step(run, "ask", key).then(() => keys.push(key), () => {});
+      await second(run, keys);
+      assert.deepEqual(keys, KEYS, "some items have failed");
+    };
+  }
+
   /** Starts the run, sends it events of one name, and ends the outage once the run has failed. */
   async fail(rig: Rig, name = "", values: readonly string[] = []): Promise<pul.WorkflowRun> {
     const run = await rig.started();
@@ -77,6 +87,15 @@ async function expectWait(rig: Rig, name: string): Promise<void> {
   await rig.cluster.advance(1_000);
   const { state, waitingFor } = await rig.at().status();
   assert.deepEqual({ state, waitingFor }, { state: "waiting", waitingFor: [name] });
+}
+
+/** Answers one wait for `"approve"` after the other, each after a crash. */
+async function approve(rig: Rig, keys: readonly string[]): Promise<void> {
+  for (const key of keys) {
+    await expectWait(rig, "approve");
+    await rig.crash();
+    await rig.at().send("approve", key);
+  }
 }
 
 function warningsOf(rig: Rig): string[] {
@@ -196,6 +215,24 @@ test("items keep their waits through several retries in any order", async () => 
   assert.deepEqual(batch.valuesOf("pay"), KEYS.map((key) => `${key},${key}`));
 });
 
+test("a retried item keeps its last wait when the items around it are retried later", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key);
+    batch.done.set(`answer ${key}`, { at: 0, value: await run.waitFor("approve") });
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  batch.down.add("ask ann").add("ask cy");
+  const run = await batch.fail(rig, "approve", ["di"]);
+  await run.retry({ from, onlyItem: true });
+  await approve(rig, ["bob"]);
+  await assert.rejects(run.result(), /some items/);
+  await run.retry();
+  await approve(rig, ["ann", "cy"]);
+  await run.result();
+  assert.deepEqual(batch.valuesOf("answer"), KEYS);
+});
+
 test("a sleep that paces the loop runs again only after the retried item", async () => {
   for (const isFirst of [true, false]) {
     const batch = new Batch();
@@ -275,22 +312,16 @@ test("the waits of a branch beside the batch keep their events", async () => {
   assert.deepEqual(await run.result(), ["1", "2", "3"]);
 });
 
-test("a run stops if a retried item would go on with the next item's first event", async () => {
+test("a retried item does not go on with the next item's first event", async () => {
   const batch = new Batch();
-  let nameForBob = "approve";
   const body = batch.body(async (run, key) => {
     await batch.step(run, "ask", key, await run.waitFor("approve"));
-    await batch.step(run, "pay", key, await run.waitFor(key === "bob" ? nameForBob : "approve"));
+    await batch.step(run, "pay", key, await run.waitFor("approve"));
   });
   await using rig = await Rig.start(body, { version: 1 });
   const run = await batch.fail(rig, "approve", ["ann", "ann", "bob", "cy", "cy", "di", "di"]);
-  for (const options of [{}, { force: true }]) {
-    await run.retry(options);
-    await assert.rejects(run.result(), /"pay#=bob" after "approve#4".*another name/);
-  }
-  nameForBob = "late";
   await run.retry();
-  await run.send("late", "bob");
+  await approve(rig, ["bob", "cy"]);
   await run.result();
   assert.deepEqual([batch.valuesOf("ask"), batch.valuesOf("pay")], [KEYS, KEYS]);
 });
@@ -324,8 +355,14 @@ test("a wait that has timed out before the first key does not get the next item'
   await assert.rejects(run.result(), /some items/);
   await run.retry({ from: "approve#1", force: true });
   await expectWait(rig, "approve");
+  batch.down.add("pay ann");
   await run.send("approve", "ann");
   await rig.cluster.advance(1_000);
+  await run.send("approve", "bob");
+  await assert.rejects(run.result(), /some items/);
+  batch.down.clear();
+  await run.retry();
+  await run.result();
   assert.deepEqual(batch.valuesOf("pay"), KEYS);
 });
 
@@ -400,7 +437,7 @@ test("lanes that come to other items after a forced retry find the waits of thos
   assert.deepEqual(batch.valuesOf("ask"), KEYS);
 });
 
-test("a run stops if the only wait of a name, beside other work, was a later item's", async () => {
+test("a retried item does not get a later item's wait that was the only one, beside other work", async () => {
   const batch = new Batch();
   const items = batch.body(async (run, key) => {
     await batch.step(run, "ask", key);
@@ -412,7 +449,7 @@ test("a run stops if the only wait of a name, beside other work, was a later ite
   batch.down = new Set(["ask ann", "ask bob", "ask cy"]);
   const run = await batch.fail(rig, "approve", ["di"]);
   await run.retry();
-  await assert.rejects(run.result(), /"pay#=ann" after "approve#1"/);
+  await expectWait(rig, "approve");
   assert.deepEqual(batch.valuesOf("pay"), [undefined, undefined, undefined, "di"]);
 });
 
@@ -481,25 +518,126 @@ test("a loop of waits goes on after a retry, whether an item before it is mended
   }
 });
 
-test("a retried item warns if it passes a finished sleep or wait between two loops", async () => {
-  for (const isWait of [false, true]) {
+test("a retried item has its own approval in a second loop, after any retry and a crash", async () => {
+  for (const options of RETRIES.slice(0, 4)) {
     const batch = new Batch();
-    await using rig = await Rig.start(async (run) => {
-      const asked: string[] = [];
-      for (const key of KEYS) {
-        await batch.step(run, "ask", key).then(() => asked.push(key), () => {});
+    const body = batch.twoLoops(async (run, keys) => {
+      for (const key of keys) {
+        const [answer] = await Promise.all([
+          run.waitFor("approve"),
+          run.sleep("pace", { afterMs: 5 }),
+        ]);
+        await batch.step(run, "pay", key, answer);
       }
-      await (isWait ? run.waitFor("go") : run.sleep("grace", { afterMs: DAY }));
-      for (const key of asked) await batch.step(run, "close", key);
-      assert.deepEqual(asked, KEYS, "some items have failed");
     });
-    // The wait then follows a failure, and another item than before follows the wait.
-    if (isWait) batch.down = new Set(["ask ann", "ask di"]);
-    const run = await batch.fail(rig, "go", isWait ? ["yes"] : []);
+    await using rig = await Rig.start(body, { version: 1 });
+    const run = await batch.fail(rig, "approve", ["ann", "cy", "di"]);
+    await run.retry(options);
+    await approve(rig, ["bob", "cy"]);
+    await run.result();
+    assert.deepEqual(batch.valuesOf("pay"), KEYS);
+    assert.deepEqual(warningsOf(rig), [WARNINGS.waitsAnew]);
+  }
+});
+
+test("a retried item does not get the wait that ends the item before it in a second loop", async () => {
+  const batch = new Batch();
+  let answers: unknown[] = [];
+  const body = batch.twoLoops(async (run, keys) => {
+    answers = [];
+    for (const key of keys) {
+      await batch.step(run, "mail", key);
+      answers.push(await run.waitFor("approve"));
+    }
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  const run = await batch.fail(rig, "approve", ["ann", "cy", "di"]);
+  await run.retry();
+  await approve(rig, ["ann", "bob"]);
+  await run.result();
+  assert.deepEqual(answers, KEYS);
+});
+
+test("a retried item sleeps its full time in a second loop, or between two loops", async () => {
+  const grace = (run: Run) => run.sleep("grace", { afterMs: DAY });
+  for (const down of [["ann"], ["bob"], ["di"], ["ann", "cy"], ["ann", "bob", "cy"]]) {
+    for (const shape of ["in turn", "at once", "between"]) {
+      const batch = new Batch();
+      batch.down = new Set(down.map((key) => `ask ${key}`));
+      const body = batch.twoLoops(async (run, keys) => {
+        const close = async (key: string) => {
+          await (shape === "between" ? run.sleep("pace", { afterMs: 5 }) : grace(run));
+          await batch.step(run, "close", key);
+        };
+        if (shape === "between") await grace(run);
+        if (shape === "at once") await Promise.all(keys.map(close));
+        else for (const key of keys) await close(key);
+      });
+      await using rig = await Rig.start(body, { version: 1 });
+      const run = await batch.fail(rig);
+      await run.retry();
+      await rig.cluster.advance(1_000);
+      await rig.crash();
+      await run.result();
+      assert.ok(batch.daysBetween("ask", "close").every((days) => days >= 1), `${down} ${shape}`);
+      assert.deepEqual(warningsOf(rig), []);
+    }
+  }
+});
+
+test("a sleep between two loops begins anew although the second has made progress", async () => {
+  const batch = new Batch();
+  const body = batch.twoLoops(async (run, keys) => {
+    await run.sleep("grace", { afterMs: DAY });
+    for (const key of keys) await batch.step(run, "close", key).catch(() => {});
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  batch.down.add("close ann");
+  const run = await batch.fail(rig);
+  await run.retry();
+  await rig.cluster.advance(1_000);
+  const { state, paused } = await run.status();
+  assert.deepEqual([state, paused, batch.done.has("close ann")], ["waiting", undefined, true]);
+  await run.result();
+  assert.equal(batch.daysBetween("ask", "close")[1], 1);
+  assert.deepEqual(warningsOf(rig), []);
+});
+
+test("a wait between two loops keeps its event if the same item follows it, or it has a key", async () => {
+  for (const [down, options] of [["bob", {}], ["ann", { key: "all" }]] as const) {
+    const batch = new Batch();
+    batch.down = new Set([`ask ${down}`]);
+    const body = batch.twoLoops(async (run, keys) => {
+      const answer = await run.waitFor("go", options);
+      for (const key of keys) await batch.step(run, "close", key, answer);
+    });
+    await using rig = await Rig.start(body, { version: 1 });
+    const run = await batch.fail(rig, "go", ["yes"]);
     await run.retry();
     await run.result();
-    assert.deepEqual(warningsOf(rig), [WARNINGS.keptWait]);
+    assert.deepEqual([batch.valuesOf("close"), warningsOf(rig)], [KEYS.map(() => "yes"), []]);
   }
+});
+
+test("a run stops if a retried item joins a loop that only collects approvals", async () => {
+  const batch = new Batch();
+  let nameForBob = "approve";
+  const body = batch.twoLoops(async (run, keys) => {
+    const answers = [];
+    for (const key of keys) answers.push(await run.waitFor(key === "bob" ? nameForBob : "approve"));
+    for (const key of keys) await batch.step(run, "pay", key, answers.shift());
+  });
+  await using rig = await Rig.start(body, { version: 1 });
+  const run = await batch.fail(rig, "approve", ["ann", "cy", "di"]);
+  for (const options of [{}, { force: true }]) {
+    await run.retry(options);
+    await assert.rejects(run.result(), /"approve#4" after "approve#1".*another name/);
+  }
+  nameForBob = "late";
+  await run.retry();
+  await run.send("late", "bob");
+  await run.result();
+  assert.deepEqual(batch.valuesOf("pay"), KEYS);
 });
 
 test("a run warns if it waits anew since its list of items has changed", async () => {
@@ -519,7 +657,7 @@ test("a run warns if it waits anew since its list of items has changed", async (
   }
 });
 
-test("a run stops if an item that had failed before its first key takes the next event", async () => {
+test("an item that had failed before its first key does not take the next event", async () => {
   const batch = new Batch();
   const body = batch.body(async (run, key) => {
     await run.step("ask", () => batch.work(`ask ${key}`), ONCE);
@@ -528,7 +666,9 @@ test("a run stops if an item that had failed before its first key takes the next
   await using rig = await Rig.start(body);
   const run = await batch.fail(rig, "approve", ["ann", "cy", "di"]);
   await run.retry({ from: "ask#2", force: true });
-  await assert.rejects(run.result(), /"pay#=bob" after "approve#2"/);
+  await approve(rig, ["bob", "cy"]);
+  await run.result();
+  assert.deepEqual(batch.valuesOf("pay"), KEYS);
 });
 
 test("a retry of a batch replays the timeout that has followed a model's step", async () => {
@@ -570,12 +710,9 @@ test("a retry from one of several concurrent sleeps repeats it for its own item"
 
 test("waits with keys stay with their items in a second loop, and cause no warning", async () => {
   const batch = new Batch();
-  await using rig = await Rig.start(async (run) => {
-    const asked: string[] = [];
-    for (const key of KEYS) await batch.step(run, "ask", key).then(() => asked.push(key), () => {});
-    for (const key of asked) await batch.step(run, "pay", key, await run.waitFor("go", { key }));
-    assert.deepEqual(asked, KEYS, "some items have failed");
-  });
+  await using rig = await Rig.start(batch.twoLoops(async (run, keys) => {
+    for (const key of keys) await batch.step(run, "pay", key, await run.waitFor("go", { key }));
+  }));
   const run = await batch.fail(rig, "go", ["ann", "cy", "di"]);
   await run.retry();
   await run.send("go", "bob");

@@ -68,6 +68,31 @@ test("a run of version 5 goes on with the waits that its retry has matched by it
   assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
 });
 
+// In the file, Bob's charge was retried, and the wait that had led to Cy has begun anew for him.
+test("a run of version 5 goes on with a wait that has begun anew in a second loop", async () => {
+  await using folder = await temporaryFolder();
+  cpSync(VERSION_5, folder.path, { recursive: true });
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const run = pul.workflow("loops", async (run) => {
+    const charged: string[] = [];
+    for (const key of ["ann", "bob", "cy"]) {
+      await run.step("charge", () => {}, { key, attempts: 1 }).then(
+        () => charged.push(key),
+        String,
+      );
+    }
+    const notes: unknown[] = [];
+    for (const key of charged) {
+      const note = await run.waitFor("approval");
+      notes.push(await run.step("close", () => note, { key }));
+    }
+    if (notes.length < 3) throw new Error("a charge has failed");
+    return notes;
+  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  for (const note of ["for bob", "for cy again"]) await run.send("approval", note);
+  assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
+});
+
 // In the file, the child's charge was declined, and has lost its answer after `onlyItem`.
 test("a child of version 5 goes on with the stepId that a retry has renewed", async () => {
   await using folder = await temporaryFolder();

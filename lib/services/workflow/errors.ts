@@ -169,7 +169,7 @@ export function takesLaterStep(label: string, { step, kind, follows }: Entry): E
 
 /**
  * The error that fails a run if a retried item would go on with the event of a wait that may be the
- * next item's. `execution/wait_matcher.ts` has an example.
+ * next item's. `checkNew` in `execution/wait_matcher.ts` says when.
  */
 export function takesNextWait(label: string, asked: string, wait: string): Error {
   const why = `it asks for "${asked}" after "${wait}", where it had gone another way, so ` +

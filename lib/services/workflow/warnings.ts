@@ -19,7 +19,6 @@ export type Mistake =
   | "newStepId"
   | "oldStepId"
   | "countedWaits"
-  | "keptWait"
   | "waitsAnew"
   | "childRefused"
   | "untaken";
@@ -47,7 +46,6 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
   oldStepId: "a retry keeps the stepIds of declined steps, since a host is older than 0.7.0",
   countedWaits: "a retry matches sleeps and waits by their count, since a host is older than " +
     "0.7.0: a retried item may get the finished sleep or the event of another",
-  keptWait: "a retried item passes an old sleep or wait: give each item its own, with a key",
   waitsAnew: "a retried run waits anew for an event that it may have had: if so, send it again",
   childRefused: "a child has refused the retry of its parent, and stays failed",
   untaken: "a run has ended with events that no waitFor() has taken",

@@ -189,6 +189,8 @@ export class EntryOpener {
     if (planned instanceof Step) pending.step = planned;
     entries.add(pending);
     if (entry?.end !== undefined) return entries.markReady(pending, entry.end.index);
+    // The entry stays pending without beginning, until the loop has the function replayed.
+    if (replay.waits.raisesDoubt(pending.id)) return;
     const isRetried = this.#run.journal.history.retryIndex > 0;
     const follows = isRetried && keyOf(pending.id) === undefined ? replay.waits.follows : undefined;
     if (planned instanceof Step) {

@@ -220,6 +220,7 @@ export class Execution {
       hasNewChild: () => this.#opener.hasNewChild,
       isStopped: () => this.#isStopped,
       passGate: () => this.#passGate(undefined),
+      replayAgain: () => this.#pause(undefined),
       end: (ending) => this.#end(ending),
       fail: (error) => this.#fail(error),
     }, guard);
@@ -334,7 +335,7 @@ export class Execution {
    * Pauses the run until a later replay fits the journal; see `run/pause.ts`. The workflow is
    * stopped where it is, since a throw would run its `catch` and `finally`.
    */
-  #pause(mismatch: Mismatch): void {
+  #pause(mismatch: Mismatch | undefined): void {
     this.stop();
     // The pause waits until the process has survived the replay. Pausing resets the count of
     // crashed replays, so code that does not fit and also kills its process would otherwise be

@@ -55,6 +55,8 @@ export interface LoopParts {
    * execution may go on to change the run.
    */
   passGate(): boolean;
+  /** Stops the execution, and has the run call the function again from the top. */
+  replayAgain(): void;
   end(ending: Ending): void;
   /** Ends the run with an error that the workflow cannot catch. */
   fail(error: unknown): void;
@@ -152,6 +154,7 @@ export class ExecutionLoop {
     const { entries, replay, cancellation } = this.#parts;
     const { dueEnding } = cancellation;
     if (dueEnding !== undefined) return this.#parts.end(dueEnding);
+    if (replay.waits.forgetDoubtful()) return this.#parts.replayAgain();
     entries.steps.reviewPostponed();
     const refusal = replay.onProgress({
       hasPending: entries.byId.size > 0,

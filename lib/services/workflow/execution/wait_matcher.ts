@@ -18,12 +18,14 @@
  * A sleep is never matched with one that began before the results of its item, since it measures
  * the time from there.
  *
- * Two cases may be right or wrong, and the journal cannot tell which, so they log a warning: a new
- * wait that leaves an old one unused, and a retried item that goes on in a second loop after an old
- * sleep or wait.
- *
  * The choice depends only on those old places and on the order of the workflow's requests. So a
- * replay after a crash makes the same choice, and nothing else has to be stored.
+ * replay after a crash makes the same choice.
+ *
+ * A choice may turn out to be doubtful. Say that a second loop waits for each charged customer's
+ * approval and then closes the account. After the retry of Bob's charge, his request gets the wait
+ * between Ann and Cy. That shows only when the workflow asks for `"close#=bob"` where it had gone
+ * on to Cy. The journal cannot tell whether that wait was Ann's last or Cy's first, so nobody may
+ * keep it: before Bob's step begins, the wait is forgotten and the function is replayed.
  *
  * @module
  */
@@ -42,8 +44,8 @@ interface Branch {
   readonly item?: string;
   /** The journal index of the newest result that it has received since it came to this item. */
   readonly resultIndex: number;
-  /** A wait since `follows` that may have been another item's; see `#turnsOff`. */
-  readonly doubtful?: WaitPlace;
+  /** The outdated places that it and its siblings have been given since `follows`. */
+  readonly outdated: Set<WaitPlace>;
 }
 
 /** Follows the branches of one call of a workflow's function, and finds their sleeps and waits. */
@@ -62,10 +64,20 @@ export class WaitMatcher {
   readonly #branches = new Map<string, Branch>();
   /** The items from which a branch has gone on to another, each with its `resultIndex` then. */
   readonly #passed = new Map<string | undefined, number>();
-  /** The last old sleep or wait without a key that was settled since the last new result. */
-  #lastKept: string | undefined = undefined;
+  /** The index of the newest result that the workflow has received, of any item and of each. */
+  #newestIndex = 0;
+  readonly #newestOf = new Map<string | undefined, number>();
+  /**
+   * The places that the workflow has asked for after a result that is newer than they are, so that
+   * it may have come to them on another path. Each has the `#newestIndex` of that moment.
+   */
+  readonly #outdated = new Map<string, number>();
+  /** The sleep without a key that was settled last, by name. */
+  readonly #lastSleeps = new Map<string, Entry>();
+  /** The ids of the entries that {@link forgetDoubtful} will drop. */
+  readonly #doubtful = new Set<string>();
   /** The branch that runs now. */
-  #branch: Branch = { resultIndex: 0 };
+  #branch: Branch = { resultIndex: 0, outdated: new Set() };
 
   constructor(run: ReplayableRun, hasAsked: (id: string) => boolean) {
     this.#run = run;
@@ -128,15 +140,15 @@ export class WaitMatcher {
     if (place === undefined) return;
     const groups = groupsOf(place.kind, nameOf(id), place.item);
     for (const group of groups) this.#left.get(group)?.delete(place);
-    // An item that has failed takes its old path again, unless it has had a new result.
-    const mayBeMended = place.followsFailure && resultIndex > place.begunIndex;
-    const isDoubtful = place.item === item ? mayBeMended : this.#named.has(place);
-    if (place.kind === "wait" && isDoubtful) {
-      this.#branches.set(id, { ...this.#branch, doubtful: place });
-    }
+    const entry = this.#history.entries.get(id);
+    const index = entry?.kind === "wait" ? entry.end?.index : entry?.begunIndex;
+    if (index === undefined || index >= this.#newestIndex) return;
+    this.#outdated.set(id, this.#newestIndex);
+    this.#branch.outdated.add(place);
   }
 
-  onSettled({ step, kind, end }: Entry): void {
+  onSettled(entry: Entry): void {
+    const { step, kind, end } = entry;
     const branch = this.#branches.get(step) as Branch; // the workflow has asked for the entry
     this.#branches.delete(step);
     const item = keyOf(step);
@@ -145,46 +157,86 @@ export class WaitMatcher {
     const resultIndex = Math.max(index, isSameItem ? branch.resultIndex : 0);
     this.#branch = item === undefined
       ? { ...branch, resultIndex }
-      : { follows: step, item, resultIndex };
-    if (index > this.#history.retryIndex) this.#lastKept = undefined;
-    else if (item === undefined && !hasEffects({ kind })) this.#lastKept = step;
+      : { follows: step, item, resultIndex, outdated: new Set() };
+    if (this.#left.size === 0) return;
+    this.#newestIndex = Math.max(this.#newestIndex, index);
+    this.#newestOf.set(item, Math.max(this.#newestOf.get(item) ?? 0, index));
+    if (item !== undefined) return;
+    if (kind === "sleep") this.#lastSleeps.set(nameOf(step), entry);
+    if (!hasEffects(entry)) return;
+    // Steps without a key after the last item, as in a loop over messages, are past the batch.
+    for (const place of branch.outdated) if (!place.precedes) branch.outdated.delete(place);
   }
 
-  /** Returns an error if a new entry would go on with another item's event. May log a warning. */
+  /**
+   * Returns an error if a new wait makes a row of waits for one name longer than it was, as in a
+   * loop that only collects approvals. If all of them waited anew, the senders could not know whose
+   * event is next. Logs a warning if the new wait leaves an old one unused.
+   */
   checkNew(step: string, kind: Entry["kind"]): Error | undefined {
-    const { env: { entity, label }, journal: { history } } = this.#run;
-    const { item, doubtful } = this.#branch;
-    if (doubtful && this.#turnsOff(step, doubtful)) {
-      return takesNextWait(label, step, doubtful.step);
-    }
-    const key = keyOf(step) ?? item;
-    if (this.#lastKept && key !== item && (this.#passed.get(key) ?? 0) > history.retryIndex) {
-      entity.warn(WARNINGS.keptWait, { step, kept: this.#lastKept });
-    }
-    if (kind !== "wait") return undefined;
-    const [old] = this.#left.get(groupsOf(kind, nameOf(step), item)[1]) ?? [];
+    if (kind !== "wait" || keyOf(step) !== undefined) return undefined;
+    const { entity, label } = this.#run.env;
+    const { item, outdated } = this.#branch;
+    const name = nameOf(step);
+    const row = outdated.values().find((one) => one.kind === kind && nameOf(one.step) === name);
+    const isAdded = !this.#history.places.beforeRetry.has(step);
+    if (row && isAdded && !this.#hasLeft(row)) return takesNextWait(label, step, row.step);
+    const [old] = this.#left.get(groupsOf(kind, name, item)[1]) ?? [];
     // The workflow will come to the wait of a later item, unless a retry has dropped that item.
-    if (old && (this.#hasReached(old) || !history.entries.has(old.follows ?? ""))) {
+    if (old && (this.#hasReached(old) || !this.#history.entries.has(old.follows ?? ""))) {
       entity.warn(WARNINGS.waitsAnew, { step, unused: old.step });
     }
     return undefined;
   }
 
   /**
-   * Whether a new entry shows that the wait before it may have been another item's.
-   *
-   * Say that each item waits for `"approve"` before its first step, and again before its second.
-   * Bob's first step has failed, so the wait that follows it is Cy's first one. That shows only
-   * when the workflow asks for more of Bob, or for one more such wait, where it had gone on to Cy.
-   * A return to an earlier item is a second loop, and shows nothing.
+   * Returns whether an unfinished entry must not begin, because its item may have come to it
+   * through the sleep or the wait of another. The caller then has to call {@link forgetDoubtful}.
    */
-  #turnsOff(id: string, { step, precedes, isConcurrent }: WaitPlace): boolean {
-    const { item } = this.#branch;
+  raisesDoubt(id: string): boolean {
     const key = keyOf(id);
-    if (precedes === undefined) return key !== undefined && key === item;
-    if (keyOf(precedes) === item || this.#hasAsked(precedes)) return false;
-    if (key === undefined) return nameOf(id) === nameOf(step);
-    return key === item || (!isConcurrent && key !== keyOf(precedes) && !this.#passed.has(key));
+    if (key === undefined || this.#outdated.size === 0 || this.#history.cancel) return false;
+    const { item, outdated } = this.#branch;
+    const places = outdated.values().filter((place) => !this.#hasLedTo(place, id));
+    // An item that returns in a second loop has not had the sleeps that lie between its two visits.
+    // The last one of each name is enough, so a loop with a pacing sleep is not paced all over.
+    const resultIndex = key === item ? 0 : this.#newestOf.get(key) ?? 0;
+    const sleeps = this.#lastSleeps.values().filter(({ step, begunIndex }) =>
+      begunIndex < resultIndex && resultIndex <= (this.#outdated.get(step) ?? 0)
+    );
+    const doubtful = [...places, ...sleeps];
+    for (const { step } of doubtful) this.#doubtful.add(step);
+    return doubtful.length > 0;
+  }
+
+  /** Drops the doubtful entries. If it returns `true`, the function has to be replayed. */
+  forgetDoubtful(): boolean {
+    if (this.#doubtful.size === 0) return false;
+    const { journal, env: { entity } } = this.#run;
+    for (const step of this.#doubtful) {
+      const isWait = this.#history.entries.get(step)?.kind === "wait";
+      if (isWait) entity.warn(WARNINGS.waitsAnew, { step });
+      journal.add({ kind: "forgotten", step });
+    }
+    journal.add({ kind: "matchAgain" });
+    return true;
+  }
+
+  /** Whether the workflow had gone from a place to the item of this entry before the retry too. */
+  #hasLedTo(place: WaitPlace, id: string): boolean {
+    const key = keyOf(id);
+    if (this.#hasLeft(place) || key === keyOf(place.precedes ?? "")) return true;
+    if (key === place.item && !place.followsFailure) return true;
+    // Beside other work or after a retry, `precedes` need not be what its branch has asked for
+    // next. That may have been any entry that has begun.
+    const { entries, generations, keptIds } = this.#history;
+    const hasBegun = entries.has(id) || generations.has(id) || keptIds.has(id);
+    return hasBegun && (place.isConcurrent ?? place.followsRetry);
+  }
+
+  /** Whether the workflow has gone on from a place as it had before the retry. */
+  #hasLeft({ precedes }: WaitPlace): boolean {
+    return precedes !== undefined && this.#hasAsked(precedes);
   }
 
   #hasReached({ follows }: WaitPlace): boolean {

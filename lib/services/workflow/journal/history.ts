@@ -159,7 +159,7 @@ export class History {
   cancelled: { readonly at: number; readonly index: number } | undefined = undefined;
   /** The kind of the last retry, until an attempt or a new child begins after it. */
   retry: "usual" | "forced" | undefined = undefined;
-  /** The index of the record of the last retry; 0 if there was none. */
+  /** The index of the record of the last retry or `matchAgain`; 0 if there was none. */
   retryIndex = 0;
   /**
    * The repairs so far. A repair is a retry from a failed step or child with a `key` that keeps the
@@ -198,6 +198,7 @@ export class History {
     else if (record.kind === "cancel") this.#cancel(record);
     else if (record.kind === "end") this.#end(record);
     else if (record.kind === "matchByItem") this.places.matchesByItem = true;
+    else if (record.kind === "matchAgain") this.#matchAgain();
     else this.#retry(record);
     this.length++;
     if ("args" in record) this.valueBytes += record.args.length;
@@ -570,6 +571,12 @@ export class History {
       this.entries.values().filter((one) => one.kind === "wait" && !one.end),
     );
     this.#resumeChildren(isForced ? "forceRun" : "run", renewed);
+  }
+
+  #matchAgain(): void {
+    for (const entry of this.entries.values()) entry.isAhead ||= entry.begunIndex > this.retryIndex;
+    this.retryIndex = this.length;
+    this.places.onRetry();
   }
 
   /**

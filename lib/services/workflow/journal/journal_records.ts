@@ -99,6 +99,12 @@ export type RunRecord =
    * instead of their count; see `wait_places.ts`.
    */
   | { readonly kind: "matchByItem" }
+  /**
+   * In format 5, after `matchByItem`: the `forgotten` records before it have dropped sleeps or
+   * waits that may have been another item's. The workflow may now take another path, so the entries
+   * so far are matched as after a retry. Nothing is reopened.
+   */
+  | { readonly kind: "matchAgain" }
   /** The run goes on after its end. Since format 2, a retry can also undo a cancel. */
   | {
     readonly kind: "retry";

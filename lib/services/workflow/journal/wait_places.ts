@@ -18,13 +18,15 @@ import { keyOf } from "./step_keys.ts";
 export interface WaitPlace extends Readonly<Pick<Entry, "step" | "kind" | "begunIndex">> {
   /**
    * The last entry with a key that its branch of the workflow had awaited. If its record names
-   * none, as before 0.7.0, it is the one that had ended last, which may be of another branch.
+   * none and may be from before 0.7.0, it is the one that had ended last, even in another branch.
    */
   readonly follows: string | undefined;
   /** The key of `follows`. */
   readonly item: string | undefined;
   /** Whether an entry of the item had failed, so that the workflow may have left the item. */
   readonly followsFailure: boolean;
+  /** Whether it began after a retry, so that the next entry may have begun long before it. */
+  readonly followsRetry: boolean;
   /** The first entry with a key that began after it, unless a retry came in between. */
   precedes?: string;
   /** Whether another entry was open at its beginning or its end. */
@@ -49,6 +51,7 @@ export class WaitPlaces {
   readonly #failedItems = new Set<string | undefined>();
   /** The entry with a key that has ended last. */
   #lastEnded: string | undefined = undefined;
+  #isRetried = false;
 
   /** Notes a record that the history has just applied to its entry. */
   onRecord(entry: Entry, record: StepRecord, index: number): void {
@@ -72,6 +75,7 @@ export class WaitPlaces {
   }
 
   onRetry(): void {
+    this.#isRetried = true;
     this.#latest = [];
     this.#failedItems.clear();
     if (this.matchesByItem) this.beforeRetry = new Map(this.#places);
@@ -86,10 +90,12 @@ export class WaitPlaces {
       ?.step;
   }
 
-  #add({ step, kind, begunIndex }: Entry, follows = this.#lastEnded): void {
+  #add({ step, kind, begunIndex }: Entry, recorded: string | undefined): void {
+    const follows = this.matchesByItem ? recorded : recorded ?? this.#lastEnded;
     const item = keyOf(follows ?? "");
     const followsFailure = this.#failedItems.has(item);
-    const place = { step, kind, begunIndex, follows, item, followsFailure };
+    const followsRetry = this.#isRetried;
+    const place = { step, kind, begunIndex, follows, item, followsFailure, followsRetry };
     this.#places.set(step, place);
     this.#latest.push(place);
   }

@@ -20,6 +20,10 @@ export const PAYOUT_CASES = [
   "a repaired run ends right with a keyed wait between its items",
   "a repaired run ends right with a counted sleep between its items",
   "a repaired run ends right with a counted wait between its items",
+  "a repaired run ends right with a keyed sleep in a second loop",
+  "a repaired run ends right with a keyed wait in a second loop",
+  "a repaired run ends right with a counted sleep in a second loop",
+  "a repaired run ends right with a counted wait in a second loop",
   "a repaired run ends right with its items in turn",
   "a repaired run ends right with its items in parallel",
 ] as const;

@@ -73,7 +73,8 @@ export class Clerk {
 
   #drawTrouble(item: string): void {
     const { troubles } = this.world;
-    const stages = this.#plan.inside.filter(({ kind }) => kind !== "sleep" && kind !== "note");
+    const { inside, second } = this.#plan;
+    const stages = [...inside, ...second].filter(({ kind }) => kind !== "sleep" && kind !== "note");
     const first = stages.filter(({ kind }) => kind !== "wait").slice(0, 1);
     const { kind, label } = this.#trial.pick([...first, ...stages]);
     const work = `${label} ${item}`;
@@ -101,7 +102,8 @@ export class Clerk {
     this.#lastWaiting = new Map(waiting);
     for (const [event, work] of lasting) {
       if (!waitingFor.includes(event) || troubles.has(work)) continue;
-      const again = mayAskAgain(this.#plan, work) ? steps.filter(isWait(event)).length : 0;
+      const open = steps.filter(isWait(event)).find(({ state }) => state === "waiting");
+      const again = mayAskAgain(this.#plan, work) ? open?.startedAt : 0;
       await this.#run.send(event, work, { id: `${work} ${again}` });
     }
   }
@@ -145,21 +147,24 @@ export class Clerk {
   }
 
   #onDone(): true {
-    const { items, lanes, before, inside, after } = this.#plan;
-    const charges = inside.filter(({ kind }) => kind === "charge" || kind === "order");
+    const { items, lanes, before, inside, after, second } = this.#plan;
+    const charges = [...inside, ...second].filter(({ kind }) =>
+      kind === "charge" || kind === "order"
+    );
     for (const work of charges.flatMap(({ label }) => items.map((item) => `${label} ${item}`))) {
       if (!this.world.isPaid(work)) this.world.violations.push(`everybody is charged: ${work}`);
     }
-    this.world.checkApprovals();
+    this.world.checkWaits();
     if (this.#accepted.length === 0) return true;
     const RIGHT = "a repaired run ends right";
     this.#reach(RIGHT);
     this.#reach(`${RIGHT} with its items in ${lanes === 1 ? "turn" : "parallel"}`);
-    for (const stage of [...before, ...inside, ...after]) {
+    for (const stage of [...before, ...inside, ...after, ...second]) {
       const { kind, hasKey } = stage;
       if (kind !== "sleep" && kind !== "wait") continue;
       const place = inside.includes(stage) ? "inside" : "between";
-      this.#reach(`${RIGHT} with a ${hasKey ? "keyed" : "counted"} ${kind} ${place} its items`);
+      const where = second.includes(stage) ? "in a second loop" : `${place} its items` as const;
+      this.#reach(`${RIGHT} with a ${hasKey ? "keyed" : "counted"} ${kind} ${where}`);
     }
     return true;
   }

@@ -36,23 +36,30 @@ const WORK_MS = 30;
 
 export async function payouts(run: pul.WorkflowContext, host: Host, plan: Plan): Promise<void> {
   const errors: unknown[] = [];
-  const left = plan.items.map((id) => new Item(run, host, id));
-  const lane = async () => {
-    for (let item = left.shift(); item !== undefined; item = left.shift()) {
-      await item.pass(plan.before);
-      try {
-        await item.pass(plan.inside);
-      } catch (error) {
-        if (plan.throws === "atOnce") throw error;
-        run.signal.throwIfAborted();
-        errors.push(error);
-        await item.pass(plan.onFailure);
-      }
-      await item.pass(plan.after);
-    }
+  const passed = new Set<Item>();
+  const items = plan.items.map((id) => new Item(run, host, id));
+  const loop = (left: Item[], visit: (item: Item) => Promise<void>) =>
+    Promise.all(Array.from({ length: plan.lanes }, async () => {
+      for (let item = left.shift(); item !== undefined; item = left.shift()) await visit(item);
+    }));
+  const onError = (error: unknown) => {
+    if (plan.throws === "atOnce") throw error;
+    run.signal.throwIfAborted();
+    errors.push(error);
   };
-  await Promise.all(Array.from({ length: plan.lanes }, lane));
+  await loop([...items], async (item) => {
+    await item.pass(plan.before);
+    try {
+      await item.pass(plan.inside);
+      passed.add(item);
+    } catch (error) {
+      onError(error);
+      await item.pass(plan.onFailure);
+    }
+    await item.pass(plan.after);
+  });
   await new Item(run, host, `${run.id}`).pass(plan.summary);
+  await loop(items.filter((one) => passed.has(one)), (one) => one.pass(plan.second).catch(onError));
   if (errors.length === 0) return;
   throw plan.throws === "first" ? errors[0] : new AggregateError(errors, SOME_FAILED);
 }
@@ -134,7 +141,7 @@ class Item {
 function working({ clock, world }: Host, work: string, effect?: (step: pul.StepContext) => void) {
   return async (step: pul.StepContext): Promise<Receipt> => {
     await sleep(clock, WORK_MS);
-    world.checkApprovals(itemOf(work));
+    world.checkWaits(itemOf(work));
     effect?.(step);
     return { work, at: clock.wallTime() };
   };

@@ -34,6 +34,8 @@ export interface Plan {
   readonly onFailure: readonly Stage[];
   /** What follows each item, whether it has failed or not. */
   readonly after: readonly Stage[];
+  /** What each item that has not failed does in a second loop, after the `summary`. */
+  readonly second: readonly Stage[];
   /** What follows the loop, before the errors of its items are thrown. */
   readonly summary: readonly Stage[];
   /** With `"atOnce"`, the first failure ends the run. */
@@ -73,8 +75,15 @@ export function drawPlan(draws: Draws, run: string): Plan {
   const alike = draws.int(1, 4) > 1 ? [] : last.length > 0 ? ["sleep", "wait"] : ["sleep"];
   const rename = (kinds: readonly string[]) => (one: Stage) =>
     !one.hasKey && kinds.includes(one.kind) ? { ...one, name: one.kind } : one;
+  const second = draws.int(1, 3) > 1 ? [] : [
+    ...sometimes(4, ["sleep", "wait"]),
+    ...sometimes(1, ["sleep", "wait"]),
+    work(),
+    ...sometimes(4, ["sleep", "wait"]),
+  ];
   return {
     items,
+    second: draws.int(1, 4) > 1 ? second : second.toReversed(),
     lanes,
     before: sometimes(4, ["sleep", "wait", "note"]),
     inside: inside.map(rename(alike)),
@@ -89,8 +98,8 @@ export function drawPlan(draws: Draws, run: string): Plan {
  * Whether a retry may stop because it cannot tell whose entry is whose. That takes an entry which
  * goes by its count. A sleep between the items, which only paces the loop, is no reason.
  */
-export function mayStop({ before, inside, after, lanes }: Plan): boolean {
-  const between = [...before, ...after];
+export function mayStop({ before, inside, after, second, lanes }: Plan): boolean {
+  const between = [...before, ...after, ...second];
   const counted = [...inside, ...between.filter(({ kind }) => kind !== "sleep" || lanes > 1)];
   return counted.some(({ kind, hasKey, hasOwnEvent }) =>
     !hasKey && !(kind === "wait" && hasOwnEvent)
@@ -99,10 +108,13 @@ export function mayStop({ before, inside, after, lanes }: Plan): boolean {
 
 /**
  * Whether a retry may ask once more for an approval that was given. That takes a wait without a key
- * that follows no step of its own item, since nothing then says whose it was.
+ * that follows no step of its own item, since nothing then says whose it was. Or it ends its item,
+ * and may as well begin a second loop, or an item that has failed at its first wait.
  */
-export function mayAskAgain({ before, inside, after }: Plan, work: string): boolean {
+export function mayAskAgain({ before, inside, after, second }: Plan, work: string): boolean {
   const first = inside.slice(0, inside.findIndex(({ hasKey }) => hasKey));
-  const stages = [...before, ...first, ...after];
+  const isUnclear = second.length > 0 || first.some(({ kind }) => kind === "wait");
+  const last = isUnclear ? inside.slice(inside.findLastIndex(({ hasKey }) => hasKey)) : [];
+  const stages = [...before, ...first, ...last, ...after, ...second];
   return stages.some(({ label, hasKey }) => !hasKey && work.startsWith(`${label} `));
 }

@@ -29,7 +29,7 @@ export class World {
   readonly #paid = new Set<string>();
   readonly #firstAskedAt = new Map<string, number>();
   readonly #givenTimeout = new Set<string>();
-  /** The waits that have got the approval of other work, with that work. */
+  /** The sleeps and waits that have got the end of another, each with the broken promise. */
   readonly #mixedUp = new Map<string, string>();
 
   constructor(draws: Draws, reach: Reach) {
@@ -60,8 +60,11 @@ export class World {
   }
 
   onWake(work: string, earlyMs: number): void {
-    if (earlyMs <= 0) return;
-    this.violations.push(`each sleep lasts its full time: ${work} ends ${earlyMs} ms early`);
+    if (earlyMs <= 0) this.#mixedUp.delete(work);
+    else {this.#mixedUp.set(
+        work,
+        `each sleep lasts its full time: ${work} ends ${earlyMs} ms early`,
+      );}
   }
 
   /**
@@ -76,23 +79,28 @@ export class World {
   }
 
   onTimeout(work: string): void {
-    if (this.#givenTimeout.has(work)) return this.#reach("an item fails for lack of its approval");
-    this.violations.push(`each approval is the item's own: ${work} has the timeout of another`);
+    this.#mixedUp.set(work, `each approval is the item's own: ${work} has the timeout of another`);
+    if (!this.#givenTimeout.has(work)) return;
+    this.#mixedUp.delete(work);
+    this.#reach("an item fails for lack of its approval");
   }
 
   onApproval(work: string, approved: string): void {
     if (approved === work) this.#mixedUp.delete(work);
-    else this.#mixedUp.set(work, approved);
+    else {this.#mixedUp.set(
+        work,
+        `each approval is the item's own: ${work} has that of ${approved}`,
+      );}
   }
 
   /**
-   * Checks the approvals of an item whose step takes effect, or of all at the end of the run. Until
-   * then the run may still stop, since only the next step can show whose wait it was.
+   * Checks the sleeps and approvals of an item whose step takes effect, or of all at the end of the
+   * run. Until then the run may still stop or wait anew, since only the next step can show whose
+   * wait it was.
    */
-  checkApprovals(item?: string): void {
-    for (const [work, approved] of this.#mixedUp) {
-      if (item !== undefined && itemOf(work) !== item) continue;
-      this.violations.push(`each approval is the item's own: ${work} has that of ${approved}`);
+  checkWaits(item?: string): void {
+    for (const [work, broken] of this.#mixedUp) {
+      if (item === undefined || itemOf(work) === item) this.violations.push(broken);
     }
   }
 
