@@ -470,6 +470,24 @@ test("a run stops if a repair would give an item that was repaired before anothe
   await assert.rejects(run.result(), /asks for "mail#2" before "ask#=di"/);
 });
 
+test("a step without a key follows the item of its own lane, not the one that has ended last", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "ask", key);
+    await run.sleep("grace", { afterMs: 1_000 });
+    await run.step("mail", () => batch.work(`mail ${key}`));
+  }, { lanes: 2 });
+  await using rig = await Rig.start(body, { version: 1 });
+  // Other steps end while Cy sleeps, and so before her mail begins.
+  batch.ms.set("ask ann", 500);
+  batch.down.add("ask ann");
+  const run = await batch.fail(rig);
+  await run.retry({ from });
+  await assert.rejects(run.result(), /some items/);
+  await run.retry({ from: "ask#=ann" });
+  await assert.rejects(run.result(), /asks for "mail#1" before "ask#=cy"/);
+});
+
 test("a repaired child does not get the step of a later one that had ended before it", async () => {
   for (const kind of ["step", "child"]) {
     const batch = new Batch();

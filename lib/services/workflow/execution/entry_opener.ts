@@ -191,8 +191,7 @@ export class EntryOpener {
     if (entry?.end !== undefined) return entries.markReady(pending, entry.end.index);
     // The entry stays pending without beginning, until the loop has the function replayed.
     if (replay.waits.raisesDoubt(pending.id)) return;
-    const isRetried = this.#run.journal.history.retryIndex > 0;
-    const follows = isRetried && keyOf(pending.id) === undefined ? replay.waits.follows : undefined;
+    const follows = keyOf(pending.id) === undefined ? replay.waits.follows : undefined;
     if (planned instanceof Step) {
       planned.code.follows = follows;
       entries.steps.add(planned);

@@ -207,8 +207,8 @@ export type StepRecord =
      */
     readonly input?: Uint8Array;
     /**
-     * As in a `wait`, but only after a retry. From then on, the items of a batch may end in another
-     * order than the workflow awaits them.
+     * As in a `wait`. The entry that has ended last says less: it may be of another branch, and
+     * after a retry the items may end in another order than the workflow awaits them.
      */
     readonly follows?: string;
   }
