@@ -20,6 +20,7 @@ export type Mistake =
   | "oldStepId"
   | "countedWaits"
   | "waitsAnew"
+  | "droppedEvents"
   | "childRefused"
   | "untaken";
 
@@ -47,6 +48,8 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
   countedWaits: "a retry matches sleeps and waits by their count, since a host is older than " +
     "0.7.0: a retried item may get the finished sleep or the event of another",
   waitsAnew: "a retried run waits anew for an event that it may have had: if so, send it again",
+  droppedEvents: "a retried run begins a new round without events that a retry had kept for " +
+    "waits that it no longer comes to",
   childRefused: "a child has refused the retry of its parent, and stays failed",
   untaken: "a run has ended with events that no waitFor() has taken",
 };

@@ -602,6 +602,7 @@ export interface RunStatus {
   readonly paused?: RunPause;
   /**
    * The names of the events that were sent and that no wait has taken; absent if there are none.
+   * Once a retried run has ended, it includes those of the waits that it has not come to again.
    */
   readonly untaken?: readonly string[];
   /** The index that the next event of the run's output gets. */

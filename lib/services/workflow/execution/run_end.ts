@@ -60,11 +60,13 @@ export interface Ending {
  */
 export function endRun(env: RunEnvironment, journal: Journal, ending: Ending): Error | undefined {
   const { services, workflow, entity } = env;
-  const { inbox, inboxSize, start } = journal.history;
+  const { inbox, inboxSize, setAsideEvents, start } = journal.history;
   const record = lastRecord(env, journal, ending);
   journal.add(record);
   // The `inbox` has the events that were sent to the run, and that no wait has consumed.
-  if (inboxSize > 0) entity.warn(WARNINGS.untaken, { events: inboxSize, names: [...inbox.keys()] });
+  const events = inboxSize + setAsideEvents.length;
+  const names = [...new Set([...inbox.keys(), ...setAsideEvents])];
+  if (events > 0) entity.warn(WARNINGS.untaken, { events, names });
   const durationMs = services.clock.wallTime() - (start?.at ?? 0);
   services.observer()?.countRun({ kind: "run", workflow, state: record.state, durationMs });
   if (record.state !== "failed" || record.error === undefined) return undefined;

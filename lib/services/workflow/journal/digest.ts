@@ -35,12 +35,14 @@ export interface Digest {
 }
 
 export function digestOf(history: History): Digest {
-  const { length, entries, waitingFor, inbox, inboxSize, cancelled } = history;
+  const { length, entries, waitingFor, inbox, end, cancelled } = history;
+  // An open run may still come to the waits that a retry has set aside.
+  const untaken = [...new Set([...inbox.keys(), ...end ? history.setAsideEvents : []])];
   return {
     length,
     steps: entries.size,
     ...(waitingFor.length > 0 && { waitingFor }),
-    ...(inboxSize > 0 && { untaken: [...inbox.keys()] }),
+    ...(untaken.length > 0 && { untaken }),
     ...(cancelled !== undefined && { cancelledAt: cancelled.at }),
   };
 }

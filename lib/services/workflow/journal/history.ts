@@ -18,7 +18,7 @@ import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
 import { ChildTable } from "./child_table.ts";
 import type { ChildRecord, JournalRecord, StepRecord, StoredError } from "./journal_records.ts";
 import { lackingEvents } from "./lacking_events.ts";
-import { failedItems, hasBegun, itemEndsAfter, mayUndo } from "./retry_rules.ts";
+import { failedItems, hasBegun, isSetAside, itemEndsAfter, mayUndo } from "./retry_rules.ts";
 import { keyOf } from "./step_keys.ts";
 import { sumOfTokens, type Tokens } from "./tokens.ts";
 import { WaitPlaces } from "./wait_places.ts";
@@ -94,6 +94,11 @@ export interface Entry {
    * because it asks for `"mail#1"` before `"charge#=bob"`.
    */
   follows: string | undefined;
+  /**
+   * For a finished wait that a retry has set aside: the index at which the workflow has received
+   * its event again, and `Infinity` until then. A later retry takes that for the wait's position.
+   */
+  retakenIndex: number | undefined;
   /** Whether a child has refused its last retry because it was deleted. */
   isGone: boolean;
   error: StoredError | undefined;
@@ -252,6 +257,11 @@ export class History {
     return lackingEvents(waits.map(eventsOf), this.inbox);
   }
 
+  /** The names of the events that wait with an entry that a retry has set aside. */
+  get setAsideEvents(): string[] {
+    return [...this.entries.values().filter(isSetAside).map(takenBy)];
+  }
+
   describe(entry: Entry): StepStatus {
     const { step, kind, startedAt, attempts, history, limited, error, end, isSkipped } = entry;
     const dueAt = limited === undefined ? entry.dueAt : undefined;
@@ -308,6 +318,7 @@ export class History {
       isSkipped: false,
       isAhead: false,
       follows: undefined,
+      retakenIndex: undefined,
       isGone: false,
       error: undefined,
       value: undefined,
@@ -396,6 +407,13 @@ export class History {
         }
         this.keptIds.delete(entry.step);
         this.generations.set(entry.step, (this.generations.get(entry.step) ?? 0) + 1);
+        return;
+      case "setAside":
+        entry.isAhead = true;
+        entry.retakenIndex = Infinity;
+        return;
+      case "retaken":
+        entry.retakenIndex = this.length;
         return;
       case "emitted":
         entry.hasOutput = true;
@@ -548,9 +566,7 @@ export class History {
         entry.end = undefined;
         entry.error = undefined;
       }
-      // A retry from an earlier entry has kept the finished waits after it; see `keepsEvent`.
-      const isKeptWait = rewound && entry.kind === "wait" && entry.begunIndex > abortIndex;
-      if (entry.begunIndex > firstItem || isKeptWait) entry.isAhead = true;
+      if (entry.begunIndex > firstItem) entry.isAhead = true;
       // A step has failed concurrently with the culprit if no step or child has begun since.
       const isBeside = culprit !== undefined && end?.kind === "failed" &&
         end.index >= lastBegunIndex;

@@ -255,6 +255,11 @@ export type StepRecord =
    * `stepId`.
    */
   | { readonly kind: "forgotten"; readonly returnsEvent?: true; readonly keepsId?: true }
+  /**
+   * In format 5: a retry has gone back before a finished wait of a batch, and has `setAside` the
+   * wait with its event. The wait is `retaken` when the workflow receives that event again.
+   */
+  | { readonly kind: "setAside" | "retaken" }
   /** The entry has succeeded. A wait has no `value`: it consumes the oldest event of its name. */
   | {
     readonly kind: "done";

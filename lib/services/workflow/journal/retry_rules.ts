@@ -98,9 +98,19 @@ function hasFinishedWork(entry: Entry): boolean {
  * that has asked for the approval is dropped too, so that it asks again.
  */
 export function forgottenFrom(from: Entry, history: History): Entry[] {
-  const endIndex = from.end?.index ?? Infinity;
-  const later = [from, ...history.entries.values().filter((one) => one.begunIndex > endIndex)];
+  const endIndex = endIndexOf(from) ?? Infinity;
+  const later = [from, ...history.entries.values().filter((one) => begunIndexOf(one) > endIndex)];
   return [...new Set(later.flatMap((one) => [askerOf(one, history) ?? one, one]))];
+}
+
+/** Where an entry has begun on the path that the workflow has taken last. */
+export function begunIndexOf({ retakenIndex, begunIndex }: Entry): number {
+  return retakenIndex ?? begunIndex;
+}
+
+/** Where an entry has ended on the path that the workflow has taken last. */
+export function endIndexOf({ retakenIndex, end }: Entry): number | undefined {
+  return retakenIndex ?? end?.index;
 }
 
 /** Returns what a repair drops: `from`, and the entries with its key that began after its end. */
@@ -195,12 +205,17 @@ export function itemLeftByIdleRetry({ entries, retryIndex }: History): Entry | u
 }
 
 /**
- * Whether an entry is a finished wait of a batch, which a retry keeps instead of dropping it. The
- * workflow gets the event again either way, but from the inbox any item could take it.
+ * Whether an entry is a finished wait of a batch, which a retry sets aside instead of dropping it.
+ * The workflow gets the event again either way, but from the inbox any item could take it.
  */
 export function keepsEvent(entry: Entry, history: History): boolean {
   if (entry.kind !== "wait" || entry.end?.kind !== "done" || askerOf(entry, history)) return false;
   return history.places.matchesByItem || keyOf(entry.step) !== undefined;
+}
+
+/** Whether a retry has set a wait aside, and the workflow has not come to it again. */
+export function isSetAside({ retakenIndex }: Entry): boolean {
+  return retakenIndex === Infinity;
 }
 
 /**

@@ -68,7 +68,7 @@ export class WaitPlaces {
     // A step without a key belongs to the item before it, as a wait does.
     const owner = key === undefined ? place?.follows ?? this.#lastEnded : step;
     if (record.kind === "failed") this.#failedItems.add(keyOf(owner ?? ""));
-    if (record.kind === "forgotten") return;
+    if (record.kind === "forgotten" || record.kind === "setAside") return;
     const isNew = place !== undefined && place !== this.beforeRetry.get(step);
     if (isNew && this.#open.size > 0) place.isConcurrent = true;
     if (end === undefined) this.#open.add(step);

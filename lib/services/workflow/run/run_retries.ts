@@ -32,12 +32,15 @@ import {
 } from "../journal/journal_format.ts";
 import {
   askerOf,
+  begunIndexOf,
   cleanUpsOf,
+  endIndexOf,
   forgottenFrom,
   isFailedChildItem,
   isFailedItem,
   isGoneItem,
   isRepair,
+  isSetAside,
   isUnfinishedItem,
   keepsEvent,
   repeatedAfter,
@@ -152,7 +155,7 @@ export function retryRunFrom(
   if (isRepaired) admitRepair(run, from);
   else admitFormat3(run, RETRY_FROM);
   const culprit = repairs ? undefined : culpritBeside(from, history);
-  const abortIndex = from.end?.index ?? history.length;
+  const abortIndex = endIndexOf(from) ?? history.length;
   const dropped = repairs ? restOfItem(from, history) : forgottenFrom(from, history);
   const drafts = history.lastDrafts.flatMap((draft) => history.entries.get(draft) ?? []);
   const forgotten = new Set([...dropped, ...drafts]);
@@ -181,6 +184,9 @@ function chosenEntry({ journal, env: { label } }: LoadedRun, step: string, mode:
   const from = journal.history.entries.get(step);
   if (from === undefined) {
     throw wrongState("retry", label, `it has no step "${step}", use an id that status() shows`);
+  }
+  if (isSetAside(from)) {
+    throw wrongState("retry", label, `it has not come to "${step}" again, name an earlier step`);
   }
   if (mode === "usual" && isGoneItem(from)) throw childIsGone(`"${step}" of ${label}`, step);
   return from;
@@ -224,14 +230,14 @@ function admitMatchByItem(run: LoadedRun, from?: Entry): void {
  */
 function culpritBeside(from: Entry, { entries, end }: History): Entry | undefined {
   const failed = entries.get(end?.culprit ?? "");
-  return failed?.end !== undefined && failed.end.index > from.begunIndex ? failed : undefined;
+  return failed?.end !== undefined && failed.end.index > begunIndexOf(from) ? failed : undefined;
 }
 
 /** Drops entries, so that they run again. */
 function forget(run: LoadedRun, entries: Set<Entry>, mode: ForceMode): void {
   const { journal } = run;
   // Adding a record changes the history that the others are made from, so all are made first.
-  const records = [...entries].filter((one) => !keepsEvent(one, journal.history)).map((entry) => ({
+  const records = [...entries].map((entry) => ({
     ...forgetting(entry, journal.history),
     ...(mode === "usual" && isUnsure(run, entry) && admitFormat5(run, "newStepId", entry.step) &&
       { keepsId: true } as const),
@@ -279,6 +285,7 @@ function isDeclined({ env: { values } }: LoadedRun, { end, error }: Entry): bool
  * (`lib/ai`). That is asked for again under a new id, so no wait would take the old event.
  */
 function forgetting(entry: Entry, history: History) {
+  if (keepsEvent(entry, history)) return { kind: "setAside", step: entry.step } as const;
   const hasEvent = entry.kind === "wait" && entry.end?.kind === "done";
   const returnsEvent = hasEvent && askerOf(entry, history) === undefined;
   return { kind: "forgotten", step: entry.step, ...(returnsEvent && { returnsEvent }) } as const;

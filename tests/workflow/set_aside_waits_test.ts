@@ -1,0 +1,97 @@
+/** A retry that goes back before the finished waits of a batch keeps each event with its wait. */
+
+import assert from "node:assert/strict";
+import type * as pul from "../../mod.ts";
+import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
+import { test } from "../harness.ts";
+import { ONCE, Rig } from "./rig.ts";
+
+/** Lists the `keys`, and pays each of them once it is approved. */
+class Payouts {
+  keys = ["ann", "bob"];
+  isDown = false;
+  readonly calls: string[] = [];
+  readonly #hasKeys: boolean;
+
+  constructor(hasKeys: boolean) {
+    this.#hasKeys = hasKeys;
+  }
+
+  async pay(run: pul.WorkflowContext): Promise<void> {
+    const list = () => (assert.ok(!this.isDown, "down"), this.keys);
+    for (const key of await run.step("list", list, ONCE)) {
+      await run.step("ask", () => this.calls.push(`ask ${key}`), { key });
+      const approval = await run.waitFor("approve", this.#hasKeys ? { key } : {});
+      await run.step("pay", () => this.calls.push(`pay ${key} for ${approval}`), { key });
+    }
+  }
+
+  async approved(rig: Rig): Promise<pul.WorkflowRun> {
+    const run = await rig.started();
+    for (const key of this.keys) await run.send("approve", key);
+    await run.result();
+    this.calls.length = 0;
+    return run;
+  }
+}
+
+const REWIND = { from: "list#1", force: true };
+
+for (const hasKeys of [false, true]) {
+  const form = hasKeys ? "with a key" : "without a key";
+  const bobsWait = hasKeys ? "approve#=bob" : "approve#2";
+
+  test(`a retry from a wait ${form} that was passed twice repeats only what followed`, async () => {
+    const payouts = new Payouts(hasKeys);
+    await using rig = await Rig.start((run) => payouts.pay(run));
+    const run = await payouts.approved(rig);
+    await run.retry(REWIND);
+    await run.result();
+    await rig.crash();
+    payouts.calls.length = 0;
+    await rig.at().retry({ from: bobsWait, force: true });
+    await rig.at().result();
+    assert.deepEqual(payouts.calls, ["pay bob for bob"]);
+    assert.equal((await rig.at().status()).untaken, undefined);
+  });
+
+  test(`the event of a wait ${form} is reported if a retried run ends without it`, async () => {
+    const payouts = new Payouts(hasKeys);
+    await using rig = await Rig.start((run) => payouts.pay(run));
+    const run = await payouts.approved(rig);
+    payouts.keys = ["ann"];
+    await run.retry(REWIND);
+    await run.result();
+    assert.deepEqual((await run.status()).untaken, ["approve"]);
+    assert.deepEqual((await run.status({ lastSteps: 0 })).untaken, ["approve"]);
+    assert.deepEqual(rig.warnings, [WARNINGS.untaken]);
+  });
+
+  test(`a wait ${form} keeps its event through a retry that fails before it`, async () => {
+    const payouts = new Payouts(hasKeys);
+    await using rig = await Rig.start((run) => payouts.pay(run));
+    const run = await payouts.approved(rig);
+    payouts.isDown = true;
+    await run.retry(REWIND);
+    await assert.rejects(run.result(), /down/);
+    payouts.isDown = false;
+    await assert.rejects(run.retry({ from: bobsWait }), /has not come to .* name an earlier step/);
+    await run.retry();
+    await run.result();
+    assert.deepEqual(payouts.calls, ["ask ann", "pay ann for ann", "ask bob", "pay bob for bob"]);
+  });
+
+  test(`a new round warns of the event of a wait ${form}, and gives it to no other`, async () => {
+    const payouts = new Payouts(hasKeys);
+    await using rig = await Rig.start(async (run, isLater?: true) => {
+      if (isLater) return await run.waitFor("approve");
+      await payouts.pay(run);
+      if (payouts.keys.length === 1) return run.continueWith(true);
+    });
+    const run = await payouts.approved(rig);
+    payouts.keys = ["ann"];
+    await run.retry(REWIND);
+    assert.deepEqual((await rig.until("waiting")).waitingFor, ["approve"]);
+    assert.deepEqual(rig.warnings, [WARNINGS.droppedEvents]);
+  });
+}
