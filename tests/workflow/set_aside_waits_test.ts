@@ -95,3 +95,26 @@ for (const hasKeys of [false, true]) {
     assert.deepEqual(rig.warnings, [WARNINGS.droppedEvents]);
   });
 }
+
+test("waits before a batch get their events through several retries from earlier steps", async () => {
+  let isLong = false;
+  await using rig = await Rig.start(async (run) => {
+    await run.step("first", () => {});
+    const notes = [await run.waitFor("note")];
+    await run.step("second", () => {});
+    notes.push(await run.waitFor("note"));
+    await run.step("charge", () => {}, { key: "ann" });
+    if (isLong) notes.push(await run.waitFor("end"));
+    return notes;
+  });
+  const run = await rig.started();
+  for (const note of [1, 2]) await run.send("note", note);
+  await run.result();
+  isLong = true;
+  await run.retry({ from: "second#1", force: true });
+  await run.send("end", 3);
+  await run.result();
+  await run.retry({ from: "first#1", force: true });
+  assert.equal((await rig.until("done")).untaken, undefined);
+  assert.deepEqual(await run.result(), [1, 2, 3]);
+});

@@ -49,7 +49,7 @@ export class WaitPlaces {
   #latest: WaitPlace[] = [];
   /** The items in which an entry has failed since the last retry. */
   readonly #failedItems = new Set<string | undefined>();
-  /** The entry with a key that has ended last. */
+  /** The entry with a key that has ended last, unless a retry has dropped it. */
   #lastEnded: string | undefined = undefined;
   #isRetried = false;
 
@@ -58,6 +58,7 @@ export class WaitPlaces {
     const { step, end } = entry;
     const key = keyOf(step);
     if (key !== undefined && end?.index === index) this.#lastEnded = step;
+    if (record.kind === "forgotten" && step === this.#lastEnded) this.#lastEnded = undefined;
     if (key !== undefined && entry.begunIndex === index) {
       for (const place of this.#latest.splice(0)) place.precedes = step;
     }
