@@ -105,3 +105,22 @@ test("a child of version 5 goes on with the stepId that a retry has renewed", as
   await run.retry();
   assert.equal(await run.result(), "74b37a5d4ebe773ef0f68176c91f41ec.1/charge#1");
 });
+
+// In the file, a retry from "list" has given Ann her event again, and has failed before Bob's wait.
+test("a run of version 5 goes on with the waits that its retry has set aside", async () => {
+  await using folder = await temporaryFolder();
+  cpSync(VERSION_5, folder.path, { recursive: true });
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const run = pul.workflow("rewound", async (run) => {
+    await run.step("list", () => {});
+    const notes: unknown[] = [];
+    for (const key of ["ann", "bob"]) {
+      await run.step("ask", () => {}, { key, attempts: 1 });
+      notes.push(await run.waitFor("approval"));
+    }
+    return notes;
+  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  await assert.rejects(run.retry({ from: "approval#2" }), /has not come to/);
+  await run.retry({ from: "approval#1" });
+  assert.deepEqual(await run.result(), ["for ann", "for bob"]);
+});
