@@ -96,6 +96,12 @@ interface Attempt<Result> {
 const UNCHANGED: Fitted = Object.freeze({});
 
 /**
+ * The types of chunks that show the user nothing, so a request may be repeated after them.
+ * Anthropic's package begins each stream with a `custom` one, and Claude may open an empty text.
+ */
+const EMPTY_TYPES: readonly string[] = ["start-step", "custom", "text-start", "text-end"];
+
+/**
  * Fits the history of one answer to its models. Each call of the workflow's function makes a new
  * one, so a replay has to restore the changes with {@link follow}.
  */
@@ -163,8 +169,8 @@ export class HistoryFit {
         this.#plan.log({ ...this.#describe(fitted), isLasting: isKept && !isForResult });
         return { ...result, ...isKept && fitted, ...isForResult && { cutCount: first.cutCount } };
       } catch (error) {
-        // Above 1, the client has got content.
-        if (emitted.size > 1 || (!attempt.mayProbe && !isFinal(error))) throw error;
+        const hasContent = [...emitted].some((type) => !EMPTY_TYPES.includes(type));
+        if (hasContent || (!attempt.mayProbe && !isFinal(error))) throw error;
         // An unknown error may be an outage, whose end lets any request work, so no change lasts.
         isKept &&= refusalOf(error) !== undefined || isRefusedForGood(error);
         const next = this.#next(error, uncut(), fitted);

@@ -35,8 +35,11 @@ const IMPERSONAL_STATUSES: readonly number[] = [401, 402, 404, 407, 408, 409, 42
 const NO_ACCESS =
   /^(?:API key (?:not valid|expired)|Incorrect API key|Your credit balance|You have reached your)/;
 
-/** The types and codes of errors within a stream that refuse a request. The last is Alibaba's. */
-const REFUSAL_TYPES = ["invalid_request_error", "content_filter", "data_inspection_failed"];
+/**
+ * The types and codes of a filter's errors. The last is Alibaba's. Their status does not count,
+ * since OpenAI's package gives them a 500 within a stream.
+ */
+const FILTER_TYPES = ["content_filter", "data_inspection_failed"];
 
 /** The types and codes of errors within a stream that say nothing of a request's content. */
 const IMPERSONAL_TYPE = /server|internal|api_error|overload|unavailable|timeout|rate_limit|auth/i;
@@ -125,9 +128,10 @@ export function isRefusal(error: unknown): boolean {
 /** Whether a provider will never accept the content of a request, whatever its words for that. */
 export function isRefusedForGood(error: unknown): boolean {
   if (isAboutSetup(error)) return false;
+  if (FILTER_TYPES.some((type) => hasCode(error, type))) return true;
   const statuses = causeChain(error).flatMap((one) => asCallError(one).statusCode ?? []);
   // An error within a stream may have only a type.
-  if (statuses.length === 0) return REFUSAL_TYPES.some((type) => hasCode(error, type));
+  if (statuses.length === 0) return hasCode(error, "invalid_request_error");
   return statuses.some((one) => one >= 400 && one < 500 && !IMPERSONAL_STATUSES.includes(one));
 }
 

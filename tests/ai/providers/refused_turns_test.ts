@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createAnthropic } from "@ai-sdk/anthropic";
+import { createOpenAI } from "@ai-sdk/openai";
 import * as ai from "ai";
 import { PulsingBusinessError } from "../../../mod.ts";
 import { type ChatAnswer, type ChatOptions, durable } from "../../../lib/ai/mod.ts";
@@ -41,6 +42,14 @@ const UNKNOWN_OUTAGES: readonly Rule[] = [
   () => refusal(403),
   () => errorInStream("hiccup"),
 ];
+
+/** Anthropic's package turns this first event of each stream into a part of the type `custom`. */
+const CLAUDE_START = { type: "message_start", message: { id: "m", usage: { input_tokens: 1 } } };
+const CLAUDE_BLOCK = {
+  type: "content_block_start",
+  index: 0,
+  content_block: { type: "text", text: "" },
+};
 
 const NOT_FOUND: Rule = () => refusal(404);
 /** Failures that say nothing of a request's content. */
@@ -88,6 +97,41 @@ function errorInStream(type: string): Response {
 
 function filtered(content: string): Response {
   return streamOf({ choices: [{ index: 0, delta: { content }, finish_reason: "content_filter" }] });
+}
+
+/** An answer of Claude, or its refusal if there is no text. */
+function claudeStream(text: string): Response {
+  return streamOf(
+    CLAUDE_START,
+    CLAUDE_BLOCK,
+    { type: "content_block_delta", index: 0, delta: { type: "text_delta", text } },
+    { type: "content_block_stop", index: 0 },
+    {
+      type: "message_delta",
+      delta: { stop_reason: text ? "end_turn" : "refusal" },
+      usage: { output_tokens: 0 },
+    },
+    { type: "message_stop" },
+  );
+}
+
+function startClaude(respond: (body: string) => Response) {
+  const send = (_: unknown, init?: RequestInit) => Promise.resolve(respond(`${init?.body}`));
+  return startWith(createAnthropic({ apiKey: "unused", fetch: send as typeof fetch })("claude"));
+}
+
+/** Starts a chat with OpenAI's package, whose server streams `refused` for a poisoned request. */
+function startOpenAi(refused: object[]) {
+  const answer = [{ choices: [{ index: 0, delta: { content: "ok" }, finish_reason: "stop" }] }];
+  const send = (_: unknown, init?: RequestInit) =>
+    Promise.resolve(streamOf(...`${init?.body}`.includes(POISON) ? refused : answer));
+  return startWith(createOpenAI({ apiKey: "unused", fetch: send as typeof fetch }).chat("gpt"));
+}
+
+function startWith(model: Exclude<ai.LanguageModel, string>) {
+  const answer: ChatAnswer<ai.UIMessage, string> = (run, { messages }) =>
+    ai.streamText({ ...durable(run, { model }), messages, maxOutputTokens: 9 });
+  return start(new Shop(), {}, answer);
 }
 
 /** Answers with `generateText`, which throws if the model fails. */
@@ -206,30 +250,39 @@ test("an answer that a filter ends after some text is not repeated, and keeps th
 });
 
 test("Claude's refusal counts as empty, although its stream has a block without text", async () => {
-  const stream = (text: string) =>
-    streamOf(
-      { type: "message_start", message: { id: "m", usage: { input_tokens: 1 } } },
-      { type: "content_block_start", index: 0, content_block: { type: "text", text: "" } },
-      { type: "content_block_delta", index: 0, delta: { type: "text_delta", text } },
-      { type: "content_block_stop", index: 0 },
-      {
-        type: "message_delta",
-        delta: { stop_reason: text ? "end_turn" : "refusal" },
-        usage: { output_tokens: 0 },
-      },
-      { type: "message_stop" },
-    );
-  const send = (_: unknown, init?: RequestInit) =>
-    Promise.resolve(stream(`${init?.body}`.includes(POISON) ? "" : "ok"));
-  const model = createAnthropic({ apiKey: "unused", fetch: send as typeof fetch })("claude");
-  await using site = await Site.start((run, { messages }) =>
-    ai.streamText({ ...durable(run, { model }), messages, maxOutputTokens: 9 })
-  );
+  await using site = await startClaude((body) => claudeStream(body.includes(POISON) ? "" : "ok"));
   await site.handle.send(POISON);
   const answered = await (await site.post(question("a"))).text();
   assert.match(answered, /"delta":"ok"/);
   const [, , , answer] = await site.handle.messages();
   assert.deepEqual(answer!.parts.filter(ai.isTextUIPart).map(({ text }) => text), ["ok"]);
+});
+
+test("a refusal within Claude's stream ends no chat, although the message has started", async () => {
+  const error = { type: "error", error: { type: "invalid_request_error", message: "No" } };
+  for (const begun of [[CLAUDE_START], [CLAUDE_START, CLAUDE_BLOCK]]) {
+    await using site = await startClaude((body) =>
+      body.includes(POISON) ? streamOf(...begun, error) : claudeStream("ok")
+    );
+    assert.equal(await site.ask("1", `2 ${POISON}`, "3", "4"), ".X..");
+    const { parts } = (await site.handle.messages())[5]!;
+    assert.deepEqual(parts.filter(ai.isTextUIPart).map(({ text }) => text), ["ok"]);
+  }
+});
+
+test("a chat goes on after Claude has refused one turn with a 400 and the next silently", async () => {
+  await using site = await startClaude((body) =>
+    body.includes(POISON) ? refusal(400) : claudeStream(body.includes("Rude") ? "" : "ok")
+  );
+  assert.equal(await site.ask(POISON, "Rude", "3", "4"), "X...");
+  assert.match((await site.lines()).at(-1)!, /ok$/);
+});
+
+test("a filter's error within a stream ends no chat, although OpenAI's package calls it a 500", async () => {
+  for (const type of ["content_filter", "data_inspection_failed"]) {
+    await using site = await startOpenAi([{ error: { message: "No", type } }]);
+    assert.equal(await site.ask("1", `2 ${POISON}`, "3", "4"), ".X..");
+  }
 });
 
 test("a history that is too long in unknown words is cut after one failure", async () => {
@@ -425,6 +478,33 @@ test("among a few failed turns in a row, only the poisoned one is left out", asy
     }
   });
   await fc.assert(property, { numRuns: repetitions({ short: 15, long: 300 }) });
+});
+
+test("several poisoned turns among failed ones fail one more answer, and cost no answered turn", async () => {
+  const turn = fc.record({
+    poison: fc.constantFrom("", ` ${POISON}`, " refund leak"),
+    outage: fc.constantFrom(undefined, undefined, () => refusal(503), ...UNKNOWN_OUTAGES),
+  });
+  const rounds = fc.array(fc.array(turn, { maxLength: 6 }), { minLength: 1, maxLength: 3 });
+  const property = fc.asyncProperty(rounds, fc.constantFrom(...FILTERS), async (rounds, rule) => {
+    const shop = new Shop(rule);
+    await using site = await start(shop, { maxHistory: 200 });
+    const answered: string[] = [];
+    let order = 0;
+    for (const turns of rounds) {
+      for (const { poison, outage } of turns) {
+        const text = `${++order}${poison}`;
+        await (outage ? site.askDuring(outage, text) : site.ask(text));
+      }
+      // A poisoned question that no model has read fails one more answer.
+      await site.ask(`${++order}`);
+      answered.push(`${++order}`);
+      assert.equal(await site.ask(`${order}`), ".");
+      assert.deepEqual(shop.lines.filter((line) => answered.includes(line)), answered);
+      assert.equal(shop.lines.filter((line) => line.includes('{"order"')).length, shop.runs.length);
+    }
+  });
+  await fc.assert(property, { numRuns: repetitions({ short: 10, long: 300 }) });
 });
 
 test("a refused turn takes no turn of an outage or a wrong key with it, however many", async () => {
