@@ -488,6 +488,24 @@ test("a step without a key follows the item of its own lane, not the one that ha
   await assert.rejects(run.result(), /asks for "mail#1" before "ask#=cy"/);
 });
 
+test("a run stops if a repair would swap the steps of two other lanes", async () => {
+  for (const kind of ["sleep", "step"]) {
+    const batch = new Batch();
+    const body = batch.body(async (run, key) => {
+      await batch.step(run, "ask", key);
+      const afterMs = key === "ann" ? 1_000 : 10;
+      await (kind === "sleep" ? run.sleep("x", { afterMs }) : run.step("x", () => pause(afterMs)));
+      await batch.step(run, "pay", key, await run.step("quote", () => key));
+    }, { lanes: 2 });
+    await using rig = await Rig.start(body, { version: 1 });
+    // Cy overtakes Ann in the lane that Bob has left. In the repair, that lane stays with Bob.
+    batch.ms.set("ask bob", 100);
+    const run = await batch.fail(rig);
+    await run.retry({ from });
+    await assert.rejects(run.result(), /asks for "quote#1" before "ask#=cy"/);
+  }
+});
+
 test("a repaired child does not get the step of a later one that had ended before it", async () => {
   for (const kind of ["step", "child"]) {
     const batch = new Batch();

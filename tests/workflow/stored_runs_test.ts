@@ -93,6 +93,30 @@ test("a run of version 5 goes on with a wait that has begun anew in a second loo
   assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
 });
 
+// In the file, Bob has failed. Cy has followed in his lane, and got her mail before Ann.
+test("a stored step or child without a key still names the item that it follows", async () => {
+  await using folder = await temporaryFolder();
+  cpSync(VERSION_5, folder.path, { recursive: true });
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const runs = pul.workflow("lanes", async (run) => {
+    const left = ["ann", "bob", "cy"];
+    const lane = async () => {
+      for (let key = left.shift(); key; key = left.shift()) {
+        await run.step("ask", () => {}, { key });
+        await run.waitFor(`go:${key}`);
+        if (run.id === "step") await run.step("mail", () => {});
+        else await run.child("mail", pul.workflow("lanes"));
+      }
+    };
+    await Promise.all([lane(), lane()]);
+  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 });
+  for (const run of [runs.at("step"), runs.at("child")]) {
+    await run.retry({ from: "ask#=bob" });
+    await run.send("go:bob").catch(() => {}); // the run may have stopped already
+    await assert.rejects(run.result(), /asks for "mail#1" before "ask#=cy"/);
+  }
+});
+
 // In the file, the child's charge was declined, and has lost its answer after `onlyItem`.
 test("a child of version 5 goes on with the stepId that a retry has renewed", async () => {
   await using folder = await temporaryFolder();

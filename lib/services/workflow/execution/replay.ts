@@ -99,9 +99,9 @@ export class Replay {
    * the repair the workflow asks for Ann's mail first, which must not get Bob's result.
    *
    * While the repaired item is pending, its own branch waits, so a request comes from a concurrent
-   * branch of the workflow. Such a branch may rightly ask for its steps before the later items. It
-   * is refused only if it has just received the result of an item, or if it works on an item that
-   * was repaired before.
+   * branch of the workflow. If `follows` is not from the entry's record, as before 0.7.0, it may be
+   * of another branch, and the request may rightly come first. It is then refused only if its
+   * branch has just received the result of an item, or works on an item that was repaired before.
    */
   checkRecorded(entry: Entry, kind: Entry["kind"], point: AskingPoint): Error | undefined {
     const { env: { label }, journal: { history } } = this.#run;
@@ -112,10 +112,11 @@ export class Replay {
     const isRepaired = (id = "") => repairs.some(({ step }) => keyOf(step) === keyOf(id));
     // A repaired item need not come to `follows` again, which may be in its `catch`.
     if (isRepaired(entry.follows)) return undefined;
+    const isGuessed = !history.places.withRecordedFollows.has(entry);
     const isOtherBranch = repairs.some(({ step }) => point.pending.has(step));
     const isAfterItem = keyOf(point.lastSettled?.step ?? "") !== undefined ||
       (history.places.matchesByItem && isRepaired(this.waits.follows));
-    if (repairs.length === 0 || (isOtherBranch && !isAfterItem)) return undefined;
+    if (repairs.length === 0 || (isGuessed && isOtherBranch && !isAfterItem)) return undefined;
     return takesLaterStep(label, entry);
   }
 

@@ -42,6 +42,8 @@ export class WaitPlaces {
    * do not change them, so every replay matches in the same way.
    */
   beforeRetry: ReadonlyMap<string, WaitPlace> = new Map();
+  /** The entries whose `follows` is from their record. That of the others is only a guess. */
+  readonly withRecordedFollows: WeakSet<Entry> = new WeakSet();
   /** A forgotten entry keeps its place, so that the later ones do not move up. */
   readonly #places = new Map<string, WaitPlace>();
   readonly #open = new Set<string>();
@@ -57,6 +59,9 @@ export class WaitPlaces {
   onRecord(entry: Entry, record: StepRecord, index: number): void {
     const { step, end } = entry;
     const key = keyOf(step);
+    if ("follows" in record && record.follows === entry.follows) {
+      this.withRecordedFollows.add(entry);
+    }
     if (key !== undefined && end?.index === index) this.#lastEnded = step;
     if (record.kind === "forgotten" && step === this.#lastEnded) this.#lastEnded = undefined;
     if (key !== undefined && entry.begunIndex === index) {
