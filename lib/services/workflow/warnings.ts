@@ -47,7 +47,8 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
   oldStepId: "a retry keeps the stepIds of declined steps, since a host is older than 0.7.0",
   countedWaits: "a retry matches sleeps and waits by their count, since a host is older than " +
     "0.7.0: a retried item may get the finished sleep or the event of another",
-  waitsAnew: "a retried run waits anew for an event that it may have had: if so, send it again",
+  waitsAnew: "a retried run waits anew for an event that it may have had: if so, send it " +
+    "again, with a new id",
   droppedEvents: "a retried run begins a new round without events that a retry had kept for " +
     "waits that it no longer comes to",
   childRefused: "a child has refused the retry of its parent, and stays failed",
