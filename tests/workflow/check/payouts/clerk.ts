@@ -114,7 +114,7 @@ export class Clerk {
     return this.#trial.pick([...MILD, ...MILD, ...(this.#isRough || needsForce ? FORCED : [])]);
   }
 
-  async #repair({ steps }: pul.RunStatus, kind: RetryKind): Promise<void> {
+  async #repair({ steps, error = "" }: pul.RunStatus, kind: RetryKind): Promise<void> {
     const trial = this.#trial;
     const failed = steps.filter(({ state }) => state === "failed");
     const goesBack = failed.length === 0 || (this.#isRough && trial.int(1, 4) === 1);
@@ -127,6 +127,7 @@ export class Clerk {
     for (const work of this.world.troubles.keys()) {
       if (trial.int(1, 3) > 1) this.world.troubles.delete(work);
     }
+    if (OF_ITEMS.test(error)) this.world.checkWaits();
     this.world.onRetry();
     const added = repeatedBy(options, steps).map(({ step }) => step.replace("#=", " "))
       .filter((work) => !this.world.repeatable.has(work));

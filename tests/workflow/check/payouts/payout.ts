@@ -35,6 +35,7 @@ const PATIENT = { ...BRIEF, attempts: 1_000 };
 const WORK_MS = 30;
 
 export async function payouts(run: pul.WorkflowContext, host: Host, plan: Plan): Promise<void> {
+  host.world.onExecution();
   const errors: unknown[] = [];
   const passed = new Set<Item>();
   const items = plan.items.map((id) => new Item(run, host, id));

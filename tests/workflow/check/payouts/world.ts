@@ -60,11 +60,8 @@ export class World {
   }
 
   onWake(work: string, earlyMs: number): void {
-    if (earlyMs <= 0) this.#mixedUp.delete(work);
-    else {this.#mixedUp.set(
-        work,
-        `each sleep lasts its full time: ${work} ends ${earlyMs} ms early`,
-      );}
+    if (earlyMs <= 0) return;
+    this.#mixedUp.set(work, `each sleep lasts its full time: ${work} ends ${earlyMs} ms early`);
   }
 
   /**
@@ -79,18 +76,13 @@ export class World {
   }
 
   onTimeout(work: string): void {
+    if (this.#givenTimeout.has(work)) return this.#reach("an item fails for lack of its approval");
     this.#mixedUp.set(work, `each approval is the item's own: ${work} has the timeout of another`);
-    if (!this.#givenTimeout.has(work)) return;
-    this.#mixedUp.delete(work);
-    this.#reach("an item fails for lack of its approval");
   }
 
   onApproval(work: string, approved: string): void {
-    if (approved === work) this.#mixedUp.delete(work);
-    else {this.#mixedUp.set(
-        work,
-        `each approval is the item's own: ${work} has that of ${approved}`,
-      );}
+    if (approved === work) return;
+    this.#mixedUp.set(work, `each approval is the item's own: ${work} has that of ${approved}`);
   }
 
   /**
@@ -104,9 +96,12 @@ export class World {
     }
   }
 
-  /** Forgets what the failed execution has got. The next one reports its own. */
   onRetry(): void {
     this.waiting.clear();
+  }
+
+  /** Forgets what the last execution has got. The new one reports its own. */
+  onExecution(): void {
     this.#mixedUp.clear();
   }
 
