@@ -576,6 +576,44 @@ test("a retried item has its own approval in a second loop, after any retry and 
   }
 });
 
+test("an item that a forced retry had left out of a second loop gets no other's approval", async () => {
+  const batch = new Batch();
+  await using rig = await Rig.start(batch.twoLoops(async (run, keys) => {
+    for (const key of keys) await batch.step(run, "pay", key, await run.waitFor("approve"));
+  }));
+  batch.down = new Set(["ask ann"]);
+  const run = await batch.fail(rig, "approve", ["bob", "cy", "di"]);
+  batch.down.add("ask bob");
+  await run.retry({ from: "ask#=ann", force: true });
+  await approve(rig, ["ann", "cy"]);
+  await assert.rejects(rig.at().result(), /some items/);
+  batch.down.clear();
+  await rig.at().retry({ from });
+  await approve(rig, ["bob"]);
+  await rig.at().result();
+  assert.deepEqual(batch.valuesOf("pay"), KEYS);
+});
+
+test("no item gets a sleep that was left behind when its run matched again", async () => {
+  const batch = new Batch();
+  const askedAt = new Map<string, number>();
+  await using rig = await Rig.start(batch.twoLoops(async (run, keys) => {
+    await run.waitFor("approve");
+    for (const key of keys) {
+      if (!askedAt.has(key)) askedAt.set(key, Date.now());
+      await run.sleep("grace", { afterMs: 5_000 });
+      await batch.step(run, "pay", key);
+    }
+  }));
+  batch.down = new Set(["ask ann", "ask cy", "ask di"]);
+  const run = await batch.fail(rig, "approve", ["all"]);
+  await run.retry();
+  await run.send("approve", "all again");
+  await run.result();
+  const early = KEYS.filter((key) => batch.done.get(`pay ${key}`)!.at - askedAt.get(key)! < 5_000);
+  assert.deepEqual(early, []);
+});
+
 test("a retried item does not get the wait that ends the item before it in a second loop", async () => {
   const batch = new Batch();
   let answers: unknown[] = [];

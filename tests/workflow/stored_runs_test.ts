@@ -9,6 +9,16 @@ import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const VERSION_5 = fileURLToPath(new URL("./fixtures/version_5", import.meta.url));
 
+async function askAll(run: pul.WorkflowContext): Promise<unknown[]> {
+  const notes: unknown[] = [];
+  for (const key of ["ann", "bob", "cy"]) {
+    await run.step("ask", () => {}, { key, attempts: 1 })
+      .then(async () => notes.push(await run.waitFor("approval")), () => {});
+  }
+  if (notes.length < 3) throw new Error("a request has failed");
+  return notes;
+}
+
 // In the file, Bob's charge has failed, and has failed again after a retry from it.
 test("a run of version 5 goes on with its kept stepId, and its sleeps and waits with keys", async () => {
   await using folder = await temporaryFolder();
@@ -55,15 +65,12 @@ test("a run of version 5 goes on with the waits that its retry has matched by it
   await using folder = await temporaryFolder();
   cpSync(VERSION_5, folder.path, { recursive: true });
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
-  const run = pul.workflow("payouts", async (run) => {
-    const notes: unknown[] = [];
-    for (const key of ["ann", "bob", "cy"]) {
-      await run.step("ask", () => {}, { key, attempts: 1 })
-        .then(async () => notes.push(await run.waitFor("approval")), () => {});
-    }
-    if (notes.length < 3) throw new Error("a request has failed");
-    return notes;
-  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  const run = pul.workflow("payouts", askAll, {
+    system,
+    backend: "sqlite",
+    storagePath: folder.path,
+    version: 1,
+  }).at("r");
   await run.send("approval", "for bob");
   assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
 });
@@ -147,4 +154,20 @@ test("a run of version 5 goes on with the waits that its retry has set aside", a
   await assert.rejects(run.retry({ from: "approval#2" }), /has not come to/);
   await run.retry({ from: "approval#1" });
   assert.deepEqual(await run.result(), ["for ann", "for bob"]);
+});
+
+// In the file, Ann's retried wait has led to Bob's finished step, and Cy's request has failed again.
+test("a run of version 5 goes on with a wait that has recorded the entry after it", async () => {
+  await using folder = await temporaryFolder();
+  cpSync(VERSION_5, folder.path, { recursive: true });
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const run = pul.workflow("led", askAll, {
+    system,
+    backend: "sqlite",
+    storagePath: folder.path,
+    version: 1,
+  }).at("r");
+  await run.retry({ from: "ask#=ann", force: true });
+  await run.send("approval", "for cy");
+  assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
 });

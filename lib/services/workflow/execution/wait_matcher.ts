@@ -46,6 +46,8 @@ interface Branch {
   readonly resultIndex: number;
   /** The outdated places that it and its siblings have been given since `follows`. */
   readonly outdated: Set<WaitPlace>;
+  /** The sleeps and waits without a key that they have passed, and that have led to no key yet. */
+  readonly passed: string[];
 }
 
 /** Follows the branches of one call of a workflow's function, and finds their sleeps and waits. */
@@ -77,7 +79,7 @@ export class WaitMatcher {
   /** The ids of the entries that {@link forgetDoubtful} will drop. */
   readonly #doubtful = new Set<string>();
   /** The branch that runs now. */
-  #branch: Branch = { resultIndex: 0, outdated: new Set() };
+  #branch: Branch = { resultIndex: 0, outdated: new Set(), passed: [] };
 
   constructor(run: ReplayableRun, hasAsked: (id: string) => boolean) {
     this.#run = run;
@@ -109,9 +111,11 @@ export class WaitMatcher {
         kind === "wait" || one.begunIndex > resultIndex
       )
     );
-    const first = own?.next().value;
+    // The workflow has passed such a place by, since it has come to what had followed it.
+    const isBehind = (place: WaitPlace) => !place.isConcurrent && this.#hasLeft(place);
+    const first = own?.find((place) => !isRetried || !isBehind(place));
     if (first !== undefined) return first.step;
-    for (const place of all ?? []) {
+    for (const place of all?.filter((one) => !isBehind(one)) ?? []) {
       // A branch without a new result takes its old path, so what it asks for is recorded.
       if (!isRetried || this.#named.has(place)) return place.step;
       // The workflow has not come to the item of this entry yet, nor to those of the later ones.
@@ -136,6 +140,7 @@ export class WaitMatcher {
     this.#branches.set(id, this.#branch);
     if (this.#history.retryIndex === 0) return;
     if ((keyOf(id) ?? item) !== item) this.#passed.set(item, resultIndex);
+    if (keyOf(id) !== undefined) this.#recordNext(id);
     const place = this.#history.places.beforeRetry.get(id);
     if (place === undefined) return;
     const groups = groupsOf(place.kind, nameOf(id), place.item);
@@ -157,7 +162,9 @@ export class WaitMatcher {
     const resultIndex = Math.max(index, isSameItem ? branch.resultIndex : 0);
     this.#branch = item === undefined
       ? { ...branch, resultIndex }
-      : { follows: step, item, resultIndex, outdated: new Set() };
+      : { follows: step, item, resultIndex, outdated: new Set(), passed: [] };
+    const isCounted = item === undefined && !hasEffects(entry);
+    if (isCounted && this.#history.places.matchesByItem) branch.passed.push(step);
     if (this.#left.size === 0) return;
     this.#newestIndex = Math.max(this.#newestIndex, index);
     this.#newestOf.set(item, Math.max(this.#newestOf.get(item) ?? 0, index));
@@ -201,8 +208,10 @@ export class WaitMatcher {
     // An item that returns in a second loop has not had the sleeps that lie between its two visits.
     // The last one of each name is enough, so a loop with a pacing sleep is not paced all over.
     const resultIndex = key === item ? 0 : this.#newestOf.get(key) ?? 0;
-    const sleeps = this.#lastSleeps.values().filter(({ step, begunIndex }) =>
-      begunIndex < resultIndex && resultIndex <= (this.#outdated.get(step) ?? 0)
+    // In lanes, the last one may be another lane's, so those of this branch count too.
+    const candidates = [...this.#lastSleeps.values(), ...outdated];
+    const sleeps = candidates.filter(({ kind, step, begunIndex }) =>
+      kind === "sleep" && begunIndex < resultIndex && resultIndex <= (this.#outdated.get(step) ?? 0)
     );
     const doubtful = [...places, ...sleeps];
     for (const { step } of doubtful) this.#doubtful.add(step);
@@ -222,16 +231,24 @@ export class WaitMatcher {
     return true;
   }
 
+  /** Records the entry with a key to which the new sleeps and waits of this branch have led. */
+  #recordNext(next: string): void {
+    for (const step of this.#branch.passed.splice(0)) {
+      if (!this.#history.places.lacksNext(step, next)) continue;
+      this.#run.journal.add({ kind: "ledTo", step, next });
+    }
+  }
+
   /** Whether the workflow had gone from a place to the item of this entry before the retry too. */
   #hasLedTo(place: WaitPlace, id: string): boolean {
     const key = keyOf(id);
     if (this.#hasLeft(place) || key === keyOf(place.precedes ?? "")) return true;
     if (key === place.item && !place.followsFailure) return true;
-    // Beside other work or after a retry, `precedes` need not be what its branch has asked for
-    // next. That may have been any entry that has begun.
+    // Beside other work, `precedes` need not be what its branch has asked for next, and the last
+    // place of a lane has none. Any entry that has begun may then follow.
     const { entries, generations, keptIds } = this.#history;
     const hasBegun = entries.has(id) || generations.has(id) || keptIds.has(id);
-    return hasBegun && (place.isConcurrent ?? place.followsRetry);
+    return hasBegun && (place.isConcurrent ?? place.precedes === undefined);
   }
 
   /** Whether the workflow has gone on from a place as it had before the retry. */

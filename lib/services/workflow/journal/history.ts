@@ -392,6 +392,7 @@ export class History {
         entry.limited = limited && { ...limited, isCalled: true };
         return;
       case "held":
+      case "ledTo":
         return;
       case "joined":
         entry.group = undefined;

@@ -260,6 +260,11 @@ export type StepRecord =
    * wait with its event. The wait is `retaken` when the workflow receives that event again.
    */
   | { readonly kind: "setAside" | "retaken" }
+  /**
+   * In format 5, after `matchByItem`: the workflow has gone from this sleep or wait to the entry
+   * `next`, which has a `key`. After a retry, that entry may be older and get no record of its own.
+   */
+  | { readonly kind: "ledTo"; readonly next: string }
   /** The entry has succeeded. A wait has no `value`: it consumes the oldest event of its name. */
   | {
     readonly kind: "done";

@@ -25,9 +25,10 @@ export interface WaitPlace extends Readonly<Pick<Entry, "step" | "kind" | "begun
   readonly item: string | undefined;
   /** Whether an entry of the item had failed, so that the workflow may have left the item. */
   readonly followsFailure: boolean;
-  /** Whether it began after a retry, so that the next entry may have begun long before it. */
-  readonly followsRetry: boolean;
-  /** The first entry with a key that began after it, unless a retry came in between. */
+  /**
+   * The entry of its `ledTo` record. Without one, it is the first entry with a key that began after
+   * it, unless a retry came in between.
+   */
   precedes?: string;
   /** Whether another entry was open at its beginning or its end. */
   isConcurrent?: true;
@@ -53,7 +54,6 @@ export class WaitPlaces {
   readonly #failedItems = new Set<string | undefined>();
   /** The entry with a key that has ended last, unless a retry has dropped it. */
   #lastEnded: string | undefined = undefined;
-  #isRetried = false;
 
   /** Notes a record that the history has just applied to its entry. */
   onRecord(entry: Entry, record: StepRecord, index: number): void {
@@ -65,7 +65,7 @@ export class WaitPlaces {
     if (key !== undefined && end?.index === index) this.#lastEnded = step;
     if (record.kind === "forgotten" && step === this.#lastEnded) this.#lastEnded = undefined;
     if (key !== undefined && entry.begunIndex === index) {
-      for (const place of this.#latest.splice(0)) place.precedes = step;
+      for (const place of this.#latest.splice(0)) place.precedes ??= step;
     }
     const isWaiting = record.kind === "sleep" || record.kind === "wait";
     if (key === undefined && isWaiting && !this.#open.has(step)) this.#add(entry, record.follows);
@@ -74,14 +74,20 @@ export class WaitPlaces {
     // A step without a key belongs to the item before it, as a wait does.
     const owner = key === undefined ? place?.follows ?? this.#lastEnded : step;
     if (record.kind === "failed") this.#failedItems.add(keyOf(owner ?? ""));
-    if (record.kind === "forgotten" || record.kind === "setAside") return;
+    if (record.kind === "ledTo" && place) place.precedes = record.next;
+    if (["forgotten", "setAside", "ledTo"].includes(record.kind)) return;
     const isNew = place !== undefined && place !== this.beforeRetry.get(step);
     if (isNew && this.#open.size > 0) place.isConcurrent = true;
     if (end === undefined) this.#open.add(step);
   }
 
+  /** Whether a sleep or a wait has begun since the last retry, and does not name `next` yet. */
+  lacksNext(step: string, next: string): boolean {
+    const place = this.#places.get(step);
+    return place !== this.beforeRetry.get(step) && place?.precedes !== next;
+  }
+
   onRetry(): void {
-    this.#isRetried = true;
     this.#latest = [];
     this.#failedItems.clear();
     if (this.matchesByItem) this.beforeRetry = new Map(this.#places);
@@ -100,8 +106,7 @@ export class WaitPlaces {
     const follows = this.matchesByItem ? recorded : recorded ?? this.#lastEnded;
     const item = keyOf(follows ?? "");
     const followsFailure = this.#failedItems.has(item);
-    const followsRetry = this.#isRetried;
-    const place = { step, kind, begunIndex, follows, item, followsFailure, followsRetry };
+    const place = { step, kind, begunIndex, follows, item, followsFailure };
     this.#places.set(step, place);
     this.#latest.push(place);
   }

@@ -109,12 +109,17 @@ export function mayStop({ before, inside, after, second, lanes }: Plan): boolean
 /**
  * Whether a retry may ask once more for an approval that was given. That takes a wait without a key
  * that follows no step of its own item, since nothing then says whose it was. Or it ends its item,
- * and may as well begin a second loop, or an item that has failed at its first wait.
+ * and may as well begin a second loop, or an item that has failed at its first wait. An item also
+ * ends at a later wait that times out.
  */
 export function mayAskAgain({ before, inside, after, second }: Plan, work: string): boolean {
   const first = inside.slice(0, inside.findIndex(({ hasKey }) => hasKey));
   const isUnclear = second.length > 0 || first.some(({ kind }) => kind === "wait");
   const last = isUnclear ? inside.slice(inside.findLastIndex(({ hasKey }) => hasKey)) : [];
-  const stages = [...before, ...first, ...last, ...after, ...second];
+  const beforeTimeout = inside.filter((_, index) => {
+    const next = inside.slice(index + 1).find(({ kind, hasKey }) => hasKey || kind === "wait");
+    return isUnclear && next?.hasKey === false;
+  });
+  const stages = [...before, ...first, ...beforeTimeout, ...last, ...after, ...second];
   return stages.some(({ label, hasKey }) => !hasKey && work.startsWith(`${label} `));
 }
