@@ -86,7 +86,7 @@ for (const hasKeys of [false, true]) {
     await using rig = await Rig.start(async (run, isLater?: true) => {
       if (isLater) return await run.waitFor("approve");
       await payouts.pay(run);
-      if (payouts.keys.length === 1) return run.continueWith(true);
+      return payouts.keys.length === 1 ? run.continueWith(true) : "paid";
     });
     const run = await payouts.approved(rig);
     payouts.keys = ["ann"];
@@ -117,4 +117,20 @@ test("waits before a batch get their events through several retries from earlier
   await run.retry({ from: "first#1", force: true });
   assert.equal((await rig.until("done")).untaken, undefined);
   assert.deepEqual(await run.result(), [1, 2, 3]);
+});
+
+test("the waits after a parallel batch keep their order if another item ends last", async () => {
+  await using rig = await Rig.start(async (run) => {
+    await Promise.all(["ann", "bob"].map((key) => run.step("charge", () => {}, { key })));
+    const first = await run.waitFor("note");
+    const second = await run.waitFor("note", { timeoutMs: 100 }).catch(() => "none");
+    return await run.step("last", () => [first, second]);
+  });
+  const run = await rig.started();
+  await run.send("note", 1);
+  assert.deepEqual(await run.result(), [1, "none"]);
+  for (const from of ["charge#=ann", "last#1"]) {
+    await run.retry({ from, force: true });
+    assert.deepEqual(await run.result(), [1, "none"]);
+  }
 });

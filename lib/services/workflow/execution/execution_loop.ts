@@ -20,7 +20,6 @@ import { outsideCalls } from "../../../actors/actor/current_call.ts";
 import { afterTicks } from "../../../base/platform/after_ticks.ts";
 import { inMicrotask } from "../../../base/platform/microtask.ts";
 import { type Entry, takenBy } from "../journal/history.ts";
-import { isSetAside } from "../journal/retry_rules.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 import type { Blame } from "./blame.ts";
 import type { Cancellation } from "./cancellation.ts";
@@ -173,7 +172,6 @@ export class ExecutionLoop {
     const { journal } = this.#run;
     const { blame, gate, replay, warnings, output, cancellation } = this.#parts;
     const entry = journal.history.entries.get(pending.id) as Entry; // its end has made it ready
-    if (isSetAside(entry)) journal.add({ kind: "retaken", step: entry.step });
     blame.onSettled(entry);
     // A later execution counts this result as replayed; see `ExecutionControl.isReplaying`.
     journal.firstUnseen = Math.max(journal.firstUnseen, (entry.end?.index ?? 0) + 1);

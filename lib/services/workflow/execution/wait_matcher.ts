@@ -32,6 +32,7 @@
 
 import { takesNextWait } from "../errors.ts";
 import { type Entry, hasEffects, type History, nameOf } from "../journal/history.ts";
+import { isSetAside } from "../journal/retry_rules.ts";
 import { keyOf } from "../journal/step_keys.ts";
 import type { WaitPlace } from "../journal/wait_places.ts";
 import type { ReplayableRun } from "../owning_run.ts";
@@ -156,6 +157,9 @@ export class WaitMatcher {
     const { step, kind, end } = entry;
     const branch = this.#branches.get(step) as Branch; // the workflow has asked for the entry
     this.#branches.delete(step);
+    if (isSetAside(entry)) {
+      this.#run.journal.add({ kind: "retaken", step, follows: branch.follows });
+    }
     const item = keyOf(step);
     const isSameItem = item === undefined || item === branch.item;
     const index = end?.index ?? 0;

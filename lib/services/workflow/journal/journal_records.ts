@@ -257,9 +257,11 @@ export type StepRecord =
   | { readonly kind: "forgotten"; readonly returnsEvent?: true; readonly keepsId?: true }
   /**
    * In format 5: a retry has gone back before a finished wait of a batch, and has `setAside` the
-   * wait with its event. The wait is `retaken` when the workflow receives that event again.
+   * wait with its event.
    */
-  | { readonly kind: "setAside" | "retaken" }
+  | { readonly kind: "setAside" }
+  /** In format 5: the workflow has received that event again. `follows` is as in a `wait`. */
+  | { readonly kind: "retaken"; readonly follows?: string | undefined }
   /**
    * In format 5, after `matchByItem`: the workflow has gone from this sleep or wait to the entry
    * `next`, which has a `key`. After a retry, that entry may be older and get no record of its own.

@@ -71,6 +71,11 @@ export class WaitPlaces {
     if (key === undefined && isWaiting && !this.#open.has(step)) this.#add(entry, record.follows);
     this.#open.delete(step);
     const place = this.#places.get(step);
+    if (record.kind === "retaken" && place && record.follows !== place.follows) {
+      // After a `Promise.all`, another item may have ended last this time.
+      const { follows } = record;
+      this.#places.set(step, { ...place, follows, item: keyOf(follows ?? "") });
+    }
     // A step without a key belongs to the item before it, as a wait does.
     const owner = key === undefined ? place?.follows ?? this.#lastEnded : step;
     if (record.kind === "failed") this.#failedItems.add(keyOf(owner ?? ""));
