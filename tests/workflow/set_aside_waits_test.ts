@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import type * as pul from "../../mod.ts";
 import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { test } from "../harness.ts";
-import { ONCE, Rig } from "./rig.ts";
+import { type Body, ONCE, Rig } from "./rig.ts";
 
 /** Lists the `keys`, and pays each of them once it is approved. */
 class Payouts {
@@ -133,4 +133,33 @@ test("the waits after a parallel batch keep their order if another item ends las
     await run.retry({ from, force: true });
     assert.deepEqual(await run.result(), [1, "none"]);
   }
+});
+
+test("code that pauses a run does not take a wait that a retry has set aside", async () => {
+  let isDelayed = false;
+  const calls: string[] = [];
+  const payout = (mayDelay: boolean): Body => async (run) => {
+    await run.step("list", () => {});
+    if (isDelayed && mayDelay) await run.sleep("delay", { afterMs: 60_000 });
+    if (mayDelay) await run.step("ask", () => calls.push("ask"), { key: "ann" });
+    await run.waitFor("approve", { key: "ann" });
+    await run.step("pay", () => calls.push("pay"), { key: "ann" });
+  };
+  await using rig = await Rig.start(payout(true), { version: 1 });
+  const run = await rig.started();
+  await run.send("approve");
+  await run.result();
+  isDelayed = true;
+  await run.retry(REWIND);
+  await rig.cluster.advance(1_000);
+  await rig.deploy(payout(false));
+  await run.send("wake");
+  await rig.cluster.until(async () => (await run.status()).paused !== undefined);
+  await rig.deploy(payout(true));
+  await rig.cluster.advance(60_000);
+  await run.result();
+  calls.length = 0;
+  await run.retry({ from: "approve#=ann", force: true });
+  await run.result();
+  assert.deepEqual(calls, ["pay"]);
 });

@@ -74,7 +74,7 @@ export class Execution {
     this.#entries = new PendingEntries(run, this.#blame, () => this.wake());
     this.#warnings = new UsageWarnings(run, this.#entries.byId);
     this.#output = new OwnOutput(run);
-    this.#replay = new Replay(run);
+    this.#replay = new Replay(run, (change) => this.#gate.whenOpen(change));
     this.#gate = new ReplayGate(run, this.#replay);
     this.#cancellation = new Cancellation(run, {
       envelope: this.#envelope,

@@ -27,7 +27,7 @@ import {
   type ReplayMoment,
   type ReplayProgress,
 } from "./replay_rules.ts";
-import { WaitMatcher } from "./wait_matcher.ts";
+import { type Deferral, WaitMatcher } from "./wait_matcher.ts";
 
 /** Where an execution stands when its workflow asks for an entry. */
 export interface AskingPoint {
@@ -50,9 +50,10 @@ export class Replay {
   readonly #uncounted = new Set<string>();
   #isOver = false;
 
-  constructor(run: ReplayableRun) {
+  /** @param whenFitting Makes a change of the journal once the code is known to fit it. */
+  constructor(run: ReplayableRun, whenFitting: Deferral) {
     this.#run = run;
-    this.waits = new WaitMatcher(run, (id) => this.hasAsked(id));
+    this.waits = new WaitMatcher(run, (id) => this.hasAsked(id), whenFitting);
   }
 
   /**

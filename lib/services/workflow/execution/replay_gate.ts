@@ -79,6 +79,12 @@ export class ReplayGate {
     this.#heldChanges.push(change);
   }
 
+  /** Changes the journal at once if the gate is open, and otherwise holds the change. */
+  whenOpen(change: () => void): void {
+    if (this.#isOpen) change();
+    else this.hold(change);
+  }
+
   /** Makes the held changes in their order, if the replay has passed the gate. */
   release(): void {
     if (!this.#isOpen || !this.isHolding) return;

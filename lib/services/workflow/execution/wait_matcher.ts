@@ -38,6 +38,9 @@ import type { WaitPlace } from "../journal/wait_places.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 import { WARNINGS } from "../warnings.ts";
 
+/** Makes a change of the journal, now or later. */
+export type Deferral = (change: () => void) => void;
+
 /** What a branch of the workflow has awaited. */
 interface Branch {
   /** The id of its last entry with a key, and that key. */
@@ -56,6 +59,8 @@ export class WaitMatcher {
   readonly #run: ReplayableRun;
   readonly #history: History;
   readonly #hasAsked: (id: string) => boolean;
+  /** Code that pauses the run may take another path, which must not be recorded. */
+  readonly #whenFitting: Deferral;
   /** The places that the workflow has not asked for, by each of their {@link groupsOf}. */
   readonly #left = new Map<string, Set<WaitPlace>>();
   /**
@@ -82,10 +87,11 @@ export class WaitMatcher {
   /** The branch that runs now. */
   #branch: Branch = { resultIndex: 0, outdated: new Set(), passed: [] };
 
-  constructor(run: ReplayableRun, hasAsked: (id: string) => boolean) {
+  constructor(run: ReplayableRun, hasAsked: (id: string) => boolean, whenFitting: Deferral) {
     this.#run = run;
     this.#history = run.journal.history;
     this.#hasAsked = hasAsked;
+    this.#whenFitting = whenFitting;
     const places = [...this.#history.places.beforeRetry.values()];
     for (const place of places) {
       for (const group of groupsOf(place.kind, nameOf(place.step), place.item)) {
@@ -158,7 +164,8 @@ export class WaitMatcher {
     const branch = this.#branches.get(step) as Branch; // the workflow has asked for the entry
     this.#branches.delete(step);
     if (isSetAside(entry)) {
-      this.#run.journal.add({ kind: "retaken", step, follows: branch.follows });
+      const { follows } = branch;
+      this.#whenFitting(() => this.#run.journal.add({ kind: "retaken", step, follows }));
     }
     const item = keyOf(step);
     const isSameItem = item === undefined || item === branch.item;
@@ -238,8 +245,10 @@ export class WaitMatcher {
   /** Records the entry with a key to which the new sleeps and waits of this branch have led. */
   #recordNext(next: string): void {
     for (const step of this.#branch.passed.splice(0)) {
-      if (!this.#history.places.lacksNext(step, next)) continue;
-      this.#run.journal.add({ kind: "ledTo", step, next });
+      this.#whenFitting(() => {
+        if (!this.#history.places.lacksNext(step, next)) return;
+        this.#run.journal.add({ kind: "ledTo", step, next });
+      });
     }
   }
 
