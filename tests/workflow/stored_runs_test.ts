@@ -9,6 +9,16 @@ import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const VERSION_5 = fileURLToPath(new URL("./fixtures/version_5", import.meta.url));
 
+/** Starts a node on a copy of the stored runs. `options` are those of their workflows. */
+async function openFixtures() {
+  await using stack = new AsyncDisposableStack();
+  const { path } = stack.use(await temporaryFolder());
+  cpSync(VERSION_5, path, { recursive: true });
+  const system = stack.use(await pul.actorSystem({ logger: pul.silentLogger }));
+  const options = { system, backend: "sqlite", storagePath: path, version: 1 } as const;
+  return Object.assign(stack.move(), { options });
+}
+
 async function askAll(run: pul.WorkflowContext): Promise<unknown[]> {
   const notes: unknown[] = [];
   for (const key of ["ann", "bob", "cy"]) {
@@ -21,9 +31,7 @@ async function askAll(run: pul.WorkflowContext): Promise<unknown[]> {
 
 // In the file, Bob's charge has failed, and has failed again after a retry from it.
 test("a run of version 5 goes on with its kept stepId, and its sleeps and waits with keys", async () => {
-  await using folder = await temporaryFolder();
-  cpSync(VERSION_5, folder.path, { recursive: true });
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using stored = await openFixtures();
   const charges: string[] = [];
   const run = pul.workflow("batch", async (run) => {
     const notes: unknown[] = [];
@@ -35,7 +43,7 @@ test("a run of version 5 goes on with its kept stepId, and its sleeps and waits 
     }
     if (notes.length < 3) throw new Error("a charge has failed");
     return notes;
-  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  }, stored.options).at("r");
   await run.retry();
   assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
   assert.deepEqual(charges, ["68ed71b5e983960caf52a882875655c7/charge#=bob"]);
@@ -43,15 +51,13 @@ test("a run of version 5 goes on with its kept stepId, and its sleeps and waits 
 
 // In the file, "a" has the key, "b" waits for it with "wait", and then "c" with "latest".
 test("runs of version 5 keep their key, their line and their overlap", async () => {
-  await using folder = await temporaryFolder();
-  cpSync(VERSION_5, folder.path, { recursive: true });
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using stored = await openFixtures();
   const begun: unknown[] = [];
   const concurrency = { perKey: 1, overlap: "latest" } as const;
   const hooks = pul.workflow("hook", async (run) => {
     await run.step("begin", () => void begun.push(run.id));
     await run.waitFor("go");
-  }, { system, backend: "sqlite", storagePath: folder.path, version: 1, concurrency });
+  }, { ...stored.options, concurrency });
   await hooks.at("d").start();
   await assert.rejects(hooks.at("c").result(), { kind: "cancelled" });
   assert.equal((await hooks.at("d").status()).blockedBy, "a");
@@ -62,24 +68,15 @@ test("runs of version 5 keep their key, their line and their overlap", async () 
 
 // In the file, Bob's request has failed, and after a retry he waits for his own approval.
 test("a run of version 5 goes on with the waits that its retry has matched by item", async () => {
-  await using folder = await temporaryFolder();
-  cpSync(VERSION_5, folder.path, { recursive: true });
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
-  const run = pul.workflow("payouts", askAll, {
-    system,
-    backend: "sqlite",
-    storagePath: folder.path,
-    version: 1,
-  }).at("r");
+  await using stored = await openFixtures();
+  const run = pul.workflow("payouts", askAll, stored.options).at("r");
   await run.send("approval", "for bob");
   assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
 });
 
 // In the file, Bob's charge was retried, and the wait that had led to Cy has begun anew for him.
 test("a run of version 5 goes on with a wait that has begun anew in a second loop", async () => {
-  await using folder = await temporaryFolder();
-  cpSync(VERSION_5, folder.path, { recursive: true });
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using stored = await openFixtures();
   const run = pul.workflow("loops", async (run) => {
     const charged: string[] = [];
     for (const key of ["ann", "bob", "cy"]) {
@@ -95,16 +92,14 @@ test("a run of version 5 goes on with a wait that has begun anew in a second loo
     }
     if (notes.length < 3) throw new Error("a charge has failed");
     return notes;
-  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  }, stored.options).at("r");
   for (const note of ["for bob", "for cy again"]) await run.send("approval", note);
   assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
 });
 
 // In the file, Bob has failed. Cy has followed in his lane, and got her mail before Ann.
 test("a stored step or child without a key still names the item that it follows", async () => {
-  await using folder = await temporaryFolder();
-  cpSync(VERSION_5, folder.path, { recursive: true });
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using stored = await openFixtures();
   const runs = pul.workflow("lanes", async (run) => {
     const left = ["ann", "bob", "cy"];
     const lane = async () => {
@@ -116,7 +111,7 @@ test("a stored step or child without a key still names the item that it follows"
       }
     };
     await Promise.all([lane(), lane()]);
-  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 });
+  }, stored.options);
   for (const run of [runs.at("step"), runs.at("child")]) {
     await run.retry({ from: "ask#=bob" });
     await run.send("go:bob").catch(() => {}); // the run may have stopped already
@@ -126,22 +121,18 @@ test("a stored step or child without a key still names the item that it follows"
 
 // In the file, the child's charge was declined, and has lost its answer after `onlyItem`.
 test("a child of version 5 goes on with the stepId that a retry has renewed", async () => {
-  await using folder = await temporaryFolder();
-  cpSync(VERSION_5, folder.path, { recursive: true });
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using stored = await openFixtures();
   const run = pul.workflow("orders", (run, isChild?: boolean): Promise<unknown> => {
     if (isChild) return run.step("charge", ({ stepId }) => stepId, { attempts: 1 });
     return run.child("order", pul.workflow("orders"), { key: "bob", args: [true] });
-  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  }, stored.options).at("r");
   await run.retry();
   assert.equal(await run.result(), "74b37a5d4ebe773ef0f68176c91f41ec.1/charge#1");
 });
 
 // In the file, a retry from "list" has given Ann her event again, and has failed before Bob's wait.
 test("a run of version 5 goes on with the waits that its retry has set aside", async () => {
-  await using folder = await temporaryFolder();
-  cpSync(VERSION_5, folder.path, { recursive: true });
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using stored = await openFixtures();
   const run = pul.workflow("rewound", async (run) => {
     await run.step("list", () => {});
     const notes: unknown[] = [];
@@ -150,7 +141,7 @@ test("a run of version 5 goes on with the waits that its retry has set aside", a
       notes.push(await run.waitFor("approval"));
     }
     return notes;
-  }, { system, backend: "sqlite", storagePath: folder.path, version: 1 }).at("r");
+  }, stored.options).at("r");
   await assert.rejects(run.retry({ from: "approval#2" }), /has not come to/);
   await run.retry({ from: "approval#1" });
   assert.deepEqual(await run.result(), ["for ann", "for bob"]);
@@ -158,15 +149,8 @@ test("a run of version 5 goes on with the waits that its retry has set aside", a
 
 // In the file, Ann's retried wait has led to Bob's finished step, and Cy's request has failed again.
 test("a run of version 5 goes on with a wait that has recorded the entry after it", async () => {
-  await using folder = await temporaryFolder();
-  cpSync(VERSION_5, folder.path, { recursive: true });
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
-  const run = pul.workflow("led", askAll, {
-    system,
-    backend: "sqlite",
-    storagePath: folder.path,
-    version: 1,
-  }).at("r");
+  await using stored = await openFixtures();
+  const run = pul.workflow("led", askAll, stored.options).at("r");
   await run.retry({ from: "ask#=ann", force: true });
   await run.send("approval", "for cy");
   assert.deepEqual(await run.result(), ["for ann", "for bob", "for cy"]);
