@@ -48,7 +48,7 @@ test("a run that asks again for what the cancel has aborted is warned of once", 
   }
 });
 
-test("a cancel that the workflow cannot notice before it returns is warned of", async () => {
+test("a cancel between the last step and the return ends the run as cancelled", async () => {
   // A promise outside of any step holds open the moment between the last step and the return.
   const returning = Promise.withResolvers<void>();
   await using rig = await Rig.start(async (run) => {
@@ -61,7 +61,6 @@ test("a cancel that the workflow cannot notice before it returns is warned of", 
   returning.resolve();
   await assert.rejects(run.result(), { kind: "cancelled" });
   assert.deepEqual(await rig.steps(), ["book#1 done 1"]);
-  assert.ok(rig.warnings.includes(WARNINGS.cancelTooLate), rig.warnings.join());
 });
 
 test("a step that is not cancellable keeps its attempts, and the next one throws", async () => {

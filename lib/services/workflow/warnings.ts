@@ -14,7 +14,6 @@ export type Mistake =
   | "lateEmit"
   | "manySteps"
   | "cancelIgnored"
-  | "cancelTooLate"
   | "continueIgnored"
   | "idleRetry"
   | "newStepId"
@@ -40,8 +39,6 @@ export const WARNINGS: Readonly<Record<Mistake, string>> = {
   cancelIgnored:
     "a cancelled run asks again for what the cancel has aborted: check run.signal in " +
     "its loop, or end it with cancel({ force: true })",
-  cancelTooLate: "a cancel has come too late for its workflow to notice: the run is cancelled, " +
-    "but no clean-up has run because of it",
   continueIgnored: "a workflow goes on after run.continueWith(): return its result",
   idleRetry: "a retry has run no step, and its run has failed again: name the failed item with " +
     "retry({ from })",

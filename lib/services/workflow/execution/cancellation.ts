@@ -18,7 +18,6 @@ import { runInEnvelope } from "../../../actors/actor/current_call.ts";
 import { cancelled, ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import type { ReplayableRun } from "../owning_run.ts";
-import { WARNINGS } from "../warnings.ts";
 import type { OwnOutput } from "./own_output.ts";
 import type { PendingEntry } from "./pending_entries.ts";
 import type { Ending } from "./run_end.ts";
@@ -112,14 +111,11 @@ export class Cancellation {
 
   /**
    * Cancels the children that a cancelled workflow leaves open, and postpones the end of the run
-   * until the clean-up is over. Warns if the workflow has returned without a chance to notice the
-   * cancel, since its run then looks as if it had cleaned up.
+   * until the clean-up is over.
    */
   onReturn(ending: Ending): void {
     const { cancel, children } = this.#run.journal.history;
     if (cancel === undefined) return;
-    const isUnnoticed = cancel === "asked" && !this.signal.aborted && "value" in ending.outcome;
-    if (isUnnoticed) this.#run.env.entity.warn(WARNINGS.cancelTooLate);
     for (const { step } of children?.open() ?? []) {
       const child = this.#target.pending.get(step);
       if (child !== undefined) this.#target.reject(child, "aborted", ended(this.#run.env.label));
