@@ -23,7 +23,9 @@ Six agents plan, search and stream an answer, as workflows on three processes. T
 is killed in mid-answer. Then the demo verifies that every run finished, that no finished step ran
 again, and that no token was lost or doubled. It exits with 1 if not. The model is a script.
 
-  --picture FILE  also draw the output as SVG; the README shows docs/images/demo.svg`;
+  --picture FILE  also draw the output as SVG
+
+The picture in the README is made by: deno task demo --picture docs/images/demo.svg`;
 
 const STEPS = ["plan", "search", "answer"];
 const FRAME_MS = 50;
