@@ -15,9 +15,8 @@ import { eventually } from "../../harness.ts";
 import { groupWith } from "../../tools/check_groups.ts";
 import { freeAddress } from "../../transports/loopback.ts";
 import { assertNoPageErrors, sharedBrowser, whyNoChromium } from "../browser/shared_browser.ts";
-import { type Program, Recipe, type Runtime, RUNTIMES } from "./recipe.ts";
+import { PATIENCE, type Program, Recipe, type Runtime, RUNTIMES } from "./recipe.ts";
 
-const PATIENCE = { timeoutMs: 60_000 };
 /** Less than the gateway's heartbeats and its checks of open streams would take. */
 const AT_ONCE = { timeoutMs: 25_000 };
 

@@ -44,7 +44,8 @@ const ENTRIES = Object.entries(config.exports)
 /** Bun and esbuild find it through `paths`. Bun reads this file only in its working directory. */
 const TSCONFIG = { compilerOptions: { ...COMPILER_OPTIONS, paths: Object.fromEntries(ENTRIES) } };
 
-const PATIENCE_MS = 60_000;
+/** How long a check waits for a process, also across a restart. */
+export const PATIENCE = { timeoutMs: 90_000 };
 
 /** The folder with the libraries. Each recipe gets a folder below it. */
 const installed = shared(async () => {
@@ -111,7 +112,7 @@ export class Recipe implements AsyncDisposable {
         const line = lines.find((line) => pattern.test(line));
         assert.ok(line !== undefined, `${file} has not printed ${pattern}:\n${lines.join("\n")}`);
         return pattern.exec(line)!;
-      }, { timeoutMs: PATIENCE_MS });
+      }, PATIENCE);
     return { child, lines, printed, [Symbol.asyncDispose]: () => child[Symbol.asyncDispose]() };
   }
 

@@ -8,9 +8,7 @@ import { groupWith } from "../../tools/check_groups.ts";
 import { ROOT } from "../../tools/source_file.ts";
 import { eventually } from "../../harness.ts";
 import { Project } from "../install/project.ts";
-import { Recipe, type Runtime, RUNTIMES } from "./recipe.ts";
-
-const PATIENCE = { timeoutMs: 90_000 };
+import { PATIENCE, Recipe, type Runtime, RUNTIMES } from "./recipe.ts";
 
 const [TABLES = "", CLEANING = ""] = [
   ...readFileSync(`${ROOT}docs/recipes/transactions.md`, "utf8").matchAll(/^```sql\n([^`]*)/gm),

@@ -10,10 +10,9 @@ import { join } from "node:path";
 import { eventually } from "../../harness.ts";
 import { groupWith } from "../../tools/check_groups.ts";
 import { freePort } from "../../transports/loopback.ts";
-import { type Program, Recipe, RUNTIMES } from "./recipe.ts";
+import { PATIENCE, type Program, Recipe, RUNTIMES } from "./recipe.ts";
 
 const SECRET = "whsec_of_the_check";
-const PATIENCE = { timeoutMs: 60_000 };
 
 const FILES = {
   // A file `hold-ID` holds the calls for that id back. `plan` is what Stripe would answer.
