@@ -4,7 +4,7 @@
  * @module
  */
 
-import { untilAborted } from "../actors/system/services/waiting.ts";
+import { untilAborted } from "../base/platform/when_aborted.ts";
 import type { Invocation } from "./command.ts";
 import { CommandError, FINISHED } from "./exit_codes.ts";
 import { kindOf, withFile, writeInto, writeWhole } from "./machine/files.ts";

@@ -6,8 +6,8 @@
  */
 
 import { asError } from "../base/errors.ts";
-import { untilAborted } from "../actors/system/services/waiting.ts";
 import { LineDecoder } from "../base/platform/text_decoding.ts";
+import { untilAborted } from "../base/platform/when_aborted.ts";
 import { parseValue } from "./arguments.ts";
 import { CommandError } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";

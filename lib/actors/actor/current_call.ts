@@ -19,6 +19,7 @@ import {
   runWithValues,
 } from "../../base/platform/async_scope.ts";
 import type { Clock } from "../../base/platform/clock.ts";
+import { eitherSignal } from "../../base/platform/when_aborted.ts";
 import type { ActorOperations } from "./actor_ref.ts";
 import { type CallOptions, outerCall } from "./calls/call_options.ts";
 import type { Envelope } from "./calls/envelope.ts";
@@ -170,9 +171,7 @@ export class Sender {
 
   /** Aborts when the sender gives up, or the caller of the message that it handles. */
   get signal(): AbortSignal | undefined {
-    const own = this.#options?.signal;
-    const outer = outerCall(this.from)?.signal;
-    return own && outer ? AbortSignal.any([own, outer]) : own ?? outer;
+    return eitherSignal(this.#options?.signal, outerCall(this.from)?.signal);
   }
 
   /** Milliseconds until the timeout of the call: 0 after it, and Infinity without one. */

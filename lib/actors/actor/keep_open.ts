@@ -15,11 +15,11 @@ import {
 } from "../../base/options.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
 import { sleep, systemClock, systemTimers } from "../../base/platform/clock.ts";
-import { whenAborted } from "../../base/platform/when_aborted.ts";
+import { eitherSignal, untilAborted, whenAborted } from "../../base/platform/when_aborted.ts";
 import { isUndecided } from "../../base/undecided_errors.ts";
 import { iteratorOf, ReplyStream, type StreamSource } from "./reply_stream.ts";
 
-/** The pause before a stream is opened again doubles from the first to the longest. */
+/** The pause before another attempt doubles from the first to the longest. */
 const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 5_000;
 
@@ -150,21 +150,28 @@ export async function keepTryingWithin<T>(
 ): Promise<T> {
   checkArgument("call", call, callback);
   checkOptions("keepTrying", options, { retryForMs: duration, signal: abortSignal });
-  const { retryForMs = RETRY_FOR_MS, signal } = options;
+  const { retryForMs = RETRY_FOR_MS } = options;
+  const signal = eitherSignal(options.signal, outer);
   let giveUpAt: number | undefined;
-  const outcomes = keepOpen<{ answer: T } | { error: unknown }>(async function* () {
+  for (let pauses = 0;; pauses++) {
+    signal?.throwIfAborted();
     try {
-      yield { answer: await call() };
+      return await untilAborted(Promise.resolve(call()), signal);
     } catch (error) {
       giveUpAt ??= systemClock.now() + retryForMs;
-      if (systemClock.now() < giveUpAt) throw error; // `keepOpen` decides whether it is retryable
-      yield { error };
+      if (!isWorthRetrying(error) || systemClock.now() >= giveUpAt) throw error;
     }
-  }, { signal: signal && outer ? AbortSignal.any([signal, outer]) : signal ?? outer });
-  const { value: outcome } = await outcomes.next();
-  await outcomes.cancel(); // stops listening to the signal
-  if (outcome !== undefined && "answer" in outcome) return outcome.answer;
-  throw outcome?.error;
+    await pause(pauses, signal);
+  }
+}
+
+/** The client marks a failed `allow` as retryable only in a stream, which an awaited call is not. */
+function isWorthRetrying(error: unknown): boolean {
+  return isPulsingError(error) && (error.retryable || isUndecided(error));
+}
+
+function pause(earlierPauses: number, signal: AbortSignal | undefined): Promise<void> {
+  return sleep(systemTimers, backoffMs(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, earlierPauses), signal);
 }
 
 /**
@@ -219,13 +226,11 @@ class ReopeningSource<T> implements StreamSource<T> {
             yield result.value as T; // the type of the items of `open`
           }
         } catch (error) {
-          // If `open` awaits its call, the client cannot tell that it is read as a stream.
-          if (!isPulsingError(error) || !(error.retryable || isUndecided(error))) throw error;
+          if (!isWorthRetrying(error)) throw error;
         } finally {
           this.#iterator = undefined;
         }
-        const pauseMs = backoffMs(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, pauses);
-        await sleep(systemTimers, pauseMs, this.#left.signal);
+        await pause(pauses, this.#left.signal);
       }
     } catch (error) {
       if (!this.#isCancelled) throw error;

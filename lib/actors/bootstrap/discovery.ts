@@ -24,9 +24,9 @@ import { SharedSchema } from "../../databases/postgres/shared_schema.ts";
 import { ensureTables } from "../../databases/postgres/tables.ts";
 import type { Newcomer } from "../system/meeting_point.ts";
 import type { Discovery, NodeDirectory } from "../system/options/discovery_options.ts";
-import { untilAborted } from "../system/services/waiting.ts";
 import { abortAfter, sleep } from "../../base/platform/clock.ts";
 import { externalHost } from "../../base/platform/network_interfaces.ts";
+import { untilAborted } from "../../base/platform/when_aborted.ts";
 
 /** How many nodes are dialled at a time. Gossip brings the others. */
 const MAX_DIALS = 8;

@@ -23,6 +23,7 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { machineOf } from "../../base/platform/clock.ts";
+import { eitherSignal } from "../../base/platform/when_aborted.ts";
 import { isPython, type PlacedClass } from "../system/placement/placed_class.ts";
 import { placementOf } from "../system/placement/placement.ts";
 import type { MapOptions } from "../system/pool_types.ts";
@@ -101,9 +102,7 @@ class ActorPool {
     checkArgument("items", items, ITEMS);
     checkArgument("work", work, callback);
     const { ordered, attempts, signal } = readOptions("$map", given, MAP_OPTIONS);
-    const outer = this.#options?.signal;
-    const both = signal && outer ? AbortSignal.any([signal, outer]) : signal ?? outer;
-    const options = { ...this.#options, signal: both };
+    const options = { ...this.#options, signal: eitherSignal(signal, this.#options?.signal) };
     const pool = this.#pool;
     const results = mapItems(pool, { items, work, ordered, attempts, options });
     // Only a simulated test has a machine. It must see each wait, in order to move its clock.

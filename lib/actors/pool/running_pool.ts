@@ -17,10 +17,10 @@ import type { Sender } from "../actor/current_call.ts";
 import { ReplyStream, whenStreamEnds } from "../actor/reply_stream.ts";
 import type { EndMode } from "../actor/stop_options.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
-import { whenAborted } from "../../base/platform/when_aborted.ts";
+import { untilAborted, whenAborted } from "../../base/platform/when_aborted.ts";
 import { isPython } from "../system/placement/placed_class.ts";
 import type { Placement, PlacementParts } from "../system/placement/placement.ts";
-import { asOneWait, untilAborted } from "../system/services/waiting.ts";
+import { asOneWait } from "../system/services/waiting.ts";
 import type { PoolSettings } from "./pool_settings.ts";
 import { PoolSupervisor } from "./pool_supervisor.ts";
 import { CallQueue, type PoolMember } from "./call_queue.ts";
@@ -61,7 +61,7 @@ export class RunningPool {
     });
     const opened = this.supervisor.open();
     try {
-      await (signal === undefined ? opened : untilAborted(opened, signal));
+      await untilAborted(opened, signal);
     } catch (error) {
       await this.end("stop");
       throw error;

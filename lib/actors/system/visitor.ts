@@ -11,7 +11,7 @@ import { ActorSystem } from "./actor_system.ts";
 import type { InitOptions } from "./options/init_options.ts";
 import { defaultTransport } from "./options/named_transports.ts";
 import { hostOf } from "./services/service_host.ts";
-import { untilAborted } from "./services/waiting.ts";
+import { untilAborted } from "../../base/platform/when_aborted.ts";
 
 const DEFAULT_TIMEOUT_MS = 10_000;
 

@@ -6,8 +6,8 @@
  * @module
  */
 
-import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { abortAfter, type Clock } from "../../base/platform/clock.ts";
+import { untilAborted } from "../../base/platform/when_aborted.ts";
 
 /** The time for one file, with its redirects. */
 const TIMEOUT_MS = 30_000;

@@ -38,6 +38,35 @@ export function whenAborted(signal: AbortSignal | undefined, callback: () => voi
   };
 }
 
+/**
+ * Waits for a promise until a signal aborts. The work behind the promise then goes on.
+ *
+ * @throws The signal's reason.
+ */
+export async function untilAborted<R>(
+  work: Promise<R>,
+  signal: AbortSignal | undefined,
+): Promise<R> {
+  if (signal === undefined) return await work;
+  const { promise, reject } = Promise.withResolvers<never>();
+  const onAbort = () => reject(signal.reason);
+  const unlisten = whenAborted(signal, onAbort);
+  if (signal.aborted) onAbort();
+  try {
+    return await Promise.race([work, promise]);
+  } finally {
+    unlisten();
+  }
+}
+
+/** A signal that aborts as soon as one of the two does. Makes a new one only if there are two. */
+export function eitherSignal(
+  first: AbortSignal | undefined,
+  second: AbortSignal | undefined,
+): AbortSignal | undefined {
+  return first && second ? AbortSignal.any([first, second]) : first ?? second;
+}
+
 function share(signal: AbortSignal): SharedListener {
   const callbacks = new Set<() => void>();
   const listener = () => {

@@ -7,12 +7,12 @@
 
 import type { BackupSummary } from "../../base/contracts/backups.ts";
 import { isPulsingError } from "../../base/errors.ts";
+import { untilAborted } from "../../base/platform/when_aborted.ts";
 import { bytes, counted } from "../../operations/queries/number_formats.ts";
 import { holdUntilIdle } from "../../actors/system/holds/holding.ts";
 import { NodeHolds } from "../../actors/system/holds/node_holds.ts";
 import { backupCode } from "../../actors/system/services/lazy_backups.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
-import { untilAborted } from "../../actors/system/services/waiting.ts";
 import type { Command, Invocation } from "../command.ts";
 import { isStandardOutput, writeTo } from "../destination.ts";
 import { FINISHED, UNCHANGED } from "../exit_codes.ts";

@@ -6,6 +6,7 @@
  */
 
 import type { HoldOptions } from "../../base/contracts/holds.ts";
+import { untilAborted } from "../../base/platform/when_aborted.ts";
 import { HOST_PREFIX, WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import { distinctHolds } from "../../operations/queries/holds.ts";
 import { counted, sum } from "../../operations/queries/number_formats.ts";
@@ -13,7 +14,6 @@ import { subjectOf } from "../../actors/system/holds/hold_list.ts";
 import * as holding from "../../actors/system/holds/holding.ts";
 import type { HoldAnswer } from "../../actors/system/holds/node_holds.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
-import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { type Flags, misused } from "../arguments.ts";
 import type { Command, CommandVisitor, Invocation } from "../command.ts";
 import type { Output } from "../output.ts";

@@ -10,13 +10,13 @@
 
 import type { DeadJob, DeadJobPlace, JobFailure } from "../../base/contracts/jobs.ts";
 import { asError } from "../../base/errors.ts";
+import { untilAborted } from "../../base/platform/when_aborted.ts";
 import { count, counted } from "../../operations/queries/number_formats.ts";
 import { plainValue } from "../../operations/queries/plain_value.ts";
 import { mayHaveQueue } from "../../operations/queries/queue_queries.ts";
 import { groupRows } from "../../operations/queries/snapshot.ts";
 import { timeLimit } from "../../operations/queries/timeout_signal.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
-import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { button, card, empty, link, note, time, toned, verbatim } from "../page/parts.ts";
 import type { ViewLocation } from "../view_location.ts";

@@ -24,8 +24,8 @@ import { type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";
 import { NUM_BUCKETS } from "../../services/queue/definition.ts";
 import { possibleOwners } from "../../services/hosting/key_owners.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
-import { untilAborted } from "../../actors/system/services/waiting.ts";
 import { TimeSlice } from "../../base/platform/time_slice.ts";
+import { untilAborted } from "../../base/platform/when_aborted.ts";
 import {
   BACKUP_FORMAT,
   malformed,

@@ -14,8 +14,8 @@ import {
   type IncomingHttpHeaders,
 } from "node:http2";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
-import { untilAborted } from "../../system/services/waiting.ts";
 import { joined } from "../../../base/platform/byte_allocation.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 
 /** Requests with a longer answer fail. The answers that are needed here are short. */
 const MAX_ANSWER_BYTES = 4_194_304;

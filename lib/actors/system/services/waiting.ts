@@ -49,23 +49,6 @@ export async function within<R>(
 }
 
 /**
- * Waits for a promise until a signal aborts. The work behind the promise then goes on.
- *
- * @throws The signal's reason.
- */
-export async function untilAborted<R>(work: Promise<R>, signal: AbortSignal): Promise<R> {
-  const { promise, reject } = Promise.withResolvers<never>();
-  const onAbort = () => reject(signal.reason);
-  const unlisten = whenAborted(signal, onAbort);
-  if (signal.aborted) onAbort();
-  try {
-    return await Promise.race([work, promise]);
-  } finally {
-    unlisten();
-  }
-}
-
-/**
  * Begins work that a user awaits. A simulation sees it as one wait, and moves its clock through the
  * pauses in it. On a real machine this only calls `begin`.
  *

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { untilAborted } from "../services/waiting.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 
 /** Releases a lock. */
 export type Unlock = () => void;

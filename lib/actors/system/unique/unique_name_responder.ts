@@ -9,9 +9,9 @@
 
 import type { ActorRef } from "../../actor/actor_ref.ts";
 import { type ActorId, type ActorPath, type NodeId, pathOfName } from "../../../base/address.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import type { NodeCluster } from "../network.ts";
 import type { LocalNode } from "../node/local_node.ts";
-import { untilAborted } from "../services/waiting.ts";
 import { NameLocks } from "./name_locks.ts";
 
 /**

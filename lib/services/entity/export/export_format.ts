@@ -10,7 +10,7 @@
  */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
-import { untilAborted } from "../../../actors/system/services/waiting.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import type { RecordCodec } from "../storage/record_codec.ts";
 import { type FrameFormat, FrameReader, FrameWriter } from "./frames.ts";
 import type { Part } from "./transfer.ts";

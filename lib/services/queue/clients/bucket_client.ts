@@ -15,7 +15,6 @@ import { effectOfFailedCall } from "../../../base/failed_calls.ts";
 import { actorOn } from "../../hosting/key_owners.ts";
 import { runInBackground } from "../../hosting/run_outside_call.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
-import { untilAborted } from "../../../actors/system/services/waiting.ts";
 import type { Attachment } from "../bucket/open_reply.ts";
 import { bucketActor, type QueueBucket } from "../bucket/bucket.ts";
 import type { BucketName } from "../bucket_name.ts";
@@ -23,6 +22,7 @@ import type { QueueDefinition } from "../definition.ts";
 import { NodeBuckets } from "../bucket/node_buckets.ts";
 import { storageError } from "../storage_error.ts";
 import { backoffMs } from "../../../base/platform/backoff.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
 
 /** The bucket's actor, with its methods. */

@@ -13,7 +13,7 @@ import { isPulsingError } from "../../../base/errors.ts";
 import type { QueueRetention, QueueWaitOptions } from "../../../base/contracts/queue_options.ts";
 import type { QueueStats } from "../../../base/contracts/queues.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
-import { untilAborted, WAIT_OPTIONS } from "../../../actors/system/services/waiting.ts";
+import { WAIT_OPTIONS } from "../../../actors/system/services/waiting.ts";
 import {
   hasServer,
   isSameAddress,
@@ -32,6 +32,7 @@ import {
 import { checkOptions } from "../../../base/options.ts";
 import { withPlainOptions } from "../../../base/contracts/storage_options.ts";
 import { needsRelease } from "../../../base/releases.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import { openFilesOf } from "../open_files.ts";
 import { OwnOptions } from "../own_options.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";

@@ -12,12 +12,13 @@
  */
 
 import { abortAfter, type Timer } from "../../../base/platform/clock.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { TakenRecord } from "../../../base/contracts/jobs.ts";
 import type { QueueGetOptions, QueueWaitOptions } from "../../../base/contracts/queue_options.ts";
 import type { QueueReader, QueueStats } from "../../../base/contracts/queues.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
-import { untilAborted, WAIT_OPTIONS } from "../../../actors/system/services/waiting.ts";
+import { WAIT_OPTIONS } from "../../../actors/system/services/waiting.ts";
 import {
   anything,
   checkArgument,

@@ -20,10 +20,11 @@ import type { QueueWaitOptions } from "../../../base/contracts/queue_options.ts"
 import { runInBackground } from "../../hosting/run_outside_call.ts";
 import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
 import type { ObservedWork, ServiceHost } from "../../../actors/system/services/service_host.ts";
-import { untilAborted, WAIT_OPTIONS, within } from "../../../actors/system/services/waiting.ts";
+import { WAIT_OPTIONS, within } from "../../../actors/system/services/waiting.ts";
 import { isWithinWork, runWithinWork } from "../../hosting/within_work.ts";
 import { abortAfter } from "../../../base/platform/clock.ts";
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import { SHUTDOWN_SHARE } from "../../hosting/retry_policy.ts";
 import { Notifier } from "../notifier.ts";
 import { checkOptions } from "../../../base/options.ts";

@@ -11,9 +11,9 @@
  */
 
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
-import { untilAborted } from "../../../actors/system/services/waiting.ts";
 import { abortAfter, type Clock } from "../../../base/platform/clock.ts";
 import { Mutex } from "../../../base/platform/mutex.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import { Notifier } from "../notifier.ts";
 
 /**

@@ -10,9 +10,9 @@
  */
 
 import type { RateLimit } from "../../../base/contracts/jobs.ts";
-import { untilAborted } from "../../../actors/system/services/waiting.ts";
 import { sleep } from "../../../base/platform/clock.ts";
 import { Mutex } from "../../../base/platform/mutex.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import type { PermitReply } from "../job_messages.ts";
 import type { Answer, HolderCalls } from "./holder_calls.ts";
 
