@@ -26,20 +26,18 @@ test("keepTrying throws the last error after retryForMs, on a node and in the cl
   });
 });
 
-test("keepTrying ends with the method or step that it is part of", async () => {
+test("keepTrying ends with the method or step that it is part of, however that is aborted", async () => {
   await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
-  let ended = Promise.withResolvers<unknown>();
-  let began = Promise.withResolvers<void>();
-  function tryForever(): Promise<void> {
-    const options = { retryForMs: Infinity, signal: new AbortController().signal };
-    return pul.keepTrying(() => {
-      began.resolve();
-      throw LOST;
-    }, options).catch(ended.resolve);
+  let began = Promise.withResolvers<{ trying: Promise<never>; signal: AbortSignal }>();
+  function tryFor(signal: AbortSignal): Promise<never> {
+    const options = { retryForMs: 10_000, signal: new AbortController().signal };
+    const trying = pul.keepTrying(() => Promise.reject(LOST), options);
+    began.resolve({ trying, signal });
+    return trying;
   }
   class Trier {
     go() {
-      return tryForever();
+      return tryFor(pul.context().signal);
     }
   }
   async function abortCall(proxy: { $with(options: pul.CallOptions): Trier }): Promise<void> {
@@ -50,21 +48,33 @@ test("keepTrying ends with the method or step that it is part of", async () => {
     await assert.rejects(call);
   }
   await using Triers = pul.entity(Trier, { system });
-  await using Trial = pul.workflow("trial", (run) => run.step("try", tryForever), { system });
-  const cases = [
-    async () => abortCall(await system.spawnClass(Trier)),
-    () => abortCall(Triers.at("one")),
-    async () => {
+  await using Hasty = pul.entity(class Hasty extends Trier {}, { system, maxCallMs: 200 });
+  await using Trial = pul.workflow(
+    "trial",
+    (run) => run.step("try", ({ signal }) => tryFor(signal)),
+    { system },
+  );
+  const cases = {
+    "a signal": async () => abortCall(await system.spawnClass(Trier)),
+    "a signal, in an entity": () => abortCall(Triers.at("one")),
+    "a timeout": async () =>
+      assert.rejects((await system.spawnClass(Trier)).$with({ timeoutMs: 200 }).go()),
+    "maxCallMs": () => assert.rejects(Hasty.at("one").go()),
+    "a kill during a call without options": async () => {
+      const trier = await system.spawnClass(Trier);
+      await Promise.all([assert.rejects(trier.go()), began.promise.then(() => trier.$kill())]);
+    },
+    "a cancel of the run": async () => {
       await Trial.at("one").start();
       await began.promise;
       await Trial.at("one").cancel();
     },
-  ];
-  for (const abort of cases) {
-    ended = Promise.withResolvers();
+  };
+  for (const [name, abort] of Object.entries(cases)) {
     began = Promise.withResolvers();
     await abort();
-    assert.notEqual(await ended.promise, LOST);
+    const { trying, signal } = await began.promise;
+    await assert.rejects(trying, (thrown) => signal.aborted && thrown === signal.reason, name);
   }
 });
 

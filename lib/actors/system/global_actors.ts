@@ -8,7 +8,6 @@
  * @module
  */
 
-import { outerCall } from "../actor/calls/call_options.ts";
 import { type KeepTryingOptions, keepTryingWithin } from "../actor/keep_open.ts";
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
@@ -18,7 +17,7 @@ import {
   type AnyProxy,
   proxyOfClass,
 } from "../actor/classes/proxy.ts";
-import { currentEnvelope } from "../actor/current_call.ts";
+import { currentEnvelope, isRunningCall } from "../actor/current_call.ts";
 import type { ActorId } from "../../base/address.ts";
 import { unlessIndex } from "../../base/options_argument.ts";
 import { isText } from "../../base/options.ts";
@@ -231,13 +230,15 @@ export function stop(reason?: string): BehaviorAction {
  * errors that count as retryable are those of `keepOpen`.
  *
  * In a method or a step, the attempts end when that is aborted or times out. In a job, pass
- * `job.signal`. A proxy from `spawn` never reaches another actor, so resolve the name inside `call`.
+ * `job.signal`. A proxy from `spawn` stays bound to its actor. To reach a replacement, resolve the
+ * name inside `call`.
  *
  * @typeParam T The type of the answer.
  * @param call Makes one attempt.
  * @param options How long to try.
  * @returns The first answer. Rejects with an error that is not a retryable `PulsingError`, or with
- * the last error once the time is over. A wrong argument rejects with a `TypeError` or `RangeError`.
+ * the last error once the time is over. A wrong argument rejects with a `TypeError` or a
+ * `RangeError`.
  * @category Calls
  *
  * @example A write that counts once, even if its node dies before it has answered
@@ -260,5 +261,8 @@ export function keepTrying<T>(
   call: () => T | PromiseLike<T>,
   options: KeepTryingOptions = {},
 ): Promise<T> {
-  return keepTryingWithin(outerCall(currentEnvelope())?.signal, call, options);
+  const from = currentEnvelope();
+  // A method that has been aborted already is cleaning up, and its calls go on too.
+  const outer = isRunningCall(from) && !from?.isCancelled ? from?.signal : undefined;
+  return keepTryingWithin(outer, call, options);
 }
