@@ -31,7 +31,8 @@ const FILES = {
     import { createRoot } from "react-dom/client";
     import { Guests } from "./guests.tsx";
     const root = createRoot(document.querySelector("main"));
-    root.render(<StrictMode><Guests name="lobby" /></StrictMode>);
+    globalThis.enter = (key) => root.render(<StrictMode><Guests key={key} name="lobby" /></StrictMode>);
+    enter("first");
     globalThis.unmount = () => root.unmount();`,
   "bundle.ts": `import { build, stop } from "esbuild";
     await build({ entryPoints: ["app.tsx"], bundle: true, format: "esm", outfile: "app.js" });
@@ -83,11 +84,16 @@ for (const runtime of RUNTIMES) {
     await dan.close();
   });
 
-  check("a page without a session shows an error, and does not stay blank", async (stage) => {
+  check("a page without a session shows an error, and enters after a login", async (stage) => {
     const page = await stage.visit("");
     const alert = await page.getByRole("alert").textContent({ timeout: 25_000 });
     assert.match(alert ?? "", /identif/);
+    await stage.room.add("fay");
+    await page.context().addCookies([{ name: "session", value: "fay", url: stage.origin }]);
+    await page.evaluate('enter("again")');
+    await untilListed(page, ["ann", "bob", "fay"]);
     await page.close();
+    await untilListed(stage.ann, ["ann", "bob"]);
   });
 
   check("a stranger cannot add a member, name a user or move a cursor", async (stage) => {
