@@ -35,7 +35,7 @@ import { propertiesOf } from "./properties.ts";
  * | `"spawn-failed"`         | a worker or Python could not start, or import the class      |
  * | `"class-not-registered"` | the other node or the worker does not know the class         |
  * | `"method-not-found"`     | the actor has no public method of this name                  |
- * | `"invalid-message"`      | an actor of a class got a message that is not a method call  |
+ * | `"invalid-message"`      | a message is no method call, or a schema has refused it      |
  * | `"mailbox-full"`         | the mailbox of the actor has no room                         |
  * | `"limit-exceeded"`       | a bound was reached; the message names it                    |
  * | `"node-not-found"`       | the node is not a reachable member                           |

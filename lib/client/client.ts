@@ -103,7 +103,7 @@ export interface Client extends AsyncDisposable {
  * restrictions.
  *
  * @param addresses The URL at which the gateway is mounted, or several to try in order, once each.
- * To wait for a gateway that is down, write `keepTrying(() => connect(url))`.
+ * To wait up to a minute for a gateway that is down, write `keepTrying(() => connect(url))`.
  * @param options The token, the transport and timeouts.
  * @throws {PulsingRuntimeError} Kind `"node-unreachable"`: no address has answered. Kind
  * `"unauthenticated"`: the gateway has refused the token.

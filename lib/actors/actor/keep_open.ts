@@ -95,8 +95,7 @@ export function keepOpen<T>(
  */
 export interface KeepTryingOptions {
   /**
-   * Milliseconds after the first failure, from which on a failure is final. `Infinity` never gives
-   * up.
+   * How long to retry, in milliseconds from the first failure. `Infinity` never gives up.
    *
    * @default 60_000
    */
@@ -119,7 +118,8 @@ export interface KeepTryingOptions {
  * @param call Makes one attempt.
  * @param options How long to try.
  * @returns The first answer. Rejects with an error that is not a retryable `PulsingError`, or with
- * the last error once the time is over. A wrong argument rejects with a `TypeError` or `RangeError`.
+ * the last error once the time is over. A wrong argument rejects with a `TypeError` or a
+ * `RangeError`.
  * @category Calls
  *
  * @example Wait for a gateway that is restarting
@@ -165,7 +165,7 @@ export async function keepTryingWithin<T>(
   }
 }
 
-/** The client marks a failed `allow` as retryable only in a stream, which an awaited call is not. */
+/** Also true for a failed `allow`, which the client marks as retryable only in streams. */
 function isWorthRetrying(error: unknown): boolean {
   return isPulsingError(error) && (error.retryable || isUndecided(error));
 }

@@ -6,4 +6,3 @@ export declare const tenant: AsyncLocalStorage<string>;
 export declare const board: { apply(id: string, edit: object): Promise<void> };
 export declare const id: string;
 export declare const edit: object;
-
