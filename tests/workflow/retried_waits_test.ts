@@ -366,6 +366,26 @@ test("a wait that has timed out before the first key does not get the next item'
   assert.deepEqual(batch.valuesOf("pay"), KEYS);
 });
 
+test("items whose first waits have all timed out do not get the last item's event", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await batch.step(run, "pay", key, await run.waitFor("approve", { timeoutMs: 60_000 }));
+  });
+  await using rig = await Rig.start(body);
+  const run = await rig.started();
+  await rig.cluster.advance(200_000);
+  await run.send("approve", "di");
+  await assert.rejects(run.result(), /some items/);
+  await run.retry({ from: "approve#1", force: true });
+  for (const key of KEYS) {
+    await expectWait(rig, "approve");
+    await run.send("approve", key);
+  }
+  await run.result();
+  assert.deepEqual(batch.valuesOf("pay"), KEYS);
+  assert.ok(rig.warnings.includes(WARNINGS.waitsAnew), rig.warnings.join());
+});
+
 test("a plain retry continues a batch at the wait with a key that has failed it", async () => {
   const batch = new Batch();
   await using rig = await Rig.start(async (run) => {

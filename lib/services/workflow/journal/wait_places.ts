@@ -103,8 +103,7 @@ export class WaitPlaces {
    * that goes back to that index could give it to another item.
    */
   firstAfter(index: number): string | undefined {
-    return this.#places.values().find((one) => one.follows !== undefined && one.begunIndex > index)
-      ?.step;
+    return this.#places.values().find((one) => one.begunIndex > index && isAmongItems(one))?.step;
   }
 
   #add({ step, kind, begunIndex }: Entry, recorded: string | undefined): void {
@@ -115,4 +114,13 @@ export class WaitPlaces {
     this.#places.set(step, place);
     this.#latest.push(place);
   }
+}
+
+/**
+ * Items may begin with a wait. If the first items end there, as by a timeout, the wait of the next
+ * one follows no key yet. It then shows as a repeated wait that leads to a key.
+ */
+function isAmongItems({ step, kind, follows, precedes }: WaitPlace): boolean {
+  if (follows !== undefined) return true;
+  return kind === "wait" && precedes !== undefined && !step.endsWith("#1");
 }
