@@ -20,7 +20,7 @@ export interface TestOptions {
   /**
    * How long the test may take, in milliseconds.
    *
-   * @default 180000
+   * @default 180000, and 900000 in the long form
    */
   readonly timeoutMs?: number;
   /** What it needs of the operating system. Where that is missing it is skipped, with the reason. */
@@ -60,8 +60,11 @@ interface BunTestModule {
   afterAll(fn: TestBody, timeoutMs: number): void;
 }
 
-/** For what hangs: on a busy machine some tests take a minute. */
-const DEFAULT_TIMEOUT_MS = 180_000;
+/**
+ * For what hangs: on a busy machine some tests take a minute. The long form repeats ten to thirty
+ * times as much, and some of its tests need over a minute of CPU time on a core that they share.
+ */
+const DEFAULT_TIMEOUT_MS = isLong ? 900_000 : 180_000;
 const POLL_MS = 5;
 
 const { PULSING_TEST_MARK: MARK, PULSING_TEST_ONLY: ONLY = "" } = process.env;

@@ -422,9 +422,6 @@ test("each provider accepts what remains of a refused turn with reasoning and to
   }
 });
 
-/** The long form of a property takes over a minute of CPU time on Node, and shares its core. */
-const LONG_PROPERTY = { timeoutMs: 900_000 };
-
 test("only the answer of a poisoned turn fails, and no tool runs twice", async () => {
   const turn = fc.record({
     poison: fc.constantFrom("", "", "", ` ${POISON}`, " leak"),
@@ -459,7 +456,7 @@ test("only the answer of a poisoned turn fails, and no tool runs twice", async (
     assert.equal(shop.lines.filter((line) => line.includes('{"order"')).length, shop.runs.length);
   });
   await fc.assert(property, { numRuns: repetitions({ short: 15, long: 300 }) });
-}, LONG_PROPERTY);
+});
 
 test("among a few failed turns in a row, only the poisoned one is left out", async () => {
   const outage = fc.constantFrom(undefined, () => refusal(503), ...UNKNOWN_OUTAGES);
@@ -481,41 +478,34 @@ test("among a few failed turns in a row, only the poisoned one is left out", asy
     }
   });
   await fc.assert(property, { numRuns: repetitions({ short: 15, long: 300 }) });
-}, LONG_PROPERTY);
+});
 
-test(
-  "several poisoned turns among failed ones fail one more answer, and cost no answered turn",
-  async () => {
-    const turn = fc.record({
-      poison: fc.constantFrom("", ` ${POISON}`, " refund leak"),
-      outage: fc.constantFrom(undefined, undefined, () => refusal(503), ...UNKNOWN_OUTAGES),
-    });
-    const rounds = fc.array(fc.array(turn, { maxLength: 6 }), { minLength: 1, maxLength: 3 });
-    const property = fc.asyncProperty(rounds, fc.constantFrom(...FILTERS), async (rounds, rule) => {
-      const shop = new Shop(rule);
-      await using site = await start(shop, { maxHistory: 200 });
-      const answered: string[] = [];
-      let order = 0;
-      for (const turns of rounds) {
-        for (const { poison, outage } of turns) {
-          const text = `${++order}${poison}`;
-          await (outage ? site.askDuring(outage, text) : site.ask(text));
-        }
-        // A poisoned question that no model has read fails one more answer.
-        await site.ask(`${++order}`);
-        answered.push(`${++order}`);
-        assert.equal(await site.ask(`${order}`), ".");
-        assert.deepEqual(shop.lines.filter((line) => answered.includes(line)), answered);
-        assert.equal(
-          shop.lines.filter((line) => line.includes('{"order"')).length,
-          shop.runs.length,
-        );
+test("several poisoned turns among failed ones fail one more answer, and cost no answered turn", async () => {
+  const turn = fc.record({
+    poison: fc.constantFrom("", ` ${POISON}`, " refund leak"),
+    outage: fc.constantFrom(undefined, undefined, () => refusal(503), ...UNKNOWN_OUTAGES),
+  });
+  const rounds = fc.array(fc.array(turn, { maxLength: 6 }), { minLength: 1, maxLength: 3 });
+  const property = fc.asyncProperty(rounds, fc.constantFrom(...FILTERS), async (rounds, rule) => {
+    const shop = new Shop(rule);
+    await using site = await start(shop, { maxHistory: 200 });
+    const answered: string[] = [];
+    let order = 0;
+    for (const turns of rounds) {
+      for (const { poison, outage } of turns) {
+        const text = `${++order}${poison}`;
+        await (outage ? site.askDuring(outage, text) : site.ask(text));
       }
-    });
-    await fc.assert(property, { numRuns: repetitions({ short: 10, long: 300 }) });
-  },
-  LONG_PROPERTY,
-);
+      // A poisoned question that no model has read fails one more answer.
+      await site.ask(`${++order}`);
+      answered.push(`${++order}`);
+      assert.equal(await site.ask(`${order}`), ".");
+      assert.deepEqual(shop.lines.filter((line) => answered.includes(line)), answered);
+      assert.equal(shop.lines.filter((line) => line.includes('{"order"')).length, shop.runs.length);
+    }
+  });
+  await fc.assert(property, { numRuns: repetitions({ short: 10, long: 300 }) });
+});
 
 test("a refused turn takes no turn of an outage or a wrong key with it, however many", async () => {
   for (const poisoned of [POISON, "1 search"]) {
