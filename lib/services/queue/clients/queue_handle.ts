@@ -32,7 +32,6 @@ import {
 import { checkOptions } from "../../../base/options.ts";
 import { withPlainOptions } from "../../../base/contracts/storage_options.ts";
 import { needsRelease } from "../../../base/releases.ts";
-import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import { openFilesOf } from "../open_files.ts";
 import { OwnOptions } from "../own_options.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
@@ -75,8 +74,8 @@ export class QueueHandle implements KnownQueue {
       await handle.#fallBackOnStorage(signal);
     }
     const files = openFilesOf(host, handle.definition.backend ?? handle.fallback.backend);
-    if (files !== undefined) await untilAborted(files.admit(), signal ?? host.ended);
-    await handle.open(signal);
+    if (files === undefined) await handle.open(signal);
+    else await files.admit(() => handle.open(signal), signal ?? host.ended);
     return handle;
   }
 
