@@ -49,27 +49,6 @@ test("the least recently used bucket is closed first", async () => {
   assert.deepEqual(["q", "a", "b"].map(at.isOpen), [false, true, true]);
 });
 
-test("few queues open at once, wherever their buckets are, but a stuck one makes way", async () => {
-  const clock = new ManualClock();
-  await using at = await crampedNode({}, clock);
-  const answers: (() => void)[] = [];
-  const open = () => new Promise<void>((resolve) => answers.push(resolve));
-  const never = new AbortController().signal;
-  const opened = Array.from({ length: 40 }, () => at.files.admit(open, never));
-  const expectBegun = async (count: number) => {
-    await eventually(() => answers.length >= count);
-    await clock.advance(10);
-    assert.equal(answers.length, count);
-  };
-  await expectBegun(32);
-  answers[5]!();
-  await expectBegun(33);
-  await clock.advance(5_000);
-  await expectBegun(40);
-  for (const answer of answers) answer();
-  await Promise.all(opened);
-});
-
 for (const durability of ["flush", "always"] as const) {
   test(`puts in flight are stored once and in order while files close: ${durability}`, async () => {
     await using at = await crampedNode({ durability, batchSize: 1 });

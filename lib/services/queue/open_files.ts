@@ -11,11 +11,10 @@
  */
 
 import { runningNodes, type ServiceHost } from "../../actors/system/services/service_host.ts";
-import { type Clock, endsWithin, machineOf } from "../../base/platform/clock.ts";
+import { machineOf } from "../../base/platform/clock.ts";
 import { Mutex } from "../../base/platform/mutex.ts";
 import { openFileLimit, whyNotOpened } from "../../base/platform/runtime.ts";
 import { TimeSlice, TurnQuota } from "../../base/platform/time_slice.ts";
-import { untilAborted } from "../../base/platform/when_aborted.ts";
 
 /** A bucket has up to six files, and half of the descriptors are left for sockets and the rest. */
 const DESCRIPTORS_PER_BUCKET = 12;
@@ -31,10 +30,6 @@ const SPARED_SHARE = 1 / 8;
 
 /** How many queues may begin to open in one turn of the event loop. */
 const QUEUES_PER_TURN = 16;
-/** How many queues may be opening at once. This is what paces them if another node has the files. */
-const MAX_OPENING = 32;
-/** An opening counts only for so long, since it may be waiting for a lock or for a dead node. */
-const OPENING_COUNTS_MS = 5_000;
 
 /** The files of a storage that can close them between two calls. */
 export interface ClosableFiles {
@@ -74,11 +69,8 @@ export class OpenFiles {
   readonly #slice: TimeSlice;
   readonly #admissions = new Mutex();
   readonly #quota: TurnQuota;
-  readonly #opening = new Set<Promise<unknown>>();
-  readonly #clock: Clock;
 
   constructor({ clock }: ServiceHost) {
-    this.#clock = clock;
     const limit = openFileLimit();
     this.#room = (limit ?? ASSUMED_DESCRIPTORS) / DESCRIPTORS_PER_BUCKET;
     if (limit !== undefined) this.maxBuckets = Math.min(MAX_OPEN, this.#room);
@@ -87,21 +79,15 @@ export class OpenFiles {
   }
 
   /**
-   * Opens the queue of a writer, reader or worker: after the buckets that wait for their files, and
-   * with few others at once. Each bucket takes milliseconds, so the puts of thousands of queues that
-   * were opened together would otherwise time out behind each other.
+   * Resolves when a writer, reader or worker may open its queue: after the buckets that wait for
+   * their files. Each takes milliseconds, so the puts of thousands of queues that were opened at
+   * once would otherwise time out behind each other.
    */
-  async admit(open: () => Promise<unknown>, signal: AbortSignal): Promise<void> {
-    const opened = Promise.withResolvers<void>();
-    const admitted = this.#admissions.run(async () => {
+  async admit(): Promise<void> {
+    await this.#admissions.run(async () => {
       await this.#quota.step();
       await this.#turns.run(() => {});
-      if (this.#opening.size >= MAX_OPENING) await Promise.race(this.#opening);
-      const opening: Promise<unknown> = endsWithin(this.#clock, opened.promise, OPENING_COUNTS_MS)
-        .then(() => this.#opening.delete(opening));
-      this.#opening.add(opening);
     });
-    await untilAborted(Promise.resolve(admitted), signal).then(open).finally(opened.resolve);
   }
 
   noteUse(holder: FileHolder): void {

@@ -32,9 +32,11 @@ import {
 import { checkOptions } from "../../../base/options.ts";
 import { withPlainOptions } from "../../../base/contracts/storage_options.ts";
 import { needsRelease } from "../../../base/releases.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import { openFilesOf } from "../open_files.ts";
 import { OwnOptions } from "../own_options.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
+import { QueueOpenings } from "./queue_openings.ts";
 import { queueStatsOf } from "./queue_stats.ts";
 import { MemoryWarning } from "../../hosting/memory_warning.ts";
 
@@ -70,12 +72,14 @@ export class QueueHandle implements KnownQueue {
     // A visitor is connected to the cluster without being a member, and asks a member for
     // `storage`.
     const mayHaveStorage = host.storage !== undefined || host.cluster.isVisitor;
-    if (mayHaveStorage && requested.backend === undefined) {
-      await handle.#fallBackOnStorage(signal);
-    }
-    const files = openFilesOf(host, handle.definition.backend ?? handle.fallback.backend);
-    if (files === undefined) await handle.open(signal);
-    else await files.admit(() => handle.open(signal), signal ?? host.ended);
+    await host.service(QueueOpenings).run(async () => {
+      if (mayHaveStorage && requested.backend === undefined) {
+        await handle.#fallBackOnStorage(signal);
+      }
+      const files = openFilesOf(host, handle.definition.backend ?? handle.fallback.backend);
+      if (files !== undefined) await untilAborted(files.admit(), signal ?? host.ended);
+      await handle.open(signal);
+    }, signal ?? host.ended);
     return handle;
   }
 
