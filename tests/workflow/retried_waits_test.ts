@@ -386,6 +386,47 @@ test("items whose first waits have all timed out do not get the last item's even
   assert.ok(rig.warnings.includes(WARNINGS.waitsAnew), rig.warnings.join());
 });
 
+test("an item that has timed out at a wait of its own does not get the next item's event", async () => {
+  const batch = new Batch();
+  const body = batch.body(async (run, key) => {
+    await run.waitFor(`submit:${key}`, { timeoutMs: 60_000 });
+    await batch.step(run, "pay", key, await run.waitFor("approve"));
+  });
+  await using rig = await Rig.start(body);
+  const run = await rig.started();
+  await rig.cluster.advance(200_000);
+  await run.send("submit:di");
+  await run.send("approve", "di");
+  await assert.rejects(run.result(), /some items/);
+  await run.retry({ from: "submit:ann#1", force: true });
+  for (const key of KEYS) await run.send(`submit:${key}`);
+  await approve(rig, KEYS);
+  await run.result();
+  assert.deepEqual(batch.valuesOf("pay"), KEYS);
+  assert.ok(rig.warnings.includes(WARNINGS.waitsAnew), rig.warnings.join());
+});
+
+test("a run that collects several events before its one key is not taken for a batch", async () => {
+  const batch = new Batch();
+  batch.down.add("pay order-2");
+  let quorum = 2;
+  await using rig = await Rig.start(async (run) => {
+    const needed = await run.step("policy", () => quorum);
+    const signers = [];
+    while (signers.length < needed) signers.push(await run.waitFor("sign"));
+    await batch.step(run, "pay", `order-${needed}`, signers);
+  });
+  const run = await rig.started();
+  for (const key of KEYS.slice(0, 2)) await run.send("sign", key);
+  await assert.rejects(run.result(), /down/);
+  quorum = 3;
+  await run.retry({ from: "policy#1", force: true });
+  await expectWait(rig, "sign");
+  await run.send("sign", "cy");
+  await run.result();
+  assert.deepEqual(batch.done.get("pay order-3")?.value, KEYS.slice(0, 3));
+});
+
 test("a plain retry continues a batch at the wait with a key that has failed it", async () => {
   const batch = new Batch();
   await using rig = await Rig.start(async (run) => {

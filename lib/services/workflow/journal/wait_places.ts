@@ -117,10 +117,9 @@ export class WaitPlaces {
 }
 
 /**
- * Items may begin with a wait. If the first items end there, as by a timeout, the wait of the next
- * one follows no key yet. It then shows as a repeated wait that leads to a key.
+ * Items may begin with a wait. If the first items fail before their first key, as by a timeout, the
+ * wait of the next one follows no key yet. It follows their failure, and leads to a key.
  */
-function isAmongItems({ step, kind, follows, precedes }: WaitPlace): boolean {
-  if (follows !== undefined) return true;
-  return kind === "wait" && precedes !== undefined && !step.endsWith("#1");
+function isAmongItems({ kind, follows, followsFailure, precedes }: WaitPlace): boolean {
+  return follows !== undefined || (kind === "wait" && followsFailure && precedes !== undefined);
 }
