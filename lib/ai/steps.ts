@@ -10,6 +10,7 @@
  */
 
 import type { UIMessageChunk } from "ai";
+import { eitherSignal } from "../base/platform/when_aborted.ts";
 import type { InternalStepOptions } from "../services/workflow/run_control.ts";
 import type {
   StepContext,
@@ -93,8 +94,5 @@ export class Steps {
  */
 export function withSignal(options: StepOptions, signal: AbortSignal | undefined): StepOptions {
   if (signal === undefined || options.cancellable === false) return options;
-  return {
-    ...options,
-    signal: options.signal ? AbortSignal.any([options.signal, signal]) : signal,
-  };
+  return { ...options, signal: eitherSignal(options.signal, signal) };
 }
