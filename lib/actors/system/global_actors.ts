@@ -229,7 +229,8 @@ export function stop(reason?: string): BehaviorAction {
  * that the actor remembers. A later call can overtake one that is repeated. The pauses and the
  * errors that count as retryable are those of `keepOpen`.
  *
- * In a method or a step, the attempts end when that is aborted or times out. In a job, pass
+ * In a method or a step, the attempts end when that is aborted or times out. Attempts that begin
+ * after the abort count as a clean-up and go on, as do those in a hook. In a job, pass
  * `job.signal`. A proxy from `spawn` stays bound to its actor. To reach a replacement, resolve the
  * name inside `call`.
  *
