@@ -6,8 +6,8 @@ import { NamedNodes } from "../cluster/named_nodes.ts";
 import { test } from "../harness.ts";
 import { stuck } from "./stuck_storage.ts";
 
-/** Begins to open 40 queues on a backend that opens a bucket only when its gate is resolved. */
-function openGated(system: pul.ActorSystem, backend: string) {
+/** Begins to open queues on a backend that opens a bucket only when its gate is resolved. */
+function openGated(system: pul.ActorSystem, backend: string, length = 40) {
   const gates: PromiseWithResolvers<void>[] = [];
   pul.registerBackend(backend, async (bucket) => {
     gates.push(Promise.withResolvers());
@@ -15,7 +15,7 @@ function openGated(system: pul.ActorSystem, backend: string) {
     return await stuck(bucket);
   });
   const outcomes = Promise.allSettled(
-    Array.from({ length: 40 }, (_, index) => system.queue.write(`q${index}`, { backend })),
+    Array.from({ length }, (_, index) => system.queue.write(`${backend}-${index}`, { backend })),
   );
   return { gates, outcomes };
 }
@@ -38,13 +38,17 @@ test("32 queues open at once, on whichever nodes, and a failed one makes way too
 
 test("queues that cannot be opened hold up the next ones for 5 s at most", async () => {
   await using all = await NamedNodes.start(1);
-  const { gates, outcomes } = openGated(all.at(0), "stalled");
+  const { gates, outcomes } = openGated(all.at(0), "stalled", 200);
   await all.clock.advance(4_900);
   assert.equal(gates.length, 32);
   await all.clock.advance(200);
-  assert.equal(gates.length, 40);
-  for (const gate of gates) gate.resolve();
-  await all.soon(outcomes);
+  assert.equal(gates.length, 200);
+  const next = openGated(all.at(0), "later");
+  await all.clock.advance(100);
+  assert.equal(next.gates.length, 32);
+  await all.clock.advance(5_000);
+  for (const gate of [...gates, ...next.gates]) gate.resolve();
+  await all.soon(Promise.all([outcomes, next.outcomes]));
 });
 
 test("a signal ends the wait of a queue for its turn, and the queue is not created", async () => {

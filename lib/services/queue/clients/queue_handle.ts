@@ -72,10 +72,9 @@ export class QueueHandle implements KnownQueue {
     // A visitor is connected to the cluster without being a member, and asks a member for
     // `storage`.
     const mayHaveStorage = host.storage !== undefined || host.cluster.isVisitor;
+    const needsFallback = mayHaveStorage && requested.backend === undefined;
     await host.service(QueueOpenings).run(async () => {
-      if (mayHaveStorage && requested.backend === undefined) {
-        await handle.#fallBackOnStorage(signal);
-      }
+      if (needsFallback) await handle.#fallBackOnStorage(signal);
       const files = openFilesOf(host, handle.definition.backend ?? handle.fallback.backend);
       if (files !== undefined) await untilAborted(files.admit(), signal ?? host.ended);
       await handle.open(signal);
@@ -166,10 +165,9 @@ export class QueueHandle implements KnownQueue {
     { timeoutMs = DEFAULT_TIMEOUT_MS, signal }: QueueWaitOptions = {},
   ): Promise<R[]> {
     const { numBuckets = 0 } = this.#definition;
-    const all = Array.from({ length: numBuckets }, (_, bucketId) => {
+    return await Promise.all(Array.from({ length: numBuckets }, (_, bucketId) => {
       return this.bucket(bucketId).run({ call, operation, timeoutMs, signal });
-    });
-    return await Promise.all(all);
+    }));
   }
 
   /** Statistics of the queue and all its buckets. */

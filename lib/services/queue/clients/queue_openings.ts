@@ -16,8 +16,8 @@ import { untilAborted } from "../../../base/platform/when_aborted.ts";
 const MAX_AT_ONCE = 32;
 
 /**
- * If none of the running openings ends within this time, they no longer count. They may be waiting
- * for a lock or a dead node, which need not concern the next queues.
+ * If none of the running openings ends within this time, all queues that wait for a turn begin. The
+ * running ones may be stuck on a lock or a dead server, which must not hold up other storages.
  */
 const STALL_MS = 5_000;
 
@@ -25,7 +25,8 @@ const STALL_MS = 5_000;
 export class QueueOpenings {
   readonly #clock: Clock;
   readonly #admissions = new Mutex();
-  readonly #running = new Set<Promise<unknown>>();
+  /** A stall replaces the set, so the openings that have run or waited until then do not count. */
+  #running = new Set<Promise<unknown>>();
 
   constructor({ clock }: ServiceHost) {
     this.#clock = clock;
@@ -34,12 +35,13 @@ export class QueueOpenings {
   /** Calls `open` in its turn. The signal ends the wait for that turn. */
   async run(open: () => Promise<void>, signal: AbortSignal): Promise<void> {
     const ended = Promise.withResolvers<void>();
+    const running = this.#running;
     const admitted = this.#admissions.run(async () => {
-      const hasRoom = this.#running.size < MAX_AT_ONCE ||
-        await endsWithin(this.#clock, Promise.race(this.#running), STALL_MS);
-      if (!hasRoom) this.#running.clear();
-      const opening: Promise<unknown> = ended.promise.then(() => this.#running.delete(opening));
-      this.#running.add(opening);
+      const hasRoom = running !== this.#running || running.size < MAX_AT_ONCE ||
+        await endsWithin(this.#clock, Promise.race(running), STALL_MS);
+      if (!hasRoom) this.#running = new Set();
+      const opening: Promise<unknown> = ended.promise.then(() => running.delete(opening));
+      running.add(opening);
     });
     await untilAborted(Promise.resolve(admitted), signal).then(open).finally(ended.resolve);
   }
