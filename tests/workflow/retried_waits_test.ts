@@ -406,25 +406,44 @@ test("an item that has timed out at a wait of its own does not get the next item
   assert.ok(rig.warnings.includes(WARNINGS.waitsAnew), rig.warnings.join());
 });
 
-test("a run that collects several events before its one key is not taken for a batch", async () => {
+test("an item that was refused before the first key does not get the next item's event", async () => {
   const batch = new Batch();
-  batch.down.add("pay order-2");
-  let quorum = 2;
+  batch.down.add("pay bob");
+  let list = ["ann", "bob"];
   await using rig = await Rig.start(async (run) => {
-    const needed = await run.step("policy", () => quorum);
-    const signers = [];
-    while (signers.length < needed) signers.push(await run.waitFor("sign"));
-    await batch.step(run, "pay", `order-${needed}`, signers);
+    for (const key of await run.step("list", () => list)) {
+      const answer = await run.waitFor("approve");
+      if (answer !== "no") await batch.step(run, "pay", key, answer);
+    }
   });
   const run = await rig.started();
-  for (const key of KEYS.slice(0, 2)) await run.send("sign", key);
+  for (const answer of ["no", "bob"]) await run.send("approve", answer);
   await assert.rejects(run.result(), /down/);
-  quorum = 3;
-  await run.retry({ from: "policy#1", force: true });
-  await expectWait(rig, "sign");
-  await run.send("sign", "cy");
-  await run.result();
-  assert.deepEqual(batch.done.get("pay order-3")?.value, KEYS.slice(0, 3));
+  list = ["cy", "ann"];
+  await run.retry({ from: "list#1", force: true });
+  await expectWait(rig, "approve");
+  assert.equal(batch.done.size, 0);
+  assert.ok(rig.warnings.includes(WARNINGS.waitsAnew), rig.warnings.join());
+});
+
+test("a run that collects several events before its one key keeps them in a retry", async () => {
+  for (const options of [{}, { from: "policy#1", force: true }]) {
+    const batch = new Batch();
+    batch.down.add("pay order");
+    await using rig = await Rig.start(async (run) => {
+      const quorum = await run.step("policy", () => 2);
+      const signers = [];
+      while (signers.length < quorum) signers.push(await run.waitFor("sign"));
+      await batch.step(run, "pay", "order", signers);
+    });
+    const run = await rig.started();
+    for (const key of ["ann", "bob"]) await run.send("sign", key);
+    await assert.rejects(run.result(), /down/);
+    batch.down.clear();
+    await run.retry(options);
+    await rig.cluster.advance(1_000);
+    assert.deepEqual(batch.done.get("pay order")?.value, ["ann", "bob"]);
+  }
 });
 
 test("a plain retry continues a batch at the wait with a key that has failed it", async () => {

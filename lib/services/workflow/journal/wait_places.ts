@@ -117,9 +117,12 @@ export class WaitPlaces {
 }
 
 /**
- * Items may begin with a wait. If the first items fail before their first key, as by a timeout, the
- * wait of the next one follows no key yet. It follows their failure, and leads to a key.
+ * Items may begin with a wait. If the first items end before their first key, as by a timeout or a
+ * refusal, the wait of the next one follows no key yet. It leads to a key, and it follows a failure
+ * or repeats a name. A run that merely collects several events looks the same. It counts as a batch
+ * too, since waiting again is safer than acting on another item's event.
  */
-function isAmongItems({ kind, follows, followsFailure, precedes }: WaitPlace): boolean {
-  return follows !== undefined || (kind === "wait" && followsFailure && precedes !== undefined);
+function isAmongItems({ step, kind, follows, followsFailure, precedes }: WaitPlace): boolean {
+  if (follows !== undefined) return true;
+  return kind === "wait" && precedes !== undefined && (followsFailure || !step.endsWith("#1"));
 }
