@@ -91,7 +91,9 @@ async function refusals(system: pul.ActorSystem): Promise<void> {
     const spawned = await Member.spawn({ system, name });
     const actor = name === "spawn" ? spawned : await Member.resolve(name, { system });
     const { promise, resolve } = Promise.withResolvers<void>();
-    const blocked = actor.block(() => promise);
+    const begun = Promise.withResolvers<void>();
+    const blocked = actor.block(() => (begun.resolve(), promise));
+    await begun.promise; // the stop would refuse it too while it is queued
     let refused = 0;
     const count = () => ++refused === MANY && resolve();
     for (let sent = 0; sent < MANY; sent++) actor.ends().catch(count);

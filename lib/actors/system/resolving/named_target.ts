@@ -260,7 +260,7 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
       : this.#resolver.payloadFor(actorId, attempt.payload, undefined);
     let isResent = false;
     const resend = async (error: unknown) => {
-      if (isResent || !isActorGone(error)) throw error;
+      if (isResent || !isActorGone(error)) return await rejectSoon(error);
       isResent = true;
       await this.#sendToAnother(attempt, actorId, error, (next) => this.#tell(next));
     };
