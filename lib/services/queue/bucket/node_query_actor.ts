@@ -228,11 +228,7 @@ async function definitionOn(
     // This retries, but soon gives up on a node that seems to be down.
     return await askUnlessSuspect(host, nodeId, ask) ?? {};
   } catch (error) {
-    host.logger.debug("a node does not say what a queue is", {
-      queue,
-      nodeId,
-      error,
-    });
+    host.logger.debug("a node does not say what a queue is", { queue, nodeId, error });
     return {};
   }
 }
