@@ -446,6 +446,23 @@ test("a run that collects several events before its one key keeps them in a retr
   }
 });
 
+test("a single wait before the first key keeps its event in a later round too", async () => {
+  const batch = new Batch();
+  batch.down.add("publish draft-1");
+  let drafts = 0;
+  await using rig = await Rig.start(async (run, isLater?: boolean) => {
+    if (!isLater) return run.continueWith(true);
+    const id = await run.step("draft", () => `draft-${++drafts}`);
+    await batch.step(run, "publish", id, await run.waitFor("sign"));
+  });
+  const run = await rig.started();
+  await run.send("sign", "ann");
+  await assert.rejects(run.result(), /down/);
+  await run.retry({ from: "draft#2.1", force: true });
+  await rig.cluster.advance(1_000);
+  assert.equal(batch.done.get("publish draft-2")?.value, "ann");
+});
+
 test("a plain retry continues a batch at the wait with a key that has failed it", async () => {
   const batch = new Batch();
   await using rig = await Rig.start(async (run) => {

@@ -12,6 +12,7 @@
 
 import type { Entry } from "./history.ts";
 import type { StepRecord } from "./journal_records.ts";
+import { countIn } from "./rounds.ts";
 import { keyOf } from "./step_keys.ts";
 
 /** The place of a sleep or a wait without a `key`. */
@@ -124,5 +125,5 @@ export class WaitPlaces {
  */
 function isAmongItems({ step, kind, follows, followsFailure, precedes }: WaitPlace): boolean {
   if (follows !== undefined) return true;
-  return kind === "wait" && precedes !== undefined && (followsFailure || !step.endsWith("#1"));
+  return kind === "wait" && precedes !== undefined && (followsFailure || countIn(step) > 1);
 }
