@@ -364,7 +364,7 @@ const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
       const paid = pay();
       await reserved;
       await paid;
-    }, { version: 1 });
+    }, { version: 1, system: pul.getSystem() }); // a move to the other node would replay the run
     await Order.at("cy").start();
     assert.match(`${(await nextLogged())["actor"]}`, /order.*cy/);
     // The check of such a run goes on too.
