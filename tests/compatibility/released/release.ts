@@ -22,26 +22,9 @@ import { CACHE_FOLDER } from "../../tools/cache_folder.ts";
 import { type ReadyChild, startScript } from "../../tools/other_runtime.ts";
 import { ROOT } from "../../tools/source_file.ts";
 import { isLong } from "../../tools/test_length.ts";
+import { type Release, RELEASES } from "../stored/releases.ts";
 
-/** Programs that were written for these commits, and nodes that run them, must go on working. */
-export const RELEASES = {
-  /** It has no jobs, entities, gateway or command line. Tests use it unless they name another. */
-  first: "cf40ad4f40ee314fa161798d07f47d581c353244",
-  /** It has no stored collections, workflows, exports or PostgreSQL. */
-  second: "2bfb0f3569183af75958357a71ab9d5a26282044",
-  /** It has no children, limits on runs, `durable` or Python actors. */
-  "0.2.0": "a373f3410bfe4a3354229c71f492b9323f5db126",
-  /** It has no chats, versions of workflows or paused runs. */
-  "0.3.0": "9672918f8b497378072582eac6157cc394720296",
-  /** It has no backups, holds, schedules, rate limits, pools or `addr: "storage"`. */
-  "0.4.0": "dd997af214d7efbab95e3e43758fc0c716de239d",
-  /** It cannot repair one item of a batch, skip a planned run, or summarize a chat in portions. */
-  "0.5.0": "59e75ae97fc2a7cb8bf5cc2831a0a8d9b6f99190",
-  "0.6.0": "3e0747dd7d716b5bb2fbf51c9df8e7cfb53fcc6d",
-} as const;
-
-/** The name of a release. */
-export type Release = keyof typeof RELEASES;
+export { type Release, RELEASES };
 
 const execute = promisify(execFile);
 
