@@ -223,6 +223,12 @@ export class PostgresProcess extends Listener {
     await run(`${programs}/psql`, "-Xq", "-v", "ON_ERROR_STOP=1", "-f", file, this.url);
   }
 
+  /** Returns a script for {@link psql} that makes the database's schemas again, with their rows. */
+  async dump(): Promise<string> {
+    const args = ["--no-owner", "--no-privileges", this.url];
+    return (await promisify(execFile)(`${programs}/pg_dump`, args, { maxBuffer: Infinity })).stdout;
+  }
+
   /**
    * Vacuums tables, so that their files shrink once no snapshot needs the deleted rows.
    *
