@@ -29,6 +29,7 @@ const PARTS: Readonly<Record<string, number>> = {
   "tests/e2e/interop/": 1,
   "tests/compatibility/distances/": 1,
   "tests/compatibility/released/": 1,
+  "tests/compatibility/stored/": 1, // it sets the clock of its process
   "tests/python/": 1, // it declares the classes of distances/, whose names other tests use too
   "tests/ai/": 1, // tests of one subject share what the runtime has loaded and compiled
   "tests/workflow/": 1,

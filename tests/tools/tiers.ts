@@ -40,6 +40,7 @@ export const SLOW: readonly string[] = [
   "tests/cli/workflow_bulk_test.ts",
   "tests/compatibility/distances/async_values_test.ts",
   "tests/compatibility/released/",
+  "tests/compatibility/stored/",
   "tests/compatibility/types/bun_project_test.ts",
   "tests/compatibility/types/decorators_test.ts",
   "tests/e2e/examples/demo_test.ts",
@@ -181,11 +182,12 @@ export const TIMED: readonly string[] = [
 
 /**
  * Folders and files whose second tier a push also runs on Bun. They test what differs between the
- * runtimes: threads, sockets, signals and reloads.
+ * runtimes: threads, sockets, signals, reloads and the drivers of storages.
  */
 export const PUSH_ALSO_ON_BUN: readonly string[] = [
   "tests/compatibility/distances/async_values_test.ts",
   "tests/compatibility/distances/distances_test.ts",
+  "tests/compatibility/stored/",
   "tests/gateway/",
   "tests/link/",
   "tests/pool/",
