@@ -6,11 +6,14 @@
 
 import assert from "node:assert/strict";
 import { readdirSync } from "node:fs";
+import { hostOf } from "../../../lib/actors/system/services/service_host.ts";
 import { endsWithin, systemClock } from "../../../lib/base/platform/clock.ts";
+import { storedNames } from "../../../lib/operations/storage_readers/storage_reader.ts";
 import { isLong } from "../../tools/test_length.ts";
 import { FIXTURES, readExpected, readPacked } from "./fixture.ts";
 import { isSince } from "./releases.ts";
 import { PATIENCE_MS, type Storage, toJson } from "./scene.ts";
+import { UNUSUAL_NAME } from "./scenes/queue.ts";
 import { type Declared, SceneNode, SCENES, scenesOf, type Setting } from "./stage.ts";
 import { setClock, TIMES } from "./times.ts";
 
@@ -47,6 +50,7 @@ export async function openScenes({ restore, without, ...opening }: Opening): Pro
   {
     await using node = await SceneNode.start(setting);
     await restore?.(node);
+    if (source === "storage") await checkNames(node, opening);
     const scenes = new Map<string, Declared>();
     await forEach(names, async (name) => {
       const scene = await node.declare(name, expected[name]!.calls);
@@ -81,6 +85,17 @@ export async function openBackup(version: string, storage: Storage): Promise<voi
       assert.deepEqual((await system.restore(await readPacked(version, "backup"))).leftOut, []);
     },
   });
+}
+
+/** The command line finds the queues. Before 0.5.0, only PostgreSQL has an unusual name in full. */
+async function checkNames({ system }: SceneNode, { version, storage }: Opening): Promise<void> {
+  const { queues, hashedQueues } = await storedNames(storage, hostOf(system));
+  const isHashed = !isSince(version, "0.5.0") && storage.backend !== "postgres";
+  assert.ok(queues.includes("sales"));
+  assert.deepEqual(
+    [hashedQueues.length, queues.includes(UNUSUAL_NAME)],
+    isHashed ? [1, false] : [0, true],
+  );
 }
 
 function scenesIn({ version, source, storage }: Opening): string[] {

@@ -4,14 +4,16 @@ import assert from "node:assert/strict";
 import type { QueueReader } from "../../../../mod.ts";
 import { type Scene, type Stage, until, VALUE } from "../scene.ts";
 
+/** The files and subjects of this queue are named by a hash. */
+export const UNUSUAL_NAME = "Returns.EU ü";
+
 const LAYOUT = { numBuckets: 2, bucketColumn: "customer" };
 /** How many records each node adds. */
 const COUNT = 4;
 
 export function declare(stage: Stage): Scene {
   const { system: { queue }, storage } = stage;
-  // The files and subjects of a queue with an unusual name have a hash of that name.
-  const name = stage.name === "hashed queue" ? "Returns.EU ü" : "sales";
+  const name = stage.name === "hashed queue" ? UNUSUAL_NAME : "sales";
   const open = () => queue.write(name, { ...LAYOUT, ...storage });
 
   /** Lets the group read the last records and commit, and adds more. */
