@@ -7,7 +7,7 @@ import type * as agents from "../../../../lib/ai/mod.ts";
 import type { WorkflowContext } from "../../../../mod.ts";
 import { pageOf, scripted, toolResults } from "../../../ai/script.ts";
 import { entry, pul } from "../../released/package.ts";
-import { assertCalls, byName, reach, type Scene, type Stage, statusOf } from "../scene.ts";
+import { assertCalls, byName, reach, type Scene, type Stage, statusOf, until } from "../scene.ts";
 
 const { durable } = await entry<typeof agents>("ai");
 
@@ -113,10 +113,12 @@ export function declare(stage: Stage): Scene {
 
     async finish() {
       broken.clear();
-      if (stage.source === "export") await checkExports();
       await answer("waiting");
       if (stage.has("0.4.0")) {
-        for (const run of runsOf("paused")) await run.retry();
+        // A replay that has begun with the broken code pauses the run again, also after a retry.
+        for (const run of runsOf("paused")) {
+          await until(async () => (await run.status()).paused === undefined || await run.retry());
+        }
         await invoices.at("retried").send("packed");
         assert.equal(await invoices.at("retried").result(), storedVersion);
       }
@@ -127,6 +129,8 @@ export function declare(stage: Stage): Scene {
       }
       const rest = ids.flatMap((id) => [`${id} ship`, `${id} mail ann`, `${id} model 2`]);
       assertCalls(stage, stage.has("0.4.0") ? [...rest, "retried ship"] : rest);
+      // Only now, since the broken code would pause an open run.
+      if (stage.source === "export") await checkExports();
     },
   };
 }
