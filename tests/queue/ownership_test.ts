@@ -77,7 +77,8 @@ test("a commit during a handover either moves with the bucket or is refused", as
   const bucket = await findOn(hostOf(system), system.nodeId, name, QueueBucket);
   assert.ok(bucket !== undefined);
   for await (const { grant } of bucket.attend("g", "a reader")) {
-    const left = bucket.leave(system.nodeId, 0); // no other node owns it, by what this one knows
+    // No other node owns it, by what this one knows.
+    const left = bucket.leave(system.nodeId, 0, "");
     const committed = bucket.commit("g", grant, 1).catch((error) => error.kind);
     const isThere = new Map((await left)?.groups).get("g") === 1;
     assert.equal(await committed, isThere ? true : "not-owner");

@@ -99,10 +99,10 @@ export interface BucketStats {
   readonly end: number;
   /** Puts that wait behind earlier ones, or for room. */
   readonly waiting: number;
-  /** The offset of the oldest record; absent if the owner runs a version without jobs. */
-  readonly start?: number;
-  /** The groups by their names; absent if the owner runs a version without jobs. */
-  readonly groups?: Readonly<Record<string, GroupStats>>;
+  /** The offset of the oldest record. */
+  readonly start: number;
+  /** The groups by their names. */
+  readonly groups: Readonly<Record<string, GroupStats>>;
 }
 
 /**
@@ -195,8 +195,7 @@ export interface JobWriter<T extends object = WritableRecord> extends QueueWrite
    * @param options How long to wait for the owner of its bucket.
    * @returns `false` if there is no such job, or a group has begun it: a worker has taken it, or a
    * reader has committed it.
-   * @throws {PulsingRuntimeError} Kind `"unsupported"`: a node before 0.5.0 owns the job's bucket.
-   * The storage may throw other kinds.
+   * @throws {PulsingRuntimeError} The storage has failed.
    * @throws {PulsingTimeoutError} The owner did not answer in time. The job may have been removed.
    */
   remove(jobId: string, options?: QueueWaitOptions): Promise<boolean>;
@@ -408,7 +407,7 @@ export interface Queues {
    *
    * @param options Where it is stored, if no node has it open.
    * @throws {PulsingRuntimeError} Kind `"storage-in-use"`: a group has members, or a reader waits.
-   *   Kind `"unsupported"`: the backend cannot delete, or an owner runs a version without jobs.
+   *   Kind `"unsupported"`: the backend cannot delete.
    */
   remove(name: string, options?: QueueStorageOptions): Promise<void>;
   /**

@@ -7,11 +7,11 @@
  *
  * ```text
  * writer id (10 bytes)   put time (6 bytes)   -1 - serial (float64)
- * writer id (16 bytes)                        serial (float64)         versions without jobs
+ * writer id (16 bytes)                        serial (float64)         only read
  * ```
  *
- * The second form is that of early versions of this package, which had no jobs. The sign of the
- * last field tells the forms apart. Those versions only compare headers, so they read both forms.
+ * The second form is what release 0.1.0 has stored before it had jobs. The sign of the last field
+ * tells the forms apart.
  *
  * @module
  */

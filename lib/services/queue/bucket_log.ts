@@ -72,11 +72,7 @@ export interface LogUser {
   beforeFilesClose(): void;
 }
 
-/**
- * A part of a log in memory on its way to another node.
- *
- * Part of the protocol between nodes: do not rename its fields.
- */
+/** A part of a log in memory on its way to another node. */
 export interface LogPart {
   /** The offset at which the batches begin; the end of the log if there are none. */
   readonly start: number;

@@ -10,11 +10,7 @@
 import { md5 } from "../hosting/md5.ts";
 import type { QueueRetention, QueueStorageOptions } from "../../base/contracts/queue_options.ts";
 
-/**
- * What is known of a queue, or requested for it.
- *
- * Part of the protocol between nodes: do not rename its fields.
- */
+/** What is known of a queue, or requested for it. */
 export interface QueueDefinition extends QueueStorageOptions {
   readonly numBuckets?: number;
   /** The field of a record whose hash chooses the record's bucket. */

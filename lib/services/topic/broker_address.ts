@@ -10,7 +10,7 @@ import { md5Hex } from "../hosting/md5.ts";
 /** Names of topics that fit into the path of an actor. */
 const PLAIN = /^[\p{L}\p{N}_-]{1,15}$/u;
 
-/** The key whose hash decides which node has the broker. The same in all versions of Pulsing. */
+/** The key whose hash decides which node has the broker. */
 export function topicKey(topic: string): string {
   return `topic:${topic}`;
 }

@@ -16,8 +16,6 @@
  * The publisher encodes messages once, and they travel in batches. The broker never decodes them. A
  * position is the number of a message at one broker; another broker has other positions.
  *
- * Nodes of different versions exchange these types: do not rename their fields.
- *
  * @module
  */
 

@@ -13,11 +13,11 @@ import type { ServedBucket } from "./served_bucket.ts";
 /** How long to wait for the age of a record. Stats matter most when the storage has problems. */
 const AGE_MS = 1_000;
 
-/** Part of the protocol between nodes. Versions without jobs leave out what is optional. */
+/** The statistics of a bucket, as its owner sends them. */
 export interface StatsReply extends Omit<BucketStats, "groups"> {
   /** A list, since not every name of a group can be the key of an encoded object. */
-  readonly groups?: readonly (readonly [string, GroupStats])[];
-  readonly retention?: QueueRetention | undefined;
+  readonly groups: readonly (readonly [string, GroupStats])[];
+  readonly retention: QueueRetention | undefined;
 }
 
 /** The answer to `stats()`. */

@@ -43,7 +43,7 @@ export async function offer({ host, name, ownership, signal, attachOn }: Offer):
       // If that node has received all records in memory but failed, this one serves them again.
       ownership.notTaken(owner);
       logger.debug("the owner of a bucket does not take it yet", { ...name, owner, error });
-      if (isPulsingError(error, "class-not-registered")) return; // too old to have queues
+      if (isPulsingError(error, "class-not-registered")) return; // it cannot load the queues' code
     }
     if (buckets.ownerOf(name) === owner && ownership.nextStep() === "offer") {
       await sleep(clock, RETRY_MS, signal).catch(() => {}); // the bucket stops

@@ -237,7 +237,7 @@ export class Ownership {
    *
    * @returns `undefined` when the bucket is not open here, or the new owner has everything.
    */
-  async handOver(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
+  async handOver(to: NodeId, from: number, fromKey: string): Promise<BucketPart | undefined> {
     const log = this.open?.log;
     if (log?.isOpen && log.canConfirm && this.#owner === to) {
       // The new owner refuses a storage that ends earlier than this node says. So check first
@@ -248,7 +248,7 @@ export class Ownership {
     return await this.#nextPart(to, from, fromKey);
   }
 
-  async #nextPart(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined> {
+  async #nextPart(to: NodeId, from: number, fromKey: string): Promise<BucketPart | undefined> {
     const { open } = this;
     if (this.#opening !== undefined || this.#owner !== to) {
       throw notOwner(this.#name, this.#host.nodeId);
@@ -286,17 +286,10 @@ export class Ownership {
   }
 
   /** The next part of the job state, if that state is only in this node's memory. */
-  #statePart({ log, definition }: OpenBucket, fromKey: string | undefined): BucketPart | undefined {
+  #statePart({ log, definition }: OpenBucket, fromKey: string): BucketPart | undefined {
     const { memory } = log.state;
-    const { limits, logger } = this.#host;
+    const { limits } = this.#host;
     if (log.volatile === undefined || memory.bytes === 0) return undefined;
-    if (fromKey === undefined) {
-      logger.warn(
-        "a bucket moves to a node that is too old for jobs: ids, delays and dead letters are lost",
-        { ...this.#name },
-      );
-      return undefined;
-    }
     const state = memory.page(fromKey, Math.min(STATE_PART_BYTES, limits.maxMessageBytes / 8));
     const last = state.at(-1);
     if (last === undefined) return undefined;

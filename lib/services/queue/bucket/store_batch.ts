@@ -14,7 +14,7 @@ import type { BucketName } from "../bucket_name.ts";
 import type { BatchLabel } from "../job_messages.ts";
 import type { ServedBucket } from "./served_bucket.ts";
 
-/** A batch to store. Part of the protocol between nodes: do not rename its fields. */
+/** A batch to store. */
 export interface PutRequest {
   /** The header of the batch, and the encoded records. */
   readonly bytes: Uint8Array;

@@ -36,8 +36,7 @@ import type { TableRow } from "../storage.ts";
 /**
  * A part of a bucket on its way to the new owner.
  *
- * It has no batches if the new owner can open the storage itself. Part of the protocol between
- * nodes: do not rename its fields.
+ * It has no batches if the new owner can open the storage itself.
  */
 export interface BucketPart extends LogPart {
   readonly definition: FullDefinition;
@@ -56,12 +55,12 @@ export interface FormerOwner {
    *
    * @param to The node that takes the bucket over.
    * @param from The offset up to which that node has the records.
-   * @param fromKey The key up to which it has the state of jobs; absent in versions without jobs.
+   * @param fromKey The key up to which it has the state of jobs.
    * @returns `undefined` when there are no more records, or the bucket is not open there.
    * @throws {PulsingRuntimeError} kind `"not-owner"`: that node keeps the bucket, since it sees
    * another owner than `to`.
    */
-  leave(to: NodeId, from: number, fromKey?: string): Promise<BucketPart | undefined>;
+  leave(to: NodeId, from: number, fromKey: string): Promise<BucketPart | undefined>;
 }
 
 /**

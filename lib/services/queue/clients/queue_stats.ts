@@ -13,7 +13,7 @@ export function queueStatsOf(
   const { numBuckets = 0, bucketColumn, backend = "memory" } = definition;
   const { retention = {} } = buckets[0] ?? {};
   const groups = new Map<string, GroupStats>();
-  for (const [name, stats] of buckets.flatMap(({ groups = [] }) => groups)) {
+  for (const [name, stats] of buckets.flatMap(({ groups }) => groups)) {
     const before = groups.get(name);
     groups.set(name, before === undefined ? stats : sumOf(before, stats));
   }
@@ -22,7 +22,7 @@ export function queueStatsOf(
     numBuckets,
     backend,
     retention,
-    records: buckets.reduce((sum, { start = 0, end }) => sum + end - start, 0),
+    records: buckets.reduce((sum, { start, end }) => sum + end - start, 0),
     groups: Object.fromEntries(groups),
     buckets: Object.fromEntries(buckets.map(bucketStatsOf).entries()),
     ...(bucketColumn !== undefined && { bucketColumn }),
@@ -30,7 +30,7 @@ export function queueStatsOf(
 }
 
 function bucketStatsOf({ groups, retention: _, ...stats }: StatsReply): BucketStats {
-  return { ...stats, ...(groups && { groups: Object.fromEntries(groups) }) };
+  return { ...stats, groups: Object.fromEntries(groups) };
 }
 
 function sumOf(one: GroupStats, other: GroupStats): GroupStats {

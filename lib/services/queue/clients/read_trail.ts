@@ -26,8 +26,8 @@ interface Mark {
 /** A log that was opened again. */
 export interface ReopenedLog {
   readonly end: number;
-  /** Where it ended when it was opened, if its owner says so. */
-  readonly openedEnd?: number | undefined;
+  /** Where it ended when it was opened. */
+  readonly openedEnd: number;
   /** Returns the batch that contains an offset, or else the next one. */
   batchAt(offset: number): Promise<StoredBatch | undefined>;
 }
@@ -57,7 +57,7 @@ export class ReadTrail {
       if (await isKept(mark, log)) return lost && mark.end;
       lost = mark;
     }
-    return lost && Math.min(lost.offset, log.openedEnd ?? log.end);
+    return lost && Math.min(lost.offset, log.openedEnd);
   }
 }
 

@@ -23,7 +23,7 @@ export async function remove(
   // Bucket 0 is open even if no writer has said how many there are.
   const { backend, numBuckets = backend === undefined ? 0 : 1 } = handle.definition;
   const removeOne = (bucketId: number, removal: Removal) =>
-    handle.bucket(bucketId).runNew(`remove ${part}`.trim(), (actor) => actor.remove(removal));
+    handle.bucket(bucketId).ask(`remove ${part}`.trim(), (actor) => actor.remove(removal));
   for (let tries = 0;; tries++) {
     if (await removeEverywhere(numBuckets, { group, idleMs: 0 }, removeOne)) return;
     const waitMs = WAITS_MS[tries];

@@ -27,10 +27,10 @@ export class BucketGroups {
    * without one.
    */
   async resume(): Promise<void> {
-    const { log, bucketId } = this.#options;
+    const { log } = this.#options;
     if (log.endedOwner === undefined) return;
     for (const group of groupsIn(log.commits).keys()) {
-      const state = initialState(bucketId, await log.committed(grantKeyOf(group)), 0);
+      const state = initialState(await log.committed(grantKeyOf(group)), 0);
       if (state.isAwaited) await log.commit(grantKeyOf(group), encodeGrant(state));
     }
   }

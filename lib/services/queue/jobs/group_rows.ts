@@ -143,8 +143,8 @@ export class GroupRows {
   }
 
   /**
-   * Deletes the pending rows of removed jobs. Such a job has the due time `NEVER`, so a node of
-   * 0.4.0, which knows no removal, takes it for a delayed job and gives it these rows.
+   * Deletes the pending rows that release 0.4.0 has stored for removed jobs. It knew no removal, so
+   * it took a job with the due time `NEVER` for a delayed one.
    */
   forgetRemoved(step: Step): void {
     for (const job of this.byTime.values(Infinity, numberKey(NEVER))) this.removePending(step, job);

@@ -51,8 +51,7 @@ export async function undoUnfinishedPut(store: JobStore): Promise<void> {
   const last = lastPutOf(store).get("");
   if (last === undefined) return;
   const [batch] = await storage.read(last.offset, ONE_BATCH);
-  // A node of a version without jobs may have owned the bucket since, and stored another batch
-  // there.
+  // Release 0.1.0, before it had jobs, ignored labels and may have stored another batch there.
   const isOther = batch?.offset === last.offset && headerOf(batch.bytes) !== last.header;
   if (last.offset < storage.end && !isOther) return;
   const changes: Changes = new Map();

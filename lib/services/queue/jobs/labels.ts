@@ -5,8 +5,7 @@
  * unless the job is removed.
  *
  * `labelled_put.ts` adds labels, and `job_states.ts` reads them when it gives out jobs. They are
- * rows of a key-value table beside the log, since every version of this package must be able to
- * read the batches in the log.
+ * rows of a key-value table beside the log.
  *
  * ```text
  * m/<last offset>     the label of the records of one put
@@ -25,10 +24,7 @@ import type { StateTable } from "../storage.ts";
 /** How long an id stays taken after its job has ended. */
 const ID_MS = 86_400_000;
 
-/**
- * The due time of a removed job. A node of 0.4.0 knows no removal, but does not run such a job
- * either.
- */
+/** The due time that is stored for a removed job. */
 export const NEVER: number = Number.MAX_SAFE_INTEGER;
 
 /** The stored row of a job id. */

@@ -2,7 +2,7 @@
  * The key-value table in which the backend "sqlite" keeps the state of the jobs of a queue's bucket
  * (partition), such as leases and retries.
  *
- * It is created for the first job. Versions without jobs ignore it, so the file keeps its version.
+ * It is created for the first job, so a file of the same version may lack it.
  *
  * Each write is conditional on the epoch, which counts the openings of the file. So once another
  * node has opened the bucket, the writes of its former owner do nothing; see `claim.ts`.

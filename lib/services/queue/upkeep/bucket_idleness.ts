@@ -3,10 +3,10 @@
  * The retention rules `queueIdleMs` and `groupIdleMs` depend on that. The bucket's actor reports
  * each use, and `sweeper.ts` asks.
  *
- * The start of an idle time is stored, so that restarts and moves do not begin it again. A node of
- * an early version, without jobs, does not clear that time when the bucket is used. So a number
- * that changes with use is stored beside it, and the time counts only if that number is still the
- * same.
+ * The start of an idle time is stored, so that restarts and moves do not begin it again. A stored
+ * time can be stale: release 0.1.0, before it had jobs, did not clear it when the bucket was used.
+ * So a number that changes with use is stored beside it, and the time counts only if that number is
+ * still the same.
  *
  * @module
  */

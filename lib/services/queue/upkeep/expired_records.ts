@@ -71,8 +71,8 @@ export class ExpiredRecords {
   }
 
   /**
-   * The time that counts as the put time of a batch whose header has none, since an early version
-   * of this package wrote it: when a sweep first met such a batch.
+   * The time that counts as the put time of a batch whose header has none, as release 0.1.0 has
+   * stored them before it had jobs: when a sweep first met such a batch.
    */
   async #firstSeen(offset: number, now: number): Promise<number> {
     const log = this.#log;

@@ -5,7 +5,7 @@
  * @module
  */
 
-/** What to remove. Part of the protocol between nodes: do not rename its fields. */
+/** What to remove. */
 export interface Removal {
   /** Absent for the whole bucket. */
   readonly group?: string | undefined;

@@ -99,12 +99,11 @@ export class DeadJobs<T extends object> implements QueueDeadLetters<T> {
     const numBuckets = await handle.countBuckets();
     for (let bucketId = 0; bucketId < numBuckets; bucketId++) {
       const bucket = handle.bucket(bucketId);
-      // `runNew` fails with "unsupported" if the bucket's node is too old for jobs.
-      for (const group of await bucket.runNew(verb, (actor) => actor.groupsWithDead(), signal)) {
+      for (const group of await bucket.ask(verb, (actor) => actor.groupsWithDead(), signal)) {
         if (this.#group !== undefined && group !== this.#group) continue;
         let from: string | undefined;
         do {
-          const page = await bucket.runNew(
+          const page = await bucket.ask(
             verb,
             (actor) => actor.deadJobs({ action, group, ...choice, from }),
             signal,

@@ -6,8 +6,8 @@
  * to those that have readers. When the topic gets another owner, the sessions attach to the new
  * broker.
  *
- * Other nodes call its methods, also nodes of other versions: do not rename them. For what they
- * exchange, see `broker_protocol.ts`. `fan_out.ts` decides which reader gets which message.
+ * Other nodes call its methods. For what they exchange, see `broker_protocol.ts`. `fan_out.ts`
+ * decides which reader gets which message.
  *
  * @module
  */

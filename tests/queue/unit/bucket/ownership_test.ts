@@ -24,7 +24,7 @@ test("a bucket is offered again if its next owner receives it but fails to store
   const { system: next } = await cluster.add();
   await cluster.until(() => buckets.some((bucket) => bucket.nextStep() === "offer"));
   const moved = buckets.find((bucket) => bucket.nextStep() === "offer") ?? assert.fail();
-  assert.equal((await moved.handOver(next.nodeId, 0))?.batches.length, 1);
+  assert.equal((await moved.handOver(next.nodeId, 0, ""))?.batches.length, 1);
   assert.deepEqual([moved.nextStep(), moved.open?.log.isOpen], ["keep", false]);
   moved.notTaken(system.nodeId); // another offer failed
   assert.equal(moved.nextStep(), "keep");

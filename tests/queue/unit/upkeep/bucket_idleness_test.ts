@@ -7,7 +7,7 @@ import { systemClock } from "../../../../lib/base/platform/clock.ts";
 import { silentLogger } from "../../../../lib/base/platform/logger.ts";
 import { test } from "../../../harness.ts";
 
-test("a queue or group that was used under an owner without jobs does not count as idle", async () => {
+test("a stored idle time does not count if the queue or group was used after it", async () => {
   const [name, nodeId] = [{ queue: "q", bucketId: 0 }, "1".repeat(32)];
   const storage = await openMemoryBucket({
     ...{ ...name, nodeId, isGone: () => false, storagePath: undefined, durability: "flush" },
