@@ -108,10 +108,8 @@ function startChat<T>(
       }));
     return await proceed({ attempt, completion, first });
   };
-  // Asks an external server's actor to pass on non-standard fields too (`extras.ts`).
-  const args = served.routed.model.isDiscovered ? [request, { hasExtras: true }] : [request];
   const { messages } = request;
-  return served.routed.start({ method: "chat", args, prompt: request, messages, begin });
+  return served.routed.start({ method: "chat", args: [request], prompt: request, messages, begin });
 }
 
 /** Writes all events, and ends the request. Never rejects. */

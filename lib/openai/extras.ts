@@ -3,8 +3,7 @@
  * `token_ids`, through the OpenAI router to the client.
  *
  * They travel from an offer (the actor that stands for a server's model) to the router inside the
- * delta, under a reserved key. An offer adds them only if it is asked to, because a router of
- * version 0.2 would pass that key on to clients.
+ * delta, under a reserved key.
  *
  * @module
  */

@@ -10,8 +10,7 @@ import type { OpenaiLimits } from "./options.ts";
 
 /**
  * What an offer says about its model server. An offer is the actor that `serveUpstream` starts for
- * one model of an external server, such as vLLM (`upstream/offer.ts`). Nodes of version 0.2 say
- * nothing.
+ * one model of an external server, such as vLLM (`upstream/offer.ts`).
  */
 export interface ServerFacts {
   /** The server's URL without its scheme. With the id of the node, it identifies the server. */

@@ -25,8 +25,8 @@ export interface SlotRequest {
   readonly messages: readonly ChatMessage[] | undefined;
   /** The instances that have failed the request. */
   readonly tried: ReadonlySet<ActorId>;
-  /** Which instances can answer it; `undefined` if all can. */
-  readonly fits: ((instance: Instance) => boolean) | undefined;
+  /** Which instances can answer it; absent if all can. */
+  readonly fits?: (instance: Instance) => boolean;
   readonly signal: AbortSignal;
   /** Measures the size of the request. Only a request that has to wait is measured. */
   bytes(): number;

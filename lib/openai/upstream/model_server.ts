@@ -132,15 +132,11 @@ export class ModelServer {
   }
 
   /**
-   * Streams an answer, and throws unless it is complete. Leaving the loop ends the request. With
-   * `hasExtras`, the deltas carry the server's non-standard fields too (`extras.ts`).
+   * Streams an answer, and throws unless it is complete. Leaving the loop ends the request. The
+   * deltas carry the server's non-standard fields too (`extras.ts`).
    */
-  async *chat(
-    model: string,
-    request: ChatRequest,
-    { hasExtras, signal }: { readonly hasExtras: boolean; readonly signal: AbortSignal },
-  ): AsyncGenerator<ChatDelta> {
-    const wanted = { hasExtras, hasAllTimings: request["timings_per_token"] === true };
+  async *chat(model: string, request: ChatRequest, signal: AbortSignal): AsyncGenerator<ChatDelta> {
+    const wanted = { hasAllTimings: request["timings_per_token"] === true };
     const { response, isWhole } = await this.#openChat(model, request, signal);
     if (isWhole) {
       const text = await this.#wholeText(response, signal);

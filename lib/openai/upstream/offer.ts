@@ -90,10 +90,9 @@ export class Offer {
     for (const { end, hasBegun } of this.#requests) if (!hasBegun) end.abort(reason);
   }
 
-  chat(request: ChatRequest, hasExtras: boolean, signal: AbortSignal): AsyncGenerator<ChatDelta> {
+  chat(request: ChatRequest, signal: AbortSignal): AsyncGenerator<ChatDelta> {
     const { server } = this.#host;
-    const send = (signal: AbortSignal) =>
-      server.chat(this.terms.listedId, request, { hasExtras, signal });
+    const send = (signal: AbortSignal) => server.chat(this.terms.listedId, request, signal);
     return this.#relay(send, hasOutput, signal);
   }
 
@@ -185,9 +184,8 @@ class UpstreamModel {
     this.#offer = offer;
   }
 
-  /** @param options Routers of version 0.2 pass none. */
-  chat(request: ChatRequest, options?: { readonly hasExtras: boolean }): AsyncGenerator<ChatDelta> {
-    return this.#offer.chat(request, options?.hasExtras === true, currentContext().signal);
+  chat(request: ChatRequest): AsyncGenerator<ChatDelta> {
+    return this.#offer.chat(request, currentContext().signal);
   }
 
   forward(request: ForwardedRequest): AsyncGenerator<ForwardedPiece> {

@@ -55,8 +55,8 @@ export function offersIn(
   for (const { path, instances: [first] } of actors) {
     if (first === undefined || !isOfferPath(path)) continue;
     const id = idIn(first.metadata);
-    const offer = { path, server: serverIn(first.metadata) };
-    if (id !== "") offers.set(id, [...offers.get(id) ?? [], offer]);
+    const server = serverIn(first.metadata);
+    if (id !== "" && server) offers.set(id, [...offers.get(id) ?? [], { path, server }]);
   }
   return offers;
 }

@@ -3,7 +3,7 @@
  *
  * The server's offers (one actor for each model) are then withdrawn, so its node keeps one actor
  * whose metadata says what is wrong. The name is not that of an offer, so no router sends it a
- * request. Routers of version 0.2 ignore it.
+ * request.
  *
  * @module
  */

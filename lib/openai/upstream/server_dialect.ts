@@ -53,9 +53,8 @@ export interface ServerProperties {
   readonly contextLength?: number | undefined;
 }
 
-/** What the router and its client want besides the delta of a chunk. */
+/** What the client wants besides the delta of a chunk. */
 export interface Wanted {
-  readonly hasExtras: boolean;
   /** Whether the client itself has asked llama.cpp for the timings of each token. */
   readonly hasAllTimings: boolean;
 }
@@ -149,7 +148,6 @@ export function deltaIn(given: unknown, wanted: Wanted): ChatDelta {
   if (!isAbsent(logprobs)) fields["logprobs"] = logprobs;
   if (!isAbsent(finish_reason)) fields["finish_reason"] = finish_reason;
   if (!isAbsent(usage)) fields["usage"] = usage;
-  if (!wanted.hasExtras) return fields;
   const isEnd = isAbsent(delta) || !isAbsent(finish_reason);
   const unwanted = isEnd || wanted.hasAllTimings ? undefined : "timings";
   const extras = {
