@@ -59,7 +59,7 @@ async function addressOf({ system, actor }: FailedCall): Promise<string | undefi
   return (await ownerOf(system, actor) ?? actor.target).address;
 }
 
-/** Nodes of version 0.1 refuse the question. */
+/** The methods of the actor; `undefined` if it does not say, or has the one that was called. */
 async function listMethods(
   { actor, method, timeoutMs, signal }: FailedCall,
 ): Promise<readonly string[] | undefined> {

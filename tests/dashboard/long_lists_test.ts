@@ -56,9 +56,10 @@ test("a report lists the exact name, failed and lagging queues first, and counts
   assert.equal(listed({}, 150), "tenant-12:bad 5 2 4");
 });
 
-test("a list of an older node that is as long as it can be counts as cut", () => {
-  for (const [length, isCut] of [[199, false], [200, true]] as const) {
-    const snapshot = Object({ queues: [], nodes: [{ state: "alive", report: tenants(length) }] });
+test("a queue may exist unlisted only if a report has left names out", () => {
+  for (const [length, isCut] of [[200, false], [201, true]] as const) {
+    const report = listServices(tenants(length), {}, Infinity);
+    const snapshot = Object({ queues: [], nodes: [{ state: "alive", report }] });
     assert.equal(omittedIn(snapshot) !== undefined, isCut);
     assert.equal(mayHaveQueue(snapshot, "other"), isCut);
   }
@@ -127,10 +128,8 @@ test("the page claims that nothing runs or no queue matches only when it knows",
   const { system } = cluster.at(0);
   const whole = await cluster.run(new ClusterPoller(system, {}).complete());
   const [node] = whole.nodes;
-  const old = { ...node!.report, ...tenants(200), running: undefined, omitted: undefined };
   const cases = [
     [node, /Nothing that runs matches.*No queue matches.*No topic matches/s],
-    [{ ...node, report: old }, /(?:Nothing is listed.*){3}/s],
     [{ ...node, report: undefined, problem: "timeout" }, /(?:Nothing is listed.*){3}/s],
   ] as const;
   for (const [one, expected] of cases) {

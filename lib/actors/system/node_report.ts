@@ -442,8 +442,8 @@ export interface NodeReport extends ServiceFigures {
   readonly actors: readonly ActorReport[];
   /** How many actors match the query. */
   readonly matched: number;
-  /** How many matching names are not listed. Absent before 0.2.0, where nodes list up to 200. */
-  readonly omitted?: Readonly<Record<keyof ServiceFigures | "groups", number>>;
+  /** How many matching names are not listed. */
+  readonly omitted: Readonly<Record<keyof ServiceFigures | "groups", number>>;
   /**
    * The models of a router, from its first request on. The busiest come first, as far as they fit.
    */

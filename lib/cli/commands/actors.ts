@@ -14,7 +14,6 @@ import {
   poolText,
   sortActors,
 } from "../../operations/queries/actor_rows.ts";
-import { runningGap } from "../../operations/queries/causes.ts";
 import { age, bytes, sum } from "../../operations/queries/number_formats.ts";
 import { coreOf, findNode } from "../../operations/queries/node_lookup.ts";
 import { gapIn } from "../../operations/queries/snapshot.ts";
@@ -137,7 +136,7 @@ async function measured(
   await sleep(clock, MEASURE_MS, signal);
   const snapshot = await poller.complete();
   const nodes = snapshot.nodes.filter((one) => !nodeId || one.nodeId === nodeId);
-  output.note(gapIn({ ...snapshot, nodes }) ?? runningGap({ ...snapshot, nodes }));
+  output.note(gapIn({ ...snapshot, nodes }));
   return {
     rows: snapshot.actors,
     matched: sum(nodes, ({ report }) => report?.matched),

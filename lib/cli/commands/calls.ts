@@ -6,7 +6,7 @@
  */
 
 import { actorName } from "../../operations/queries/actor_rows.ts";
-import { cancelRunning, runnerName, runningGap } from "../../operations/queries/causes.ts";
+import { cancelRunning, runnerName } from "../../operations/queries/causes.ts";
 import { findNode } from "../../operations/queries/node_lookup.ts";
 import { age, count, duration } from "../../operations/queries/number_formats.ts";
 import { gapIn, type Located } from "../../operations/queries/snapshot.ts";
@@ -91,12 +91,9 @@ async function list(system: ActorSystem, invocation: Invocation): Promise<Outcom
   const nodeId = node && findNode(system, node);
   const snapshot = await new ClusterPoller(system, { query, nodeId, timeoutMs, signal }).complete();
   const { running, runningCount } = snapshot;
-  const asked = {
-    ...snapshot,
-    nodes: snapshot.nodes.filter((one) => !nodeId || one.nodeId === nodeId),
-  };
-  const gaps = [gapIn(asked), runningGap(asked)].filter((gap) => gap !== undefined);
-  const nothing = `Nothing is running${gaps.length > 0 ? " on the nodes that report it" : ""}.`;
+  const nodes = snapshot.nodes.filter((one) => !nodeId || one.nodeId === nodeId);
+  const gap = gapIn({ ...snapshot, nodes });
+  const nothing = `Nothing is running${gap === undefined ? "" : " on the nodes that report it"}.`;
   await output.result(
     running,
     (width) => running.length > 0 ? table(COLUMNS, running, width) : [[nothing]],
@@ -104,8 +101,8 @@ async function list(system: ActorSystem, invocation: Invocation): Promise<Outcom
   if (runningCount > running.length) {
     output.note(`These are the oldest ${running.length} of ${runningCount}. See --limit.`);
   }
-  for (const gap of gaps) output.note(gap);
-  return gaps.length === 0 ? "ok" : "failed";
+  output.note(gap);
+  return gap === undefined ? "ok" : "failed";
 }
 
 async function cancel(system: ActorSystem, invocation: Invocation): Promise<Outcome> {

@@ -6,7 +6,6 @@
  */
 
 import { labelsText } from "../../actors/link/handshake/labels.ts";
-import { runningGap } from "../../operations/queries/causes.ts";
 import { heldWork } from "../../operations/queries/holds.ts";
 import type { NodeRow, Snapshot } from "../../operations/queries/snapshot.ts";
 import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
@@ -27,8 +26,8 @@ const DEATH_MS = 300_000;
 
 const COLUMNS: readonly Column<NodeRow>[] = [
   ...NODE_COLUMNS,
-  alarm("RESTARTS", 4, ({ report }) => report?.metrics?.restarts, "warn"),
-  alarm("DEAD LETTERS", 7, ({ report }) => report?.metrics?.deadLetters, "warn"),
+  alarm("RESTARTS", 4, ({ report }) => report?.metrics.restarts, "warn"),
+  alarm("DEAD LETTERS", 7, ({ report }) => report?.metrics.deadLetters, "warn"),
 ];
 
 const LABELS: Column<NodeRow> = {
@@ -98,7 +97,6 @@ export const status: Command = {
         line,
       ) => [toned("bad", line)]),
     ]);
-    output.note(runningGap(snapshot));
     if (expected === 0) output.note(uncheckedIn(snapshot));
     return isHealthy ? "ok" : "failed";
   },

@@ -6,7 +6,6 @@
  */
 
 import { ACTOR_SORTS, type ActorSort } from "../../operations/queries/actor_rows.ts";
-import { runningGap } from "../../operations/queries/causes.ts";
 import { omittedIn } from "../../operations/queries/queue_queries.ts";
 import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
 import { ClusterPoller } from "../../operations/queries/cluster_poller.ts";
@@ -111,7 +110,7 @@ async function sample(visitor: Visitor, sort: ActorSort, invocation: Invocation)
 
 /** Says why the figures cannot be trusted, if so. `--json` prints this text as `alert`. */
 function alertOf(visitor: Visitor, snapshot: Snapshot): string | undefined {
-  const gaps = [gapIn(snapshot) ?? runningGap(snapshot), omittedIn(snapshot, ["queues", "groups"])];
+  const gaps = [gapIn(snapshot), omittedIn(snapshot, ["queues", "groups"])];
   return visitor.failure()?.message ?? (gaps.filter(Boolean).join(" ") || undefined);
 }
 

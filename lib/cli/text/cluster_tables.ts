@@ -28,7 +28,7 @@ export const NODE_COLUMNS: readonly Column<NodeRow>[] = [
   { title: "STATE", rank: 0, cell: ({ state }) => toned(STATE_TONES[state], state) },
   { title: "ID", rank: 5, cell: ({ nodeId }) => toned("dim", shortId(nodeId)) },
   { title: "RUNTIME", rank: 6, cell: ({ report }) => report?.process?.runtime ?? "–" },
-  figure("UP", 4, ({ report }) => report?.metrics?.uptimeMs, age),
+  figure("UP", 4, ({ report }) => report?.metrics.uptimeMs, age),
   figure("ACTORS", 1, ({ report }) => report?.matched),
   figure("MEMORY", 3, ({ report }) => report?.process?.residentBytes, bytes),
   {
@@ -44,8 +44,8 @@ export const NODE_COLUMNS: readonly Column<NodeRow>[] = [
 
 export const NODE_RATES: readonly Column<NodeRow>[] = [
   figure("CPU", 2, ({ report }) => report?.cpu, percent),
-  figure("CALLS/S", 1, ({ report }) => report?.total?.callsPerSecond),
-  alarm("ERRORS/S", 2, ({ report }) => report?.total?.errorsPerSecond, "bad"),
+  figure("CALLS/S", 1, ({ report }) => report?.total.callsPerSecond),
+  alarm("ERRORS/S", 2, ({ report }) => report?.total.errorsPerSecond, "bad"),
 ];
 
 export const ACTOR_COLUMNS: readonly Column<ActorRow>[] = [

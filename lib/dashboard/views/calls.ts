@@ -9,7 +9,7 @@
  */
 
 import { actorName } from "../../operations/queries/actor_rows.ts";
-import { runnerName, runningGap } from "../../operations/queries/causes.ts";
+import { runnerName } from "../../operations/queries/causes.ts";
 import { age, count, counted, duration } from "../../operations/queries/number_formats.ts";
 import { gapIn, type Snapshot } from "../../operations/queries/snapshot.ts";
 import { LONG_MS } from "../../operations/queries/alerts.ts";
@@ -30,14 +30,11 @@ export const calls: View = {
     const isFolded = location.state !== "all";
     const rest = runningCount > running.length &&
       `These are the oldest ${running.length} of ${count(runningCount)}. Search for the others.`;
-    // Names the nodes that answer but list no calls. With those, or with nodes that have not
-    // reported (`gapIn`), an empty table must not claim that nothing runs.
-    const gap = runningGap(snapshot);
     const none = location.name ? "Nothing that runs matches." : "Nothing is running.";
+    // If a node has not reported (`gapIn`), an empty table must not claim that nothing runs.
     return card("Running now, the oldest first", [
-      runningTable(scene, running, gap || gapIn(snapshot) ? "Nothing is listed." : none),
+      runningTable(scene, running, gapIn(snapshot) ? "Nothing is listed." : none),
       note(rest),
-      note(gap),
     ], [
       link(
         { ...location, state: isFolded ? "all" : "" },

@@ -55,7 +55,7 @@ export function linkMap(nodes: readonly NodeRow[]): Html {
   const map = markup`<svg class="map ${isCrowded && "crowded"}" aria-label="Members and their links"
     viewBox="${-WIDTH / 2} ${-HEIGHT / 2} ${WIDTH} ${HEIGHT}">${lines(spots)}${dots}</svg>`;
   const isSample = nodes.some(({ report }) =>
-    (report?.links?.length ?? 0) * nodes.length > MAX_LINES
+    (report?.links.length ?? 0) * nodes.length > MAX_LINES
   );
   return card("Links", map, isSample ? "a sample" : !isCrowded && "numbers are actor counts");
 }

@@ -37,7 +37,7 @@ const LETTER_COLUMNS: readonly Column<Snapshot["deadLetters"][number]>[] = [
 export const log: View = {
   pollerOptions: () => ({}),
   render({ snapshot: { nodes, deaths, blocks, warnings, hiddenWarnings, deadLetters } }) {
-    const hiddenLetters = sum(nodes, ({ report }) => report?.metrics?.deadLetters) -
+    const hiddenLetters = sum(nodes, ({ report }) => report?.metrics.deadLetters) -
       deadLetters.length;
     const causes = recentBlocks(blocks);
     const cards = [

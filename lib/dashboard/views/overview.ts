@@ -47,7 +47,7 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
     cell: ({ report }) => toned("dim", report?.process?.runtime),
   },
   figure("Actors", ({ report }) => report?.matched, { kind: "minor" }),
-  figure("Calls/s", ({ report }) => report?.total?.callsPerSecond, { kind: "minor" }),
+  figure("Calls/s", ({ report }) => report?.total.callsPerSecond, { kind: "minor" }),
   figure("CPU", ({ report }) => report?.cpu, { format: percent }),
   figure("Memory", ({ report }) => report?.process?.residentBytes, {
     format: bytes,
@@ -61,7 +61,7 @@ const NODE_COLUMNS: readonly Column<NodeRow>[] = [
       return toned(delayTone(delayMs) ?? (delayMs ? "" : "dim"), duration(delayMs));
     },
   },
-  figure("Up", ({ report }) => report?.metrics?.uptimeMs, { format: age, kind: "minor" }),
+  figure("Up", ({ report }) => report?.metrics.uptimeMs, { format: age, kind: "minor" }),
 ];
 
 const LABELS: Column<NodeRow> = {

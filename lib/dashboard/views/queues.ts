@@ -65,8 +65,7 @@ export const queues: View = {
   render(scene) {
     const { snapshot, location } = scene;
     if (location.name && location.key) return failedJobs(scene);
-    const isWanted = ({ name }: { readonly name: string }) => name.includes(location.name); // older nodes do not search
-    const rows = groupRows(snapshot.queues.filter(isWanted)).toSorted((
+    const rows = groupRows(snapshot.queues).toSorted((
       { group: one },
       { group: other },
     ) => Number(!one?.failed) - Number(!other?.failed) || Number(!one?.lag) - Number(!other?.lag));
@@ -77,7 +76,7 @@ export const queues: View = {
         toned("minor", "lag: records that a group has not finished"),
         search(location, "name", "Search queues and topics"),
       ]),
-      card("Topics", list(scene, TOPIC_COLUMNS, snapshot.topics.filter(isWanted), "topic")),
+      card("Topics", list(scene, TOPIC_COLUMNS, snapshot.topics, "topic")),
     ];
     return markup`${cards}`;
   },

@@ -4,8 +4,6 @@
  * command. It also streams the queue buckets that its node has only in memory, for a backup that
  * another node makes.
  *
- * Other nodes call its methods, also nodes of other versions: do not rename them.
- *
  * @module
  */
 

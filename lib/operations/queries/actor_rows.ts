@@ -10,7 +10,7 @@ import type { ActorReport, ActorStatus, ReportQuery } from "../../actors/system/
 import { loadOf } from "../../actors/system/telemetry/actor_load.ts";
 import { bytes } from "./number_formats.ts";
 
-/** An actor and its node. Nodes of version 0.1 measure no calls. */
+/** An actor and its node. It has figures of calls only if it comes from a report. */
 export type ActorRow = ActorStatus & Partial<ActorReport> & {
   readonly nodeId: NodeId;
   readonly addr: string;
@@ -37,7 +37,7 @@ export const ACTOR_SORTS: readonly ActorSort[] = [
  * actors, then entities, then the rest.
  */
 const FIGURES: Readonly<Record<ActorSort, (actor: ActorRow) => number | undefined>> = {
-  load: (actor) => loadOf(actor, actor.inFlight ?? 0, actor.mailboxDepth),
+  load: (actor) => loadOf(actor, actor.inFlight, actor.mailboxDepth),
   name: ({ path, entity }) => path !== undefined ? 2 : Number(entity !== undefined),
   busy: (actor) => actor.busy,
   streams: (actor) => actor.streams,

@@ -88,7 +88,7 @@ export class ClusterPoller {
   get intervalMs(): number {
     const { query, intervalMs, minIntervalMs = PACE.minMs } = this.#options;
     const { nodes } = this.#current();
-    const actors = sum(nodes, ({ report }) => report?.metrics?.actors);
+    const actors = sum(nodes, ({ report }) => report?.metrics.actors);
     const pacedMs = nodes.length * PACE.perNodeMs + actors * PACE.perActorMs;
     const maxMs = query?.follow === undefined ? PACE.maxMs : FOLLOWING_INTERVAL_MS;
     return intervalMs ?? Math.min(maxMs, Math.max(minIntervalMs, pacedMs));
@@ -168,7 +168,7 @@ export class ClusterPoller {
       const poller = this.#pollers.get(member.nodeId);
       const listed = shown.get(member.nodeId)?.length;
       if (poller?.lastReport === undefined || poller.problem !== undefined) return;
-      const { actors, matched = 0, cpu } = poller.lastReport;
+      const { actors, matched, cpu } = poller.lastReport;
       if (listed !== actors.length || listed >= Math.min(wanted, matched)) return;
       await this.#ask(member, { links: false });
       // The two reports are too close together to measure the use of the CPU.

@@ -120,7 +120,7 @@ export function snapshotOf(
   const nodes = all.filter(({ state }) => state !== "left");
   const current = nodes.flatMap(({ report }) => report ?? []);
   const ever = all.map((node) => ({ ...node, report: pollers.get(node.nodeId)?.lastReport }));
-  const queues = addQueues(current.flatMap(({ queues = [] }) => queues));
+  const queues = addQueues(current.flatMap(({ queues }) => queues));
   const deaths = deathsOf(current, members);
   return {
     nodes,
@@ -146,10 +146,10 @@ export function snapshotOf(
  * runs ahead of its reader, so only the reading node knows that it is not read.
  */
 function withReaders(
-  { nodeId = "", running }: PolledReport,
+  { nodeId, running }: PolledReport,
   all: readonly PolledReport[],
-): RunningReport[] | undefined {
-  return running?.map((row) => {
+): RunningReport[] {
+  return running.map((row) => {
     const { reader } = row;
     const isUnread = reader &&
       all.find((one) => one.nodeId === reader.nodeId)?.unread?.[nodeId]?.includes(reader.streamId);
@@ -200,13 +200,11 @@ export function runsIn({ nodes }: Snapshot, list: RunList): RunFigures[] {
     .sort((one, other) => other.runs - one.runs);
 }
 
-/** Says why sums may be too low; `undefined` if all living nodes have reported everything. */
+/** Says why sums may be too low; `undefined` if all living nodes have answered. */
 export function gapIn({ nodes }: Snapshot): string | undefined {
   const silent = nodes.filter(({ problem }) => problem !== undefined).length;
-  const old = nodes.filter(({ report }) => report && report.total === undefined).length;
-  if (silent > 0) return `The figures are incomplete: ${silent} of the nodes did not answer.`;
-  if (old === 0) return undefined;
-  return `Rates, queues, topics and warnings are missing for ${old} of the nodes, whose version is too old.`;
+  if (silent === 0) return undefined;
+  return `The figures are incomplete: ${silent} of the nodes did not answer.`;
 }
 
 function rowOf(member: MemberRecord, poller: Poller | undefined): NodeRow {
@@ -231,7 +229,7 @@ function byAddress(one: NodeRow, other: NodeRow): number {
 /** Keeps the first report of each death, because a node that joins later knows no details. */
 function deathsOf(all: readonly PolledReport[], members: readonly MemberRecord[]): DeathReport[] {
   const living = new Set(members.filter(isReachable).map(({ nodeId }) => nodeId));
-  const reports = all.flatMap(({ deaths = [] }) => deaths).filter((one) => !living.has(one.nodeId));
+  const reports = all.flatMap(({ deaths }) => deaths).filter((one) => !living.has(one.nodeId));
   const first = new Map(reports.sort(newestFirst).map((death) => [death.nodeId, death]));
   return [...first.values()].sort(newestFirst);
 }
@@ -247,8 +245,7 @@ function warningsOf(
     one.message !== DEATH || !dead.has(`${one.fields["nodeId"]}`)
   )
     .sort((one, other) => one.at - other.at);
-  const forgotten = sum(nodes, ({ report }) => report?.warningCount ?? report?.warnings?.length) -
-    reported.length;
+  const forgotten = sum(nodes, ({ report }) => report?.warningCount) - reported.length;
   const hiddenWarnings = forgotten + Math.max(0, kept.length - MAX_LOGGED);
   const shown = shorten(kept, MAX_LOGGED, ({ message }) => message);
   const lines = deaths.map(({ at, ...fields }) => (
@@ -260,8 +257,8 @@ function warningsOf(
 function totalsOf(all: readonly PolledReport[], groups: QueueFigures["groups"]): Totals {
   return {
     actors: sum(all, ({ matched }) => matched),
-    callsPerSecond: sum(all, ({ total }) => total?.callsPerSecond),
-    errorsPerSecond: sum(all, ({ total }) => total?.errorsPerSecond),
+    callsPerSecond: sum(all, ({ total }) => total.callsPerSecond),
+    errorsPerSecond: sum(all, ({ total }) => total.errorsPerSecond),
     lag: sum(groups, ({ lag }) => lag),
     failedJobs: sum(groups, ({ failed }) => failed),
   };

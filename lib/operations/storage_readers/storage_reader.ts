@@ -37,7 +37,8 @@ export interface StoredNames {
   readonly queues: readonly string[];
   /**
    * The `safeName` of each queue whose full name is unknown. A name that cannot be used for a file
-   * or a subject is stored under a hash, and on SQLite and NATS, 0.4.0 stored only that.
+   * or a subject is stored under a hash, and on SQLite and NATS, release 0.4.0 has stored only
+   * that.
    */
   readonly hashedQueues: readonly string[];
   /**

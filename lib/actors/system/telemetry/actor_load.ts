@@ -20,7 +20,7 @@ const FAILING_SHARE = 0.25;
 /** The load added to a failing or overloaded actor. It exceeds the calls of any actor. */
 const ATTENTION_BONUS = 1e9;
 
-/** The figures of an actor. Nodes before 0.2.0 report only some of them. */
+/** The figures of an actor. Those that were not measured count as 0. */
 type Figures = Partial<Pick<ActorReport, "callsPerSecond" | "errorsPerSecond" | "busy">>;
 
 /** Whether so many of an actor's calls fail that it needs attention. */

@@ -42,7 +42,7 @@ export function listServices(
   all: ServiceFigures & OptionalFigures,
   { names = DEFAULT_NAMES, service = "" }: ReportQuery,
   maxBytes: number,
-): ServiceFigures & Required<Pick<NodeReport, "omitted">> & OptionalFigures {
+): ServiceFigures & Pick<NodeReport, "omitted"> & OptionalFigures {
   const matching = <T extends Named>(items: readonly T[]) =>
     items.filter(({ name }) => name.includes(service))
       .sort((one, other) => Number(other.name === service) - Number(one.name === service));

@@ -39,7 +39,7 @@ const FIELDS: OptionTable<ReportQuery> = {
 };
 
 /**
- * Checks a query. Unknown fields are ignored, so that newer tools can ask older nodes.
+ * Checks a query. Unknown fields are ignored.
  *
  * @throws {TypeError} A known field has a wrong value.
  */
