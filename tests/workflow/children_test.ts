@@ -193,7 +193,7 @@ test("a child waits, with a warning, while no node hosts its workflow", async ()
   await using team = await Team.start({ parent: askOnce });
   const run = await team.started("parent");
   await team.cluster.advance(8_000);
-  assert.match(team.warnings.join(), /no upgraded node hosts/);
+  assert.match(team.warnings.join(), /no node hosts/);
   pul.workflow("kid", () => 7, { system: team.cluster.at(1).system });
   assert.equal(await run.result(), 7);
 });
@@ -433,7 +433,7 @@ test("wrong uses of child reject in the workflow, and say what to write", async 
   for (const [index, form] of expected.entries()) assert.match(messages[index]!, form);
 });
 
-test("a run with children or limits has the version that 0.2.0 refuses, and no other run has", async () => {
+test("a run with children or limits has entity version 2, and no other run has", async () => {
   await using team = await Team.start({
     parent: askOnce,
     kid: () => 1,

@@ -158,7 +158,7 @@ test("the limiter's work for one run grows neither with its line nor with the ot
   assert.equal(await itemsWith(60), await itemsWith(6));
 });
 
-test("a slot that a limiter of 0.6.0 returns does not give a key to the plain request behind it", async () => {
+test("a request without a claim gets no key, even in a batch with a claim", async () => {
   await using t = await GatedRuns.start("wait");
   const ticket = { id: "a0", uid: "plain", key: "a", number: 1, startedAt: 0, since: 0 };
   const argument: RunTicketChange[] = [

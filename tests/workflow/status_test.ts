@@ -111,7 +111,7 @@ test("a status without steps shows nothing of a write that is not stored yet", a
   assert.ok(!site.storage.take().some((request) => request.startsWith("read")));
 });
 
-test("a status comes from the journal if an older host has stored or continued the run", async () => {
+test("a status comes from the journal if the stored digest is missing or outdated", async () => {
   await using site = await start(async (run) => {
     await run.waitFor("one");
     await run.step("no", fail("no"), ONCE).catch(() => {});

@@ -122,9 +122,9 @@ export function rateLimit(name: string, options: RateLimitOptions): StepRateLimi
 }
 
 /**
- * Makes the entity class of a limit, which has one key. Its fields are stored and other nodes call
- * its methods, so all their names are fixed. `line` is the queue of waiting steps, and `RateState`
- * explains the rest.
+ * Makes the entity class of a limit, which has one key. The names of its fields and of the method
+ * that its timer calls are stored, and so are fixed. `line` is the queue of waiting steps, and
+ * `RateState` explains the rest.
  */
 function limitClass(rule: RateRule) {
   class Limit {

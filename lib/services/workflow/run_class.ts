@@ -31,15 +31,22 @@ import type { ConcurrencyLimiter } from "./limits/concurrency_limiter.ts";
 import type { RunTicket, RunTicketChange } from "./limits/tickets.ts";
 import type { JournalRecord, PackedOutput, StoredOutput } from "./journal/journal_records.ts";
 import type { StepCall } from "./rates/rate_messages.ts";
+import type { DetailQuery } from "./run/inspection.ts";
 import type { ConditionalChange } from "./run/run_condition.ts";
 import type { RunSummary } from "./run/run_fields.ts";
 import type { RunController, StartCall } from "./run/run_controller.ts";
 import type { Scheduler, SchedulerState } from "./schedule/scheduler.ts";
-import type { WorkflowDefinition, WorkflowRun } from "./workflow_types.ts";
+import type {
+  ForceOptions,
+  RetryOptions,
+  WorkflowDefinition,
+  WorkflowRun,
+} from "./workflow_types.ts";
 
 /**
- * The highest entity version of a run. A run has version 1 until it uses a feature that an earlier
- * release would misread; see `journal/journal_format.ts`.
+ * The highest entity version that a stored run may have. A run is written with version 1, or with 2
+ * if it has relations (`run/relations.ts`). Releases 0.5.0 to 0.7.0 have also stored 3, 4 and 5,
+ * which are read like 2.
  */
 const LATEST_RUN_VERSION = 5;
 
@@ -53,10 +60,9 @@ export const workflowCode: LateModule<typeof import("./node_workflows.ts")> = ne
 );
 
 /**
- * Makes the entity class of a workflow's runs, its limiter and its scheduler. Its fields are stored
- * and other nodes call its methods, so all their names are fixed, such as `obey` and
- * `confirmOrders`, with which a parent and its child exchange commands. Only the limiter uses
- * `tickets`, the runs' requests for slots.
+ * Makes the entity class of a workflow's runs, its limiter and its scheduler. The names of its
+ * fields are stored, and so are those of the methods that its timers call: `wake`, `checkTickets`
+ * and `followSchedule`. Only the limiter uses `tickets`, the runs' requests for slots.
  *
  * @param runAt Returns the handle of a run, to which a stored request is then delivered: a start or
  * an event that a program without a node has left in the storage (`stored_requests.ts`).
@@ -92,13 +98,13 @@ export function runClass(
       this.#controller?.stop();
       this.#limiter?.stop();
     }
-    // `mark` says that the id is new, so that no stored run has to be looked for. `callId` lets
-    // `startAgain`, the repetition of a `start` whose answer was lost, recognize its own run.
-    start(args: unknown[], mark?: unknown, callId?: string) {
-      return this.#controller.start(args, mark, { callId });
-    }
-    startAgain(args: unknown[], call: StartCall) {
-      return this.#controller.startAgain(args, call);
+    // `mark` says that the id is new, so that no stored run has to be looked for. `call` lets the
+    // repetition of a `start` whose answer was lost recognize its own run.
+    start(args: unknown[], mark?: unknown, call?: StartCall) {
+      if (call?.firstTriedAt === undefined) {
+        return this.#controller.start(args, mark, { callId: call?.id });
+      }
+      return this.#controller.repeatStart(args, call.id, call.firstTriedAt);
     }
     startPlanned(plannedAt: number) {
       return this.#controller.start([], undefined, { plannedAt });
@@ -109,23 +115,13 @@ export function runClass(
     send(name: string, value: unknown, id: string | undefined) {
       return this.#controller.send(name, value, id);
     }
-    cancel() {
-      return this.#controller.cancel("usual");
+    cancel({ force }: ForceOptions = {}) {
+      return this.#controller.cancel(force ? "forced" : "usual");
     }
-    forceCancel() {
-      return this.#controller.cancel("forced");
-    }
-    retry() {
-      return this.#controller.retry("usual");
-    }
-    forceRetry() {
-      return this.#controller.retry("forced");
-    }
-    retryFrom({ from, force }: { from: string; force: boolean }) {
-      return this.#controller.retryFrom(from, force ? "forced" : "usual");
-    }
-    retryItem({ from, force }: { from: string; force: boolean }) {
-      return this.#controller.retryFrom(from, force ? "forced" : "usual", "onlyItem");
+    retry({ force, from, onlyItem }: RetryOptions = {}) {
+      const mode = force ? "forced" : "usual";
+      if (from === undefined) return this.#controller.retry(mode);
+      return this.#controller.retryFrom(from, mode, onlyItem ? "onlyItem" : undefined);
     }
     changeIf(change: ConditionalChange) {
       return this.#controller.changeIf(change);
@@ -167,9 +163,6 @@ export function runClass(
     changeTickets(changes: RunTicketChange[]) {
       return this.#limiter.change(changes);
     }
-    changeClaims(changes: RunTicketChange[]) {
-      return this.#limiter.change(changes);
-    }
     holderOf(key: string) {
       return this.#limiter.holderOf(key);
     }
@@ -184,8 +177,15 @@ export function runClass(
     clearReplays(nodeId: string) {
       this.#controller.clearReplays(nodeId);
     }
-    status(...args: Parameters<RunController["reader"]["status"]>) {
-      return this.#controller.status(...args);
+    status(lastSteps?: number, detail?: "values") {
+      return this.#controller.status(lastSteps, detail);
+    }
+    // For the command line and the dashboard; see `run/inspection.ts`.
+    outline() {
+      return this.#controller.outline();
+    }
+    details(query: DetailQuery) {
+      return this.#controller.reader.details(query);
     }
     async *output(from: number) {
       yield* this.#controller.reader.output(from);
@@ -214,6 +214,6 @@ export function runClass(
     [KEEP_SCHEDULE]: { value: definition.schedule && keepSchedule },
     // These methods skip the usual check, before a call, that the state in memory is the stored
     // one. The write or the check at their end finds a conflict, and the call is then repeated.
-    [SELF_CHECKING]: { value: new Set(["changeTickets", "changeClaims", "grant"]) },
+    [SELF_CHECKING]: { value: new Set(["changeTickets", "grant"]) },
   });
 }

@@ -271,7 +271,7 @@ function workflowsOf(
       }
       const services = () => servicesOf(options?.system, defaultSystem);
       const proxy = runs.at(id, options).$any() as RunProxy; // an untyped proxy has every method
-      return handleOf({ workflow: name, proxy, services, options: {} });
+      return handleOf({ proxy, services, options: {} });
     },
     async *keys(options = {}) {
       const services = servicesOf(options.system, defaultSystem);

@@ -490,15 +490,15 @@ export interface RetryOptions extends ForceOptions {
    *
    * Without `force`, a retry from a failed step with a `key` repeats only that item if other items
    * have finished steps since. Other failed items stay failed. A failed child with a `key` is not
-   * started anew, but goes on at its own failed step. That needs version 0.6.0 on all hosts of the
-   * workflow. Once a retry has found that such a child is gone, `force` starts only that item anew.
+   * started anew, but goes on at its own failed step. Once a retry has found that such a child is
+   * gone, `force` starts only that item anew.
    *
    * If only steps without a key have finished since the failure, the retry from a step is refused,
    * because a summary looks the same as a `catch` that has undone the whole batch. After a summary,
    * add `onlyItem`.
    *
    * Without `force`, an unfinished step with a `key` keeps its `stepId`, unless it has failed with
-   * a `PulsingBusinessError`. That needs version 0.7.0 on all hosts.
+   * a `PulsingBusinessError`.
    *
    * A child refuses, since its parent has its outcome, so retry the parent from that child. The
    * done run of a chat's answer refuses too. A stream of `chatTransport` ends with an error if a
@@ -516,7 +516,7 @@ export interface RetryOptions extends ForceOptions {
    * `stepId`s, which they do not without this option.
    *
    * With `force`, the failed step gets a new `stepId`, and a failed child starts anew. Add it if a
-   * clean-up has undone the item's effect. The option needs version 0.7.0 on all hosts.
+   * clean-up has undone the item's effect.
    *
    * @default false
    */

@@ -45,7 +45,6 @@ testTransitions<CodeState, CodeEvent>(nextCodeState, {
 testTransitions<InstanceState, InstanceEvent>(nextInstanceState, {
   states: {
     active: { kind: "active" },
-    leaving: { kind: "leaving", handover },
     inLastWrite: { kind: "left", handover },
     left: { kind: "left" },
     unloaded: { kind: "unloaded" },
@@ -54,8 +53,7 @@ testTransitions<InstanceState, InstanceEvent>(nextInstanceState, {
     kind: "unload",
   }],
   transitions: {
-    active: { "hand-over": "leaving", stop: "left", unload: "unloaded" },
-    leaving: { stop: "inLastWrite", unload: "unloaded" },
+    active: { "hand-over": "inLastWrite", stop: "left", unload: "unloaded" },
     inLastWrite: { "handed-over": "left", unload: "unloaded" },
     left: { "hand-over": "inLastWrite", unload: "unloaded" },
     unloaded: {},

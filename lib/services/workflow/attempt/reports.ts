@@ -4,7 +4,7 @@
  * `Receipt` for what it has stored. Reports are needed once the attempt has outlived the entity
  * instance that began it, as when the run has moved to another node.
  *
- * These shapes travel between nodes, so their fields are fixed. A report may arrive twice or late.
+ * These shapes travel between nodes. A report may arrive twice or late.
  *
  * @module
  */

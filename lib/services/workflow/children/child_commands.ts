@@ -8,8 +8,8 @@
  * is still valid. For example, a child has finished and was deleted, and then a late copy of its
  * start command arrives. The parent does not confirm that command, so the child does not run twice.
  *
- * Commands, answers and reports travel between nodes, and a child stores its `ParentLink`, so the
- * fields of all these types are fixed.
+ * Commands, answers and reports travel between nodes, and a child stores its `ParentLink`, whose
+ * fields are therefore fixed.
  *
  * @module
  */
@@ -46,17 +46,15 @@ export interface ChildCommand extends ChildId {
   readonly parent: RunAddress;
   /** Whether the child should run or be cancelled, and whether by force. */
   readonly wish: DesiredState;
-  /**
-   * Whether the parent had cancelled the child before this round. Version 0.3.0 does not send it.
-   */
+  /** Whether the parent had cancelled the child before this round. */
   readonly wasCancelled?: boolean;
   /**
    * Set after a retry of the parent, if the child may already have finished steps. `askedAt` is
    * when the parent first asked for the child, and `isCertain` whether the child has reported such
-   * work. Versions up to 0.5.0 neither send nor read this field.
+   * work.
    */
   readonly earlier?: { readonly askedAt: number; readonly isCertain: boolean } | undefined;
-  /** See `RunSummary.ancestorKeys`. Versions up to 0.6.0 neither send nor read this field. */
+  /** See `RunSummary.ancestorKeys`. */
   readonly ancestorKeys?: readonly string[];
   /** The child's arguments; left out once the child is known to have started. */
   readonly args: Uint8Array | undefined;

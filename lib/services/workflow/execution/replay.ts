@@ -100,9 +100,10 @@ export class Replay {
    * the repair the workflow asks for Ann's mail first, which must not get Bob's result.
    *
    * While the repaired item is pending, its own branch waits, so a request comes from a concurrent
-   * branch of the workflow. If `follows` is not from the entry's record, as before 0.7.0, it may be
-   * of another branch, and the request may rightly come first. It is then refused only if its
-   * branch has just received the result of an item, or works on an item that was repaired before.
+   * branch of the workflow. If `follows` is not from the entry's record, as in journals stored
+   * before 0.7.0, it may be of another branch, and the request may rightly come first. It is then
+   * refused only if its branch has just received the result of an item, or works on an item that
+   * was repaired before.
    */
   checkRecorded(entry: Entry, kind: Entry["kind"], point: AskingPoint): Error | undefined {
     const { env: { label }, journal: { history } } = this.#run;

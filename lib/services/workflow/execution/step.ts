@@ -51,16 +51,6 @@ export class Step {
       : new StepThrottle(run, { step: id, rateLimit });
   }
 
-  /**
-   * Whether the step has yet to ask its rate limit: it has one, has not ended, has no running
-   * attempt, and is not queued at the limit.
-   */
-  get mustAskRateLimit(): boolean {
-    if (this.#throttle === undefined || this.#run.attempts.has(this.id)) return false;
-    const { end, limited } = this.#run.journal.history.entries.get(this.id) ?? {};
-    return end === undefined && limited === undefined;
-  }
-
   /** Begins the next attempt, unless it is too early or none is left. */
   advance(): StepPhase {
     const { journal } = this.#run;

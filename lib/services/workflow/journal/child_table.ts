@@ -13,9 +13,9 @@
 import type { ChildState } from "../workflow_types.ts";
 
 /**
- * The state that a parent desires of a child, as spelled on the wire. `"forceRun"` forces the retry
- * of a failed child. With `"renewRun"`, a usual retry gives new `stepId`s to the steps that have
- * failed with a business error. Versions up to 0.6.0 take it for `"run"`.
+ * The state that a parent desires of a child. `"forceRun"` forces the retry of a failed child. With
+ * `"renewRun"`, a usual retry gives new `stepId`s to the steps that have failed with a business
+ * error.
  */
 export type DesiredState = "run" | "renewRun" | "forceRun" | "cancel" | "forceCancel";
 
@@ -27,10 +27,7 @@ export interface Child {
   /** The id of the `run.child` call in the parent, such as `"ship#1"`. */
   readonly step: string;
   readonly workflow: string;
-  /**
-   * The index of the parent's journal record that has asked for the child. The name is sent in
-   * `ChildId`, and so is fixed.
-   */
+  /** The index of the parent's journal record that has asked for the child. */
   readonly birth: number;
   /**
    * The index of the record of the parent's last retry that has asked for the child again, or
@@ -38,7 +35,7 @@ export interface Child {
    * to do with the rounds of `continueWith`.
    */
   round: number;
-  /** The state that the parent desires. The name is sent in `ChildCommand`, and so is fixed. */
+  /** The state that the parent desires. */
   wish: DesiredState;
   /**
    * Whether the parent had cancelled the child before this round. A retry of the parent may then

@@ -23,7 +23,7 @@ export interface Digest {
   /**
    * The length of the journal for which the digest holds. A stored digest with another length is
    * outdated: a run does not store a new one while it is busy with steps, since that would slow
-   * each write, and a host of version 0.4.0 never does.
+   * each write. Releases before 0.5.0 have stored none, or have left an outdated one.
    */
   readonly length: number;
   /** The number of steps, sleeps, waits and child runs. */

@@ -86,8 +86,8 @@ export interface Entry {
   /**
    * Keeps a retry from mixing up the items of a batch. It is set on a step, child or wait without a
    * `key` that a repair (see `History.repairs`) has kept, and is the id of the step or child with a
-   * key that had ended last when this entry began. Since 0.7.0, a step or child has it from its
-   * record, also without a repair.
+   * key that had ended last when this entry began. A step or child has it from its record, also
+   * without a repair, unless that was stored before 0.7.0.
    *
    * Say that `"charge#=ann"` has failed, and `"mail#1"` follows `"charge#=bob"`. After the repair,
    * Ann's mail would be the first one, and get Bob's stored result. The replay fails instead,

@@ -18,8 +18,9 @@ import { keyOf } from "./step_keys.ts";
 /** The place of a sleep or a wait without a `key`. */
 export interface WaitPlace extends Readonly<Pick<Entry, "step" | "kind" | "begunIndex">> {
   /**
-   * The last entry with a key that its branch of the workflow had awaited. If its record names
-   * none and may be from before 0.7.0, it is the one that had ended last, even in another branch.
+   * The last entry with a key that its branch of the workflow had awaited. If its record names none
+   * and may have been stored before 0.7.0, it is the one that had ended last, even in another
+   * branch.
    */
   readonly follows: string | undefined;
   /** The key of `follows`. */
@@ -100,11 +101,11 @@ export class WaitPlaces {
   }
 
   /**
-   * Returns the id of the first sleep or wait that began among items after a journal index. A retry
-   * that goes back to that index could give it to another item.
+   * Whether a sleep or a wait began among items after a journal index. A retry that goes back to
+   * that index could give it to another item.
    */
-  firstAfter(index: number): string | undefined {
-    return this.#places.values().find((one) => one.begunIndex > index && isAmongItems(one))?.step;
+  hasAnyAfter(index: number): boolean {
+    return this.#places.values().some((one) => one.begunIndex > index && isAmongItems(one));
   }
 
   #add({ step, kind, begunIndex }: Entry, recorded: string | undefined): void {

@@ -15,9 +15,6 @@
  * lines/…          the waiting tickets, in the layout of `ticket_store.ts`
  * ```
  *
- * Releases before 0.7.0 leave these entries alone and grant no waiting ticket. So the limiter keeps
- * its entity version, and still serves the other runs after a rollback.
- *
  * @module
  */
 
@@ -105,13 +102,16 @@ export class KeyLines {
   /**
    * Applies the changes of tickets in order. A repeated change has no effect.
    *
-   * A list that has a ticket without a claim concerns only slots. It may have others too, since a
-   * limiter of 0.6.0 returns any declined grant among its node's plain changes.
+   * A ticket without a claim concerns only the slots. Its run was started without an `overlap`.
    */
   async apply(changes: readonly RunTicketChange[]): Promise<LineEffects> {
-    const effects: LineEffects = { passed: [], replaced: [], skipped: new Map() };
-    if (changes.some(({ ticket }) => !ticket.claim)) return { ...effects, passed: [...changes] };
-    const byKey = Map.groupBy(changes, ({ ticket }) => ticket.key);
+    const { plain = [], claimed = [] } = Object.groupBy(
+      changes,
+      ({ ticket }) => ticket.claim === undefined ? "plain" : "claimed",
+    );
+    const effects: LineEffects = { passed: plain, replaced: [], skipped: new Map() };
+    if (claimed.length === 0) return effects;
+    const byKey = Map.groupBy(claimed, ({ ticket }) => ticket.key);
     const applying = Array.from(byKey, ([key, ofKey]) => this.#applyToKey(key, ofKey, effects));
     // If one key fails, no other may go on changing the map after the call has been rolled back.
     await Promise.allSettled(applying);

@@ -12,14 +12,10 @@ import type { RunTicket, RunTicketChange } from "./tickets.ts";
 /** The node that calls, and the workflow whose runs or limiter it calls. */
 export type Caller = Pick<RunEnvironment, "services" | "workflow">;
 
-/**
- * Sends the limiter a change. A ticket with a claim has a method of its own, which a host before
- * 0.7.0 refuses. That host would grant the ticket without its key.
- */
+/** Sends the limiter a change, and returns the answer of `ConcurrencyLimiter.change` for it. */
 export function sendChange(from: Caller, argument: RunTicketChange): Promise<number | RunTicket> {
   const to = { workflow: from.workflow, id: SLOTS_KEY };
-  const method = argument.ticket.claim === undefined ? "changeTickets" : "changeClaims";
-  return callInBatch(from.services, { to, method, argument });
+  return callInBatch(from.services, { to, method: "changeTickets", argument });
 }
 
 /**

@@ -23,7 +23,7 @@ import type { ExactId } from "../messages/run_calls.ts";
 /** What a new run does while another one has its key. */
 export type Overlap = "wait" | "skip" | "latest";
 
-/** One request of one run for a slot. Tickets are stored and sent, so their fields are fixed. */
+/** One request of one run for a slot. Tickets are stored, so their fields are fixed. */
 export interface RunTicket extends ExactId {
   /** The random id of the run's start. A later run with the same `id` has another one. */
   readonly uid: string;

@@ -1,6 +1,6 @@
 /**
  * The messages between workflow steps and the rate limiter, the entity that enforces their rate
- * limit. They travel between nodes, so their fields are fixed.
+ * limit. They travel between nodes.
  *
  * ```text
  * StepThrottle ─ asks ─► RateClient ═ exchange ═► RateLimiter ─► RateWindow

@@ -35,7 +35,7 @@ interface Usage {
   tokens: number;
 }
 
-/** The stored form of a window. Other releases read it, so the names of its fields are fixed. */
+/** The stored form of a window. The names of its fields are fixed. */
 export interface StoredWindow {
   usage: Usage[];
   /** The end of the pause that a provider has asked for. */

@@ -3,9 +3,7 @@
  * run's _outline_, which has all steps but no arguments or results, and then the values that they
  * want to show.
  *
- * Both requests are sent as arguments of the run's method `status`, so that a node with version
- * 0.3.0 still answers, with the fields that it supports. `RunReader` serves them with these
- * functions.
+ * `RunReader` answers these requests, `outline` and `details`, with the functions of this file.
  *
  * @module
  */

@@ -10,6 +10,7 @@ import { SLOTS_KEY } from "../../entity/key.ts";
 import { lacksPlace } from "../errors.ts";
 import type { RunTicket } from "../limits/tickets.ts";
 import { callRun } from "../messages/run_calls.ts";
+import type { RunStatus } from "../workflow_types.ts";
 import { RESUME, UNCHANGED } from "./run_changes.ts";
 import { firstIndexOf, type RunSummary } from "./run_fields.ts";
 import type { RunLoader } from "./run_loader.ts";
@@ -62,8 +63,8 @@ export async function replaceRun(loader: RunLoader, ticket: RunTicket): Promise<
 }
 
 /** Adds to a status the run that has the key for which this one waits. */
-export async function withHolder<S extends object>(loader: RunLoader, status: S): Promise<S> {
-  if (!("state" in status) || status.state !== "queued") return status;
+export async function withHolder<S extends RunStatus>(loader: RunLoader, status: S): Promise<S> {
+  if (status.state !== "queued") return status;
   const { services, workflow, entity } = loader.env;
   const to = { workflow, id: SLOTS_KEY };
   const call = { to, method: "holderOf", argument: loader.fields.state.slot?.key };

@@ -9,7 +9,7 @@
 import type { RunState } from "../workflow_types.ts";
 import { pauseOf, type RunSummary } from "./run_fields.ts";
 
-/** The argument of the remote method `changeIf`. The names of all fields are fixed by the wire. */
+/** The argument of the remote method `changeIf`. */
 export interface ConditionalChange {
   readonly verb: "retry" | "cancel" | "delete";
   readonly force: boolean;

@@ -24,7 +24,8 @@ import type { RunTicket } from "../limits/tickets.ts";
 import type { CallAnswer, StepCall } from "../rates/rate_messages.ts";
 import { takeCall } from "../rates/step_throttle.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
-import type { WorkflowDefinition } from "../workflow_types.ts";
+import type { RunStatus, WorkflowDefinition } from "../workflow_types.ts";
+import type { Outline } from "./inspection.ts";
 import { replicaLease, type StoredLease } from "./lease.ts";
 import type { LoadReason } from "./load_permits.ts";
 import type { LoadedRun } from "./loaded_run.ts";
@@ -55,8 +56,8 @@ import { obstacleToRetryFrom, retryRunFrom } from "./run_retries.ts";
 /** Identifies a call of `start` in all its tries. */
 export interface StartCall {
   readonly id: string;
-  /** The time of the first try, in milliseconds since 1970. */
-  readonly at: number;
+  /** Only in a repetition: the time of the first try, in milliseconds since 1970. */
+  readonly firstTriedAt?: number;
 }
 
 /**
@@ -154,12 +155,18 @@ export class RunController implements BackgroundWork {
    * in an earlier try.
    *
    * Returns `undefined` if nobody can tell: the run may have ended and expired since the first try,
-   * or its start has no call id, as when a host of 0.5.0 has stored it.
+   * or its start has no call id, as when a schedule, a parent or a release before 0.6.0 has stored
+   * it.
    */
-  async startAgain(args: unknown[], { id, at }: StartCall): Promise<boolean | undefined> {
+  async repeatStart(
+    args: unknown[],
+    id: string,
+    firstTriedAt: number,
+  ): Promise<boolean | undefined> {
     const { state, journal } = this.fields;
     if (state.state === "not-started") {
-      const mayHaveExpired = at + this.env.definition.keepMs <= this.env.services.clock.wallTime();
+      const { definition, services } = this.env;
+      const mayHaveExpired = firstTriedAt + definition.keepMs <= services.clock.wallTime();
       return mayHaveExpired ? undefined : this.start(args, undefined, { callId: id });
     }
     const first = await journal.at(firstIndexOf(state));
@@ -167,11 +174,12 @@ export class RunController implements BackgroundWork {
     return whenPlaced(this.#loader, callId === undefined ? undefined : callId === id);
   }
 
-  /** Returns the run's status. Only the limiter knows which run has the key of a queued one. */
-  status(...args: Parameters<RunReader["status"]>): ReturnType<RunReader["status"]> {
-    const reading = this.reader.status(...args);
-    const awaitsKey = this.fields.state.slot?.claim?.phase === "queued";
-    return awaitsKey ? reading.then((status) => withHolder(this.#loader, status)) : reading;
+  status(lastSteps: number | undefined, detail?: "values"): Promise<RunStatus> {
+    return this.#withHolder(this.reader.status(lastSteps, detail));
+  }
+
+  outline(): Promise<Outline> {
+    return this.#withHolder(this.reader.outline());
   }
 
   /** Whether the run has its key or waits for it, with the claim of this ticket. */
@@ -382,6 +390,12 @@ export class RunController implements BackgroundWork {
   get #isLastHostWithAttempts(): boolean {
     const { entity, services, label } = this.env;
     return entity.isLastHost && services.service(NodeAttempts).hasRun(label);
+  }
+
+  /** Completes a status. Only the limiter knows which run has the key of a queued one. */
+  #withHolder<Status extends RunStatus>(reading: Promise<Status>): Promise<Status> {
+    const awaitsKey = this.fields.state.slot?.claim?.phase === "queued";
+    return awaitsKey ? reading.then((status) => withHolder(this.#loader, status)) : reading;
   }
 
   /**

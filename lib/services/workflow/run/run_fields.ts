@@ -32,10 +32,7 @@ export interface RunSummary {
   state: RunState;
   startedAt?: number;
   endedAt?: number | undefined;
-  /**
-   * The expiring claim of the node that is working on the run, while it works; see `lease.ts`.
-   * Version 0.2.0 neither reads nor renews it.
-   */
+  /** The expiring claim of the node that is working on the run, while it works; see `lease.ts`. */
   lease?: StoredLease | undefined;
   /**
    * Set while the run is paused, because its code does not fit its journal. Read it with
@@ -52,10 +49,7 @@ export interface RunSummary {
    * It may be out of date.
    */
   digest?: Digest | undefined;
-  /**
-   * The run that has started this one as its child. The fields from here on need entity version 2,
-   * which keeps older releases from loading the run; see `journal/journal_format.ts`.
-   */
+  /** The run that has started this one as its child. */
   parent?: RunAddress & ExactId;
   /** The parent's command that this child follows, and whether the parent has its outcome. */
   link?: ParentLink;
@@ -66,7 +60,7 @@ export interface RunSummary {
   slot?: StoredRunSlot;
   /**
    * The concurrency keys that the ancestors of a child keep under an `overlap`, each as
-   * `<workflow>/<key>`; absent if there are none. Releases before 0.7.0 ignore it.
+   * `<workflow>/<key>`; absent if there are none.
    */
   ancestorKeys?: readonly string[];
   /**
@@ -76,8 +70,7 @@ export interface RunSummary {
   hasUnsent?: true | undefined;
   /**
    * Set after a `continueWith`, which restarts the workflow's function in a new round. It has the
-   * number of the current round, and the index of its first record in the journal. This needs
-   * entity version 3.
+   * number of the current round, and the index of its first record in the journal.
    */
   round?: { readonly number: number; readonly firstIndex: number };
 }
@@ -134,8 +127,8 @@ export function isOpen(summary: RunSummary): boolean {
 }
 
 /**
- * The pause of a run, if any. The field `paused` counts only while the run is waiting, because a
- * host of 0.3.0 continues a paused run without clearing it.
+ * The pause of a run, if any. The field `paused` counts only while the run is waiting, because it
+ * is still stored in a run that release 0.3.0 has continued.
  */
 export function pauseOf({ state, paused }: RunSummary): RunPause | undefined {
   return state === "waiting" && paused ? { at: paused.at, error: paused.error } : undefined;

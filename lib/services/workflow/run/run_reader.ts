@@ -20,7 +20,14 @@ import {
 } from "../journal/journal_records.ts";
 import type { RunEnvironment } from "../run_environment.ts";
 import type { OutputEvent, RunStatus, StepStatus } from "../workflow_types.ts";
-import { type DetailQuery, detailsOf, outlineOf, type RunDetails, sizeOf } from "./inspection.ts";
+import {
+  type DetailQuery,
+  detailsOf,
+  type Outline,
+  outlineOf,
+  type RunDetails,
+  sizeOf,
+} from "./inspection.ts";
 import {
   checkStarted,
   firstIndexOf,
@@ -31,7 +38,7 @@ import {
 } from "./run_fields.ts";
 import { unpack } from "./run_output.ts";
 import { obstacleToRetryFrom } from "./run_retries.ts";
-import { withValues } from "./status_values.ts";
+import { type ValueSource, withValues } from "./status_values.ts";
 
 /**
  * How often `status` reads a run if `continueWith` deletes the journal's records during each read.
@@ -51,10 +58,14 @@ interface ReadRound {
   readonly sizes: number[];
 }
 
-/** The facts from which a status is made, apart from its list of steps. */
-interface StoredFacts {
+/** What is known of a run without reading its journal. */
+interface StoredSummary {
   readonly summary: RunSummary;
   readonly outputLength: number;
+}
+
+/** The facts from which a status is made, apart from its list of steps. */
+interface StoredFacts extends StoredSummary {
   readonly digest: Digest;
   readonly end: History["end"];
 }
@@ -83,58 +94,42 @@ export class RunReader {
   }
 
   /**
-   * Returns the run's status, with its `lastSteps` newest steps or with all of them.
-   *
-   * The other parameters are for the command line and the dashboard; see `inspection.ts`.
-   * `"values"` adds the arguments and the results, and `"outline"` adds only their sizes and the
-   * like. With a `query`, the answer has just the values that it chooses.
+   * Returns the run's status, with its `lastSteps` newest steps or with all of them. `"values"`
+   * adds the arguments and the results.
    */
-  async status(
-    lastSteps: number | undefined,
-    detail?: "values" | "outline",
-    query?: DetailQuery,
-  ): Promise<RunStatus | RunDetails> {
-    for (let reads = 1;; reads++) {
-      const firstIndex = firstIndexOf(this.#fields.state);
-      const status = await this.#readStatus(lastSteps, detail, query);
-      if (firstIndex === firstIndexOf(this.#fields.state) || reads === MAX_READS) return status;
-    }
+  status(lastSteps: number | undefined, detail?: "values"): Promise<RunStatus> {
+    return this.#inOneRound(async () => {
+      const stored = this.#storedSummary();
+      const digest = lastSteps === 0 && detail === undefined ? this.#storedDigest() : undefined;
+      if (digest !== undefined) {
+        const { state } = stored.summary;
+        const hasError = state === "failed" || state === "cancelled";
+        const last = hasError ? await this.#fields.journal.at(digest.length - 1) : undefined;
+        return statusOf({ ...stored, digest, end: last?.kind === "end" ? last : undefined }, []);
+      }
+      const { history } = await this.#readRound();
+      const status = this.#statusFrom(stored, history, lastSteps);
+      return detail === "values" ? await withValues(status, history, this.#valueSource) : status;
+    });
   }
 
-  async #readStatus(
-    lastSteps: number | undefined,
-    detail: "values" | "outline" | undefined,
-    query: DetailQuery | undefined,
-  ): Promise<RunStatus | RunDetails> {
-    // The summary and the lengths are read before any await, so they belong to one write.
-    const { state: summary, journal, emitted } = this.#fields;
-    const stored = { summary, outputLength: emitted.length };
-    const digest = lastSteps === 0 && detail === undefined ? this.#storedDigest() : undefined;
-    if (digest !== undefined) {
-      const hasError = summary.state === "failed" || summary.state === "cancelled";
-      const last = hasError ? await journal.at(digest.length - 1) : undefined;
-      return statusOf({ ...stored, digest, end: last?.kind === "end" ? last : undefined }, []);
-    }
-    const firstIndex = firstIndexOf(summary);
-    if (this.#stored?.history.firstIndex !== firstIndex) {
-      this.#stored = { history: new History(firstIndex), sizes: [] };
-    }
-    const { history, sizes } = this.#stored;
-    await this.catchUp(history, (record) => {
-      sizes.push(sizeOf(record));
-      return withoutValues(record);
+  /** Returns the status with all steps and the sizes of their values; see `inspection.ts`. */
+  outline(): Promise<Outline> {
+    return this.#inOneRound(async () => {
+      const stored = this.#storedSummary();
+      const { history, sizes } = await this.#readRound();
+      return outlineOf(this.#statusFrom(stored, history), history, sizes);
     });
-    const source = { journal, values: this.env.values };
-    if (query !== undefined) {
+  }
+
+  /** Returns the values that a query chooses; see `inspection.ts`. */
+  details(query: DetailQuery): Promise<RunDetails> {
+    return this.#inOneRound(async () => {
+      const { state: summary } = this.#fields;
+      const { history } = await this.#readRound();
       const retries = query.retries === true && !obstacleToRetryFrom(this.env, summary);
-      return await detailsOf({ ...query, retries }, history, source);
-    }
-    const entries = [...history.entries.values()];
-    const shown = entries.slice(Math.max(0, entries.length - (lastSteps ?? Infinity)));
-    const steps = shown.map((entry) => this.#describe(history, entry));
-    const status = statusOf({ ...stored, digest: digestOf(history), end: history.end }, steps);
-    if (detail === "outline") return outlineOf(status, history, sizes);
-    return detail === "values" ? await withValues(status, history, source) : status;
+      return await detailsOf({ ...query, retries }, history, this.#valueSource);
+    });
   }
 
   async *output(from: number): AsyncGenerator<OutputEvent> {
@@ -189,6 +184,45 @@ export class RunReader {
       for (const record of page.slice(history.length - from)) history.apply(convert(record));
       from += page.length;
     }
+  }
+
+  /** Repeats a read during which `continueWith` has deleted the journal's records. */
+  async #inOneRound<T>(read: () => Promise<T>): Promise<T> {
+    for (let reads = 1;; reads++) {
+      const firstIndex = firstIndexOf(this.#fields.state);
+      const result = await read();
+      if (firstIndex === firstIndexOf(this.#fields.state) || reads === MAX_READS) return result;
+    }
+  }
+
+  /** Call it before any await, so that the summary and the journal's length belong to one write. */
+  #storedSummary(): StoredSummary {
+    return { summary: this.#fields.state, outputLength: this.#fields.emitted.length };
+  }
+
+  /** Brings the cached records of the current round up to date. */
+  async #readRound(): Promise<ReadRound> {
+    const firstIndex = firstIndexOf(this.#fields.state);
+    if (this.#stored?.history.firstIndex !== firstIndex) {
+      this.#stored = { history: new History(firstIndex), sizes: [] };
+    }
+    const round = this.#stored;
+    await this.catchUp(round.history, (record) => {
+      round.sizes.push(sizeOf(record));
+      return withoutValues(record);
+    });
+    return round;
+  }
+
+  #statusFrom(stored: StoredSummary, history: History, lastSteps?: number): RunStatus {
+    const entries = [...history.entries.values()];
+    const shown = entries.slice(Math.max(0, entries.length - (lastSteps ?? Infinity)));
+    const steps = shown.map((entry) => this.#describe(history, entry));
+    return statusOf({ ...stored, digest: digestOf(history), end: history.end }, steps);
+  }
+
+  get #valueSource(): ValueSource {
+    return { journal: this.#fields.journal, values: this.env.values };
   }
 
   /**

@@ -19,9 +19,8 @@
  *
  * ```text
  * from             event        to               when
- * active           hand-over    leaving          the key moves, and attempts must end here first
- * active, leaving  stop         left             the key moves, the instance ends, or a write fails
- * left             hand-over    left             the last write of a busy run is under way
+ * active           stop         left             the key moves, the instance ends, or a write fails
+ * active, left     hand-over    left             the last write of a busy run is under way
  * left             handed-over  left             that write is over
  * any              unload       unloaded         the run has ended and has no messages, or is
  *                                                retried or evicted
@@ -76,12 +75,6 @@ export type CodeEvent =
 export type InstanceState =
   | { readonly kind: "active" }
   /**
-   * The code goes on until the steps that run on this node (the local attempts) end. This wait is
-   * needed only while a node of version 0.2.0 hosts the workflow, since it could not take their
-   * results.
-   */
-  | { readonly kind: "leaving"; readonly handover: Promise<void> }
-  /**
    * The workflow's code has stopped, and is not replayed by this instance. The records that calls
    * add to the journal are still stored.
    */
@@ -124,7 +117,7 @@ export function nextInstanceState(state: InstanceState, event: InstanceEvent): I
   if (state.kind === "unloaded") return state;
   switch (event.kind) {
     case "hand-over":
-      return { kind: state.kind === "left" ? "left" : "leaving", handover: event.handover };
+      return { kind: "left", handover: event.handover };
     case "stop":
       return { ...state, kind: "left" };
     case "handed-over":
