@@ -98,7 +98,7 @@ export function fromStored<Part extends object>(part: Part): Part {
   return withFileUrl(part, (url) => new URL(url));
 }
 
-/** Replaces the `URL` of a file by its text, since nodes before 0.7.0 cannot read a `URL`. */
+/** Replaces the `URL` of a file by its text, which is the form in which it is stored. */
 export function toStored<Part extends object>(part: Part): Part {
   return withFileUrl(part, String);
 }

@@ -16,8 +16,8 @@ import { propertiesOf } from "../base/properties.ts";
 /**
  * Whether a value is an instance of a class that the app has declared with `valueClass`.
  *
- * A `URL` or a value of `Temporal` does not count. Releases before 0.7.0 store it as text, and
- * their nodes could not read it as an instance.
+ * A `URL` or a value of `Temporal` does not count. It is stored as text, and a replay compares it
+ * with that text.
  */
 export function isDeclared(value: unknown): boolean {
   const form = classFormOf(value);

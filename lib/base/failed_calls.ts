@@ -63,7 +63,7 @@ const KIND_FACTS: { readonly [Kind in ErrorKind]?: KindFacts } = {
 
 /** A kind of caller that repeats failed calls. */
 export type RepeatingCaller =
-  | `chat.${"route" | "client" | "poll"}`
+  | `chat.${"route" | "client"}`
   | `run.${"start" | "send" | "stream" | "status" | "cancel" | "$delete" | "steering"}`
   | `changes.${"opening" | "reading"}`
   | "entity.export"
@@ -84,11 +84,6 @@ const IS_REPEATED_BY: Readonly<Record<RepeatingCaller, (error: PulsingError) => 
    * for a connection.
    */
   "chat.client": (error) => error.retryable && error.kind !== "node-unreachable",
-  /**
-   * The status polls of a chat while an answer's stream is silent. They can ignore temporary
-   * errors, because the stream itself reports a lasting loss of the run.
-   */
-  "chat.poll": (error) => error.retryable,
 
   /**
    * `start` repeats if the run's host has died before the answer, or its commit was cut off. The

@@ -102,7 +102,7 @@ export interface ClientCallOptions {
   readonly signal?: AbortSignal | undefined;
   /** The W3C `traceparent` of the operation that the call belongs to. */
   readonly traceparent?: string;
-  /** The W3C `tracestate` that belongs to `traceparent`. Older gateways ignore it. */
+  /** The W3C `tracestate` that belongs to `traceparent`. */
   readonly tracestate?: string | undefined;
 }
 

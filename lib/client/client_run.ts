@@ -55,11 +55,9 @@ export async function* listRuns(
     {},
 ): AsyncGenerator<RunRow> {
   const callOptions = checkCallOptions(options);
-  // A gateway of 0.3.0 does not know the name `paused`.
-  const selection = { prefix, state, ...(paused !== undefined && { paused }) };
   let last = after;
   for (let left = limit; left !== 0; left -= Math.min(left, PAGE_ROWS)) {
-    const filter = { ...selection, after: last, limit: Math.min(left, PAGE_ROWS) };
+    const filter = { prefix, state, paused, after: last, limit: Math.min(left, PAGE_ROWS) };
     const { reply } = new Call(host, ["workflow", name, "list"], [filter], callOptions);
     const page = await reply as RunRow[]; // the protocol says so
     yield* page;
@@ -79,8 +77,7 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
     start: asking("start"),
     send: asking("send"),
     status: asking("status"),
-    // `force` and `from` use separate operations, so a gateway that does not know them fails the
-    // call instead of ignoring the option.
+    // With `force` or `from`, these are other operations, which a gateway exposes separately.
     cancel: (given) => asking(given?.force === true ? "forceCancel" : "cancel")(),
     retry: (given) =>
       given?.from === undefined && !given?.onlyItem

@@ -43,7 +43,7 @@ export function tooLarge(bytes: number, limit: number): PulsingError {
 
 function classify(failure: Failure, operation: string, elapsedMs: number): PulsingError {
   const { status, kind, message, code = "", details } = failure;
-  // Where the failure does not say it. An older gateway never does.
+  // A failure that the gateway has found itself may not say it.
   const retryable = failure.retryable ?? (status === 429 || status === 503 ||
     ["node-lost", "call-interrupted", "actor-stopped", "reader-evicted"].includes(kind));
   if (kind === "business") return new PulsingBusinessError(code, message, details);

@@ -124,8 +124,8 @@ export class Connection {
   }
 
   /**
-   * Asks the gateway for a sign of life, and gives the connection up if none comes in time.
-   * Gateways do not answer a `ping`, but all releases answer a `cancel`.
+   * Asks the gateway for a sign of life, and gives the connection up if none comes in time. A
+   * gateway does not answer a `ping`, but it answers a `cancel`.
    */
   probe(): void {
     if (this.state === "opening" || this.state === "closed" || this.#probeTimer) return;

@@ -64,7 +64,6 @@ const REPEATED: Record<RepeatingCaller, string> = {
   //                  gone  unreached  refused  nobody  moved  lost  cut  shutdown  state  others
   "chat.route":      "yes   yes        yes      yes     yes    yes   yes  if        if     if",
   "chat.client":     "if    -          if       if      if     if    if   if        if     if",
-  "chat.poll":       "if    if         if       if      if     if    if   if        if     if",
   "run.start":       "-     -          -        -       -      yes   yes  -         -      -",
   "run.send":        "-     -          -        -       -      yes   yes  -         -      -",
   "run.stream":      "yes   yes        yes      yes     yes    yes   yes  yes       if     if",

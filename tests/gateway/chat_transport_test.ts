@@ -153,24 +153,26 @@ test("chat transport: a stream ends where its run waits for a decision, also whe
   }
 });
 
-for (const older of ["nothing", "host", "gateway"]) {
-  test(`chat transport: a stream polls only beside something older (${older})`, async () => {
-    let polls = 0;
-    await using chat = await startChat(twoApprovals, {
-      allow({ method, args }) {
-        if (method === "status" && Object(args[0]).lastSteps > 0) polls++;
-        return older !== "gateway" || !Object(args[0]).progress;
-      },
-    });
-    chat.system.use(({ method }, next) => {
-      if (older !== "host" || method !== "follow") return next();
-      throw new pul.PulsingRuntimeError('Cannot call "follow"', { kind: "method-not-found" });
-    });
-    const [, chunks] = await whole(chat.transportOf().sendMessages(request(QUESTION)));
-    assert.deepEqual(chunks, ["start-step", "tool-approval-request", "after 1"]);
-    assert.equal(polls > 0, older !== "nothing");
+test("chat transport: a stream does not poll the status of its run", async () => {
+  let polls = 0;
+  await using chat = await startChat(twoApprovals, {
+    allow({ method, args }) {
+      if (method === "status" && Object(args[0]).lastSteps > 0) polls++;
+      return true;
+    },
   });
-}
+  const [, chunks] = await whole(chat.transportOf().sendMessages(request(QUESTION)));
+  assert.deepEqual(chunks, ["start-step", "tool-approval-request", "after 1"]);
+  assert.equal(polls, 0);
+});
+
+test("chat transport: a stream fails if the gateway forbids the status", async () => {
+  await using chat = await startChat(twoApprovals, { allow: ({ method }) => method !== "status" });
+  await assert.rejects(whole(chat.transportOf().sendMessages(request(QUESTION))), {
+    kind: "forbidden",
+    message: /^Cannot call "status"/,
+  });
+});
 
 test("the progress in an output needs the right to the status, and shows no errors", async () => {
   let mayAsk = false;

@@ -146,7 +146,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/services/workflow/journal/error_fields.ts",
     "lib/client/chat/answer_stream.ts",
     "lib/client/chat/page_protocol.ts",
-    "lib/client/chat/run_events.ts",
+    "lib/client/chat/run_progress.ts",
     "lib/services/workflow/run/run_fields.ts",
     "lib/client/chat/shown_chunks.ts",
     "lib/services/hosting/run_outside_call.ts",

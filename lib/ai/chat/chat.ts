@@ -148,8 +148,6 @@ export function chat(
   const conversations = entity(onDisk(OwnConversation), {
     ...storage,
     name: `chat-${name}`,
-    // Do not remove "fileUrls". Other nodes see this list, and take that name as the sign of
-    // release 0.5.0 or later; see `lib/base/releases.ts`.
     readOnly: ["messages", "page", "find", "current", "question", "fileUrls"],
   });
   const bounds: HistoryBounds = {

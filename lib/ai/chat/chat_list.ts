@@ -15,7 +15,10 @@ import { newestFirst } from "../history/turn.ts";
 export interface ChatRow {
   readonly id: string;
   readonly updatedAt: number;
-  /** Absent while the chat has no text, and until a chat of 0.4.0 gets another message. */
+  /**
+   * Absent while the chat has no text, and in a row that release 0.4.0 has stored, until its chat
+   * gets another message.
+   */
   readonly title?: string | undefined;
 }
 

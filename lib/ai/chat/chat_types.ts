@@ -195,12 +195,7 @@ export interface ChatApproval {
 /** Whether a tool call may run. The model reads the reason of a denial. */
 export type ChatDecision = boolean | { readonly approved: boolean; readonly reason?: string };
 
-/**
- * One chat of one user, for the app's own code.
- *
- * `append`, `update`, `remove` and `rename` fail with the kind `"unsupported"` while a node of
- * version 0.4.0 declares the same `chat`.
- */
+/** One chat of one user, for the app's own code. */
 export interface ChatHandle<Message extends UIMessage = UIMessage> {
   /**
    * Adds a message, and resolves with its answer. An approval or a client's tool can delay that.

@@ -30,11 +30,6 @@ export class ClientCalls {
   /** The ids of the calls with an undecided approval, by the approval's id. */
   readonly #approvals = new Map<string, unknown>();
 
-  /** Whether an approval or a client's tool is open. The run may then wait without more output. */
-  get mayWait(): boolean {
-    return this.#approvals.size > 0 || this.#inputs.values().some((call) => call["isForPage"]);
-  }
-
   /** Converts chunks for the client. A call whose result is among them triggers no `onToolCall`. */
   pass(chunks: readonly Chunk[]): Chunk[] {
     for (const chunk of chunks) this.#note(chunk);

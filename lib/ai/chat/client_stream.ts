@@ -8,10 +8,11 @@
  */
 
 import { withdrawAnswered } from "../../client/chat/answer_stream.ts";
-import { hasEnded, runEvents } from "../../client/chat/run_events.ts";
+import { hasEnded } from "../../client/chat/run_progress.ts";
 import { type Chunk, ShownChunks } from "../../client/chat/shown_chunks.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { isWorthRepeating } from "../../base/failed_calls.ts";
+import { followRun } from "../../services/workflow/run_handle.ts";
 import type {
   OutputEvent,
   RunProgress,
@@ -21,7 +22,7 @@ import type {
 import { isChunk } from "../answer/answer_chunks.ts";
 import { NO_RESULT } from "../answer/answer_message.ts";
 import { type AnswerRun, failureText, isPausedAndCancelled, waitMark } from "./answer_run.ts";
-import { retryInterrupted, runSource } from "./node_calls.ts";
+import { retryInterrupted } from "./node_calls.ts";
 import { ClientCalls } from "./client_calls.ts";
 import type { Accepted } from "./admission.ts";
 import { withoutForgotten } from "./forgotten_output.ts";
@@ -141,8 +142,7 @@ export class ClientStream {
    * `update` has added to it.
    */
   async *#follow(messageMetadata: unknown): AsyncGenerator<Chunk[]> {
-    const reading = { signal: this.#reading.signal, mayWait: () => this.#calls.mayWait };
-    const events = runEvents(runSource(this.#chat.services, this.#run, reading), 0);
+    const events = followRun(this.#run.$with({ signal: this.#reading.signal }), 0);
     // What the run has emitted since a client's replies is new output, and comes after them.
     const storedCount = this.#continued?.status.outputLength ?? Infinity;
     let stored: OutputEvent[] | undefined = [];

@@ -8,7 +8,7 @@
 
 import type { UIMessage } from "ai";
 import type { AnswerState, ChatView } from "../../client/chat/page_protocol.ts";
-import { hasEnded } from "../../client/chat/run_events.ts";
+import { hasEnded } from "../../client/chat/run_progress.ts";
 import { errorOf, failureText, isPausedAndCancelled, waitMark } from "./answer_run.ts";
 import { retryInterrupted } from "./node_calls.ts";
 import type { UserChat } from "./user_chat.ts";

@@ -12,13 +12,14 @@
  * @module
  */
 
-import { hasEnded, runEvents } from "../../client/chat/run_events.ts";
+import { hasEnded } from "../../client/chat/run_progress.ts";
 import { outsideCalls, startInBackground } from "../../services/hosting/run_outside_call.ts";
+import { followRun } from "../../services/workflow/run_handle.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { Timer } from "../../base/platform/clock.ts";
 import { isPausedAndCancelled, waitsForUser } from "./answer_run.ts";
 import type { ChatParts } from "./conversation.ts";
-import { retryInterrupted, runSource, systemOf } from "./node_calls.ts";
+import { retryInterrupted, systemOf } from "./node_calls.ts";
 
 /** How often a conversation renews its watcher. A watcher expires after twice this time. */
 export const WATCH_AGAIN_MS = 10_000;
@@ -88,8 +89,7 @@ export class RunWatchers {
     const signal = AbortSignal.any([ending.signal, parts.disposed, services.draining]);
     const run = parts.runs.at([...key, answerId], systemOf(services));
     const conversation = parts.conversations.at(key, systemOf(services));
-    const source = runSource(services, run, { signal, mayWait: () => true });
-    for await (const event of runEvents(source, Infinity)) {
+    for await (const event of followRun(run.$with({ signal }), Infinity)) {
       if (event.kind !== "progress") continue;
       const { progress } = event;
       const isOver = hasEnded(progress);

@@ -59,7 +59,7 @@ export async function nextSummary(
   const turns = turnsOf(cutMessages);
   let summary = earlier;
   let room = portionCharacters ?? Infinity;
-  // Without `portionCharacters`, an older release may replay this run, and expects a single call.
+  // A run that was stored without `portionCharacters` has to replay with a single call.
   let refusalsLeft = portionCharacters === undefined ? 0 : MAX_REFUSALS;
   while (turns.length > 0) {
     const portion = firstPortion(turns, room);
@@ -67,8 +67,8 @@ export async function nextSummary(
       summary = await summarizeOnce(run, { summary, messages: portion.flat() }, summarize);
     } catch (error) {
       run.signal.throwIfAborted();
-      // The model's step notes each refusal that its release knows. One that an older release did
-      // not know has ended the summary, and has to end it in a replay too.
+      // The model's step notes each refusal that it knows. One that is stored without that note has
+      // ended the summary at the time, and has to end it in a replay too.
       const mayGoOn = refusalOf(error, REPLAYED_REFUSALS) === "too-long" && refusalsLeft-- > 0;
       if (mayGoOn && portion.length > 1) {
         room = sizeOf(portion.flat()) / 2;

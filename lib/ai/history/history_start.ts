@@ -21,8 +21,7 @@ import type { PlacedTurn, Turn } from "./turn.ts";
 export interface Cut {
   /**
    * The id of the answer in the last turn that is cut. An edit of a question removes its turn and
-   * all later ones. So the cut is valid only while the chat still has this id. That check also
-   * notices an edit by a node of release 0.4.0, which knows nothing of cuts.
+   * all later ones. So the cut is valid only while the chat still has this id.
    */
   readonly lastId: string;
   /** The position of the first kept turn, so the history can be read while `lastId` is checked. */
@@ -31,10 +30,7 @@ export interface Cut {
   readonly answerId: string;
   readonly position: number;
   readonly summary: string | undefined;
-  /**
-   * Only the older release 0.5.0 sets this, when it removes a summarized turn. Such a cut may still
-   * be stored, and is invalid.
-   */
+  /** Release 0.5.0 has stored this when it removed a summarized turn. Such a cut is invalid. */
   readonly hasLostSummary?: true;
 }
 

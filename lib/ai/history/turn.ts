@@ -16,9 +16,8 @@ import type { HistoryChanges } from "../model/history_fit.ts";
  */
 export interface StoredMessage extends UIMessage {
   /**
-   * Marks an empty filler for a message that was removed or never existed. Nodes of release 0.4.0
-   * may use the same chat during an upgrade. They need two messages in each turn, and a turn at
-   * each position: with a gap, their edits would remove too much.
+   * Marks an empty filler for a message that was removed or never existed. With fillers, each turn
+   * has two messages, and each position has a turn.
    */
   readonly isAbsent?: true;
 }
@@ -46,8 +45,8 @@ export interface Origin extends HistoryChanges {
   readonly isFromApp?: boolean;
   /**
    * Whether a provider has refused a request for good, so that the answer has failed, the app has
-   * written it instead, or a filter has ended it; see `suspects.ts`. Releases before 0.7.0 neither
-   * set nor read it.
+   * written it instead, or a filter has ended it; see `suspects.ts`. Releases before 0.7.0 have not
+   * stored it.
    */
   readonly wasRefused?: boolean | undefined;
 }

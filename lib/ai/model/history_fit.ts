@@ -50,7 +50,7 @@ export interface Fitted {
 
 /**
  * What the model of an answer has not got of its history. The answer's turn stores it, and later
- * histories lack the same. A release that does not know a field stores it too, and ignores it.
+ * histories lack the same.
  */
 export interface HistoryChanges {
   /** The id of the newest message that it had no room for. Later histories begin after its turn. */

@@ -45,14 +45,14 @@ export interface Verdict {
    */
   readonly hasRule: boolean;
   /**
-   * How the call is executed. Absent in verdicts of release 0.3.0. Also absent if the request
-   * offered the tool, but the `durable` that wraps the model was not given it (see
-   * {@link Verdicts}).
+   * How the call is executed. Absent if release 0.3.0 has stored the verdict. Also absent if the
+   * request offered the tool, but the `durable` that wraps the model was not given it (see {@link
+   * Verdicts}).
    */
   readonly mode?: keyof typeof MODES | undefined;
   /**
    * The names of all tools that had an approval rule. Only an invalid call has them, since the
-   * SDK's option `repairToolCall` may send it to any tool. Absent in 0.3.0.
+   * SDK's option `repairToolCall` may send it to any tool. Release 0.3.0 has not stored it.
    */
   readonly ruled?: readonly string[];
 }

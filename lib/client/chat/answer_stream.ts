@@ -16,7 +16,6 @@ import { isWorthRepeating } from "../../base/failed_calls.ts";
 import type { FollowedEvent, RunProgress } from "../../services/workflow/workflow_types.ts";
 import { Backoff } from "../../base/platform/backoff.ts";
 import { type Clock, sleep } from "../../base/platform/clock.ts";
-import { runEvents, type RunSource, SEARCHED_STEPS } from "./run_events.ts";
 import { type Approval, type Chunk, ShownChunks } from "./shown_chunks.ts";
 import type { ClientRun } from "../client_run.ts";
 
@@ -28,7 +27,6 @@ const LONGEST_RETRY_MS = 2_560;
 /** Where an answer is read from. */
 export interface AnswerSource {
   readonly run: ClientRun;
-  readonly clock: Clock;
   /** Ends the reading. */
   readonly signal: AbortSignal;
   /** The decisions that were just sent. The client has the message up to their requests. */
@@ -64,19 +62,20 @@ export function withdrawAnswered(progress: RunProgress, shown: ShownChunks): Chu
 }
 
 /** Yields the chunks that the client lacks. Throws the error of a run that has failed. */
-export async function* answerChunks(source: AnswerSource): AsyncGenerator<Chunk> {
-  const { run, signal, decided } = source;
+export async function* answerChunks({ run, signal, decided }: AnswerSource): AsyncGenerator<Chunk> {
+  const own = run.$with({ signal });
   const shown = new ShownChunks();
   let isBehindClient = decided.length > 0;
-  const mayWait = () => shown.openApprovals.length > 0 && !isBehindClient;
-  for await (const event of runEvents(runSource(source, mayWait), 0)) {
+  const options = { from: 0, progress: true }; // the handle passes them on to the gateway
+  const events: AsyncIterable<FollowedEvent> = own.output(options);
+  for await (const event of events) {
     if (event.kind === "progress") {
       const { progress } = event;
-      if (progress.state === "failed") await run.$with({ signal }).result();
+      if (progress.state === "failed") await own.result();
       if (progress.state === "cancelled" || progress.state === "not-started") {
         return yield { type: "abort" };
       }
-      if (!mayWait()) continue;
+      if (isBehindClient || shown.openApprovals.length === 0) continue;
       yield* withdrawAnswered(progress, shown);
       if (isAsking(progress, shown)) return yield* shown.hideQueuedCalls();
       continue;
@@ -94,21 +93,6 @@ export async function* answerChunks(source: AnswerSource): AsyncGenerator<Chunk>
 /** Whether a run only waits, and an approval that the client shows is among what it waits for. */
 function isAsking({ state, waitingFor }: RunProgress, { openApprovals }: ShownChunks): boolean {
   return state === "waiting" && openApprovals.some((id) => waitingFor.includes(approvalEvent(id)));
-}
-
-function runSource({ run, clock, signal }: AnswerSource, mayWait: () => boolean): RunSource {
-  const own = run.$with({ signal });
-  return {
-    clock,
-    signal,
-    mayWait,
-    follow(from): AsyncIterable<FollowedEvent> {
-      const options = { from, progress: true }; // the handle passes them on to the gateway
-      return own.output(options);
-    },
-    output: (from) => own.output({ from }),
-    status: () => retryLostCall(clock, () => own.status({ lastSteps: SEARCHED_STEPS })),
-  };
 }
 
 /**

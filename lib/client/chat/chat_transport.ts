@@ -25,7 +25,7 @@ import {
   retryLostCall,
   type SentDecision,
 } from "./answer_stream.ts";
-import { SEARCHED_STEPS } from "./run_events.ts";
+import { SEARCHED_STEPS } from "./run_progress.ts";
 import type { Approval } from "./shown_chunks.ts";
 
 /** The fields of the SDK's `UIMessage` that the transport reads. */
@@ -233,7 +233,7 @@ class Answers {
   #stream(answer: Answer, decided: SentDecision[], stopped?: AbortSignal): ReadableStream<never> {
     const reading = new AbortController();
     const { signal } = reading;
-    const chunks = answerChunks({ run: answer.run, clock: systemClock, signal, decided });
+    const chunks = answerChunks({ run: answer.run, signal, decided });
     // The SDK also aborts a stream just before it replaces it by a resumed one.
     const onStop = () =>
       queueMicrotask(() => {

@@ -74,11 +74,11 @@ export type CallBody = readonly [
   timeoutMs: number | undefined,
   traceparent: string | undefined,
   lastItemId: string | undefined,
-  /** Left out if there is none. Older gateways skip it. */
+  /** Left out if there is none. */
   tracestate?: string | undefined,
   /**
    * Asks for a small window: the client skips items if its reader is behind, and returns credit as
-   * items arrive. Older gateways skip it.
+   * items arrive.
    */
   isLatestOnly?: true,
 ];
@@ -93,9 +93,12 @@ export interface Failure {
   readonly stack?: string;
   /** The small fields of the error that was thrown; only with `exposeErrors`. */
   readonly fields?: object;
-  /** The error's `retryable`, as a caller on a node would see it. Older gateways leave it out. */
+  /**
+   * The error's `retryable`, as a caller on a node would see it. Without it, the status and the
+   * kind decide.
+   */
   readonly retryable?: boolean;
-  /** The check of a call has failed without refusing the user. Older gateways leave it out. */
+  /** The check of a call has failed without refusing the user. */
   readonly isUndecided?: boolean;
 }
 

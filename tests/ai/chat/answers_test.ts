@@ -205,8 +205,11 @@ test("a deleted chat leaves no message, run or row, even if it was answering", a
 
 test("a crash between storing a question and starting its run loses nothing", async () => {
   await using site = await Site.start(agent());
-  const conversation = pul.entity("chat-c").at(["ann", "1"], { system: site.cluster.at(0).system });
-  await conversation.ask!({ message: question("a"), body: {} }, "answer");
+  const { system } = site.cluster.at(0);
+  system.use(({ method }, next) => method === "start" ? new Promise(() => {}) : next());
+  const conversation = pul.entity("chat-c").at(["ann", "1"], { system });
+  conversation.submit!({ message: question("a"), body: {} }, "answer").catch(() => {});
+  await site.cluster.advance(100);
   assert.deepEqual(await site.runStates(), []);
   await site.restart();
   assert.deepEqual(await site.lines(), ["a", "re a"]);

@@ -35,14 +35,6 @@ function recordCalls(site: Site): string[] {
   return calls;
 }
 
-/** Makes the entities refuse some methods, as those of version 0.4.0 do. */
-function lack(site: Site, ...methods: string[]): void {
-  site.cluster.at(0).system.use(({ direction, method = "" }, next) => {
-    if (direction === "outgoing" || !methods.includes(method)) return next();
-    throw new pul.PulsingRuntimeError(`Cannot call "${method}"`, { kind: "method-not-found" });
-  });
-}
-
 test("a message takes at most 8 calls of entities, however long its answer takes", async () => {
   await using site = await Site.start(agent(LINES), { backend: distant });
   const calls = recordCalls(site);
@@ -153,17 +145,4 @@ test("no run starts and no row is listed for a question that was not stored", as
   assert.equal((await site.post(question("a"))).status, 413);
   await site.cluster.advance(5_000);
   assert.deepEqual(calls, ["submit"]);
-});
-
-test("a chat polls a host that cannot tell, and its pages get the same", async () => {
-  await using site = await Site.start(agent(LINES, TOOLS));
-  lack(site, "submit", "follow");
-  await site.post(question("slow"));
-  const page = await site.open();
-  await page.sendMessage({ text: "pay" });
-  assert.equal(page.lines.at(-1), "pay approval-requested");
-  await page.decide(true);
-  await site.cluster.advance(1_000);
-  assert.deepEqual([page.status, page.lines.at(-1)], ["ready", "pay output-available|paid"]);
-  assert.deepEqual(await site.lines(), ["slow", "one|two", "pay", "pay output-available|paid"]);
 });
