@@ -100,10 +100,10 @@ const CHECKS: NamedCommands = {
     { runtimes: Deno.args.includes("--long") ? ["deno", "bun"] : ["deno"] },
   ),
   syncs: checks("sqlite/check/", "no answer leaves before SQLite's log is synced"),
-  nats: checks("nats/", "three NATS servers that fail in turn, and the data of the releases"),
+  nats: checks("nats/", "three NATS servers that fail in turn"),
   postgres: checks(
     "postgres/",
-    "PostgreSQL and PgBouncer: outages, roles, TLS, and the data of the releases",
+    "PostgreSQL and PgBouncer: outages, roles, TLS and discovery",
     Deno.args.includes("--long")
       ? { runtimes: ["deno", "bun"] }
       : { without: "tests/postgres/versions_check.ts" },
@@ -132,10 +132,6 @@ const CHECKS: NamedCommands = {
   apps: checks(
     "e2e/apps/",
     "reloads and shutdowns in Deno.serve, Bun.serve, Next.js and SvelteKit",
-  ),
-  released: script(
-    "tests/compatibility/released/run.ts",
-    "the tests of the releases, with the current code",
   ),
 };
 

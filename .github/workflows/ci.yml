@@ -41,7 +41,7 @@ jobs:
         run: git config --global core.autocrlf false
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # tests/compatibility/released reads the release from the history
+          fetch-depth: 0 # tests/compatibility/released reads the last release from the history
           persist-credentials: false
       - uses: denoland/setup-deno@v2
         with:

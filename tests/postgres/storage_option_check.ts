@@ -10,9 +10,7 @@ import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { expectPages } from "../cli/shelves.ts";
-import { startNode } from "../compatibility/released/node_process.ts";
 import { startSystem } from "../compatibility/released/package.ts";
-import { drain, type start } from "../compatibility/released/removing_host.ts";
 import { eventually } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { backendOfQueue, expectProgramRuns, QueueMaker, Tally } from "../system/storage_program.ts";
@@ -103,20 +101,13 @@ test("the backendOptions of a queue are added to those of the storage", async ({
   await assert.rejects(withoutLogin, { kind: "storage-failed" });
 }, WHY_NOT);
 
-test(
-  "a queue with backendOptions takes no server while a node of 0.4.0 is a member",
-  async ({ server }) => {
-    const program = new URL("../compatibility/released/removing_host.ts", import.meta.url);
-    await using old = await startNode<typeof start>("0.4.0", program, server.url);
-    await using system = await startSystem({ storage: server.url, seeds: [old.addr] });
-    assert.equal(
-      await backendOfQueue(system, "q", { backendOptions: { maxBytes: 1e7 } }),
-      "memory",
-    );
-    assert.equal(await backendOfQueue(system, "plain"), "postgres");
-  },
-  whyNoPostgres,
-);
+/** Takes and finishes the due jobs of the queue "q", and returns their ids. */
+async function drain(system: pul.ActorSystem): Promise<string[]> {
+  await using reader = await system.queue.read("q", { group: "workers" });
+  const jobs = await reader.take();
+  await Promise.all(jobs.map((job) => job.ack()));
+  return jobs.map(({ jobId }) => jobId);
+}
 
 test("a job stays removed after a restart, on PostgreSQL and on NATS", async ({ server }) => {
   await using nats = await startNats();

@@ -1,4 +1,4 @@
-/** A node with a gateway, and a page that can use the gateway of another version. */
+/** A node with a gateway, and a page. Today and the last release run this file. */
 
 import type * as clients from "../../../lib/client/mod.ts";
 import type * as gateways from "../../../lib/gateway/mod.ts";
@@ -8,11 +8,6 @@ import { entry, pul, startSystem } from "./package.ts";
 const { gateway } = await entry<typeof gateways>("gateway");
 const { connect } = await entry<typeof clients>("client");
 
-/** The foreign origin whose pages the gateways allow. */
-export const ORIGIN = "https://example.com";
-
-type Verdict = "allows" | "refuses" | "fails";
-
 class Score {
   state = { points: 0, text: "" };
   add(): number {
@@ -21,50 +16,33 @@ class Score {
   }
 }
 
-class Host {
-  system!: ActorSystem;
-  #verdict: Verdict = "allows";
-  #checks = 0;
-  #sent = new Set<string>();
+export class Host {
+  /** What `allow` answers, and how often it was asked. */
+  allows = true;
+  checks = 0;
   #cluster: clients.Client | undefined;
   #shown: { points?: number; error?: { kind: string; retryable: boolean } } = {};
 
   /** Serves `/users`, which has `identify`, and `/links`, which has only `allow`. */
-  async serve(): Promise<this> {
+  async serve(): Promise<ActorSystem> {
     const options = {
       entities: { Score: ["$changes", "add"] },
-      cors: { origin: ORIGIN },
+      workflows: { approval: ["start", "send", "forceCancel", "status", "output", "result"] },
       limits: { reidentifyMs: 20, heartbeatMs: 1e9 },
       allow: () => {
-        this.#checks++;
-        if (this.#verdict === "fails") throw new Error("no database");
-        return this.#verdict === "allows";
+        this.checks++;
+        return this.allows;
       },
-    };
+    } as const;
     const apps = { users: gateway({ ...options, identify: () => "ann" }), links: gateway(options) };
     const app = gateway({}).route("/users", apps.users).route("/links", apps.links);
-    this.system = await startSystem({
-      storage: "memory",
-      http: (request, env) => {
-        const { method, headers } = request;
-        if (method === "POST") this.#sent.add(`${headers.get("content-type")}`);
-        return app.fetch(request, env);
-      },
-    });
-    pul.entity(Score, { system: this.system });
-    return this;
-  }
-  decide(verdict: Verdict): void {
-    this.#verdict = verdict;
-  }
-  checks(): number {
-    return this.#checks;
-  }
-  /** The content types of the requests since the last time. */
-  takeTypes(): string[] {
-    const types = [...this.#sent];
-    this.#sent.clear();
-    return types;
+    const system = await startSystem({ storage: "memory", http: app.fetch });
+    pul.entity(Score, { name: "Score", system });
+    pul.workflow("approval", async (run) => {
+      await run.step("ask", ({ emit }) => emit("asked"));
+      return await run.waitFor("answer");
+    }, { system });
+    return system;
   }
 
   /** Opens a page that follows a score. */
@@ -80,6 +58,20 @@ class Host {
   add(key: string): Promise<number> {
     return this.#cluster!.entity<Score>("Score").at(key).add();
   }
+  async approve(id: string): Promise<unknown> {
+    const run = this.#cluster!.workflow("approval").at(id);
+    await run.start();
+    await run.send("answer", "yes");
+    const events = await Array.fromAsync(run.output());
+    const output = events.flatMap((event) => event.kind === "item" ? [event.value] : []);
+    return { output, result: await run.result() };
+  }
+  async cancel(id: string): Promise<string> {
+    const run = this.#cluster!.workflow("approval").at(id);
+    await run.start();
+    await run.cancel({ force: true });
+    return (await run.status()).state;
+  }
   shown(): { points?: number; error?: { kind: string; retryable: boolean } } {
     return this.#shown;
   }
@@ -88,6 +80,6 @@ class Host {
   }
 }
 
-export function start(): Promise<Host> {
-  return new Host().serve();
+export function start(): Host {
+  return new Host();
 }

@@ -1,17 +1,18 @@
-/** The process of `startNode`: starts a program, and prints a control address and that of its node. */
+/** The process of `startOld`: starts a program, and prints the address that takes its calls. */
 
-import { AsyncLocalStorage } from "node:async_hooks";
-import process from "node:process";
-import { startSystem } from "./package.ts";
+const host = (await import(Deno.args[0]!)).start();
 
-const [, , program = "", args = ""] = process.argv;
-const { start } = await import(program);
-const host = await start(...JSON.parse(args));
-// Tests reach it through a node outside of its cluster, which outlives that of the host.
-const control = await startSystem();
-const outsideCalls = AsyncLocalStorage.snapshot(); // else entities would be sought in that node
-await control.spawn({
-  receive: ([method, args]: [string, unknown[]]) => outsideCalls(() => host[method](...args)),
-}, { name: "host" });
-// deno-lint-ignore no-console -- the first line is what the test waits for
-console.log(control.addr, host.system.addr);
+Deno.serve({
+  hostname: "127.0.0.1",
+  port: 0,
+  // deno-lint-ignore no-console -- the first line is what the test waits for
+  onListen: ({ hostname, port }) => console.log(`${hostname}:${port}`),
+}, async (request) => {
+  const { method, args } = await request.json();
+  try {
+    return Response.json({ value: await host[method](...args) });
+  } catch (error) {
+    const { message, kind, retryable } = Object(error);
+    return Response.json({ error: { message, kind, retryable } });
+  }
+});

@@ -1,17 +1,17 @@
 /**
- * The programs of the release, with the sources of this checkout.
+ * The programs of the last release, with the sources of this checkout.
  *
  * @module
  */
 
 import { execFile } from "node:child_process";
-import { cp, mkdir, readdir, readFile, writeFile } from "node:fs/promises";
+import { cp, mkdir, readdir, readFile, symlink, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { ownRuntime, runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
 import { ROOT } from "../../tools/source_file.ts";
 import { type TemporaryFolder, temporaryFolder } from "../../tools/temporary_folder.ts";
-import { type Release, releaseFolder } from "./release.ts";
+import { LAST_RELEASE, releaseFolder } from "./release.ts";
 
 /** How long a process may run, in milliseconds: a little less than its test. */
 const TIMEOUT_MS = 170_000;
@@ -40,10 +40,9 @@ const HARNESS =
  * @param folders Where the programs are.
  */
 export async function copyPrograms(
-  name: Release,
   ...folders: readonly string[]
 ): Promise<TemporaryFolder> {
-  const release = await releaseFolder(name);
+  const release = await releaseFolder(LAST_RELEASE);
   await using opening = new AsyncDisposableStack();
   const programs = opening.use(await temporaryFolder());
   for (const place of folders) {
@@ -51,7 +50,7 @@ export async function copyPrograms(
   }
   const today = await entryPoints(ROOT);
   const exports = await entryPoints(release);
-  // Since 0.6.0 the examples import the package by its name, also in processes that they start.
+  // The examples import the package by its name, also in processes that they start.
   const manifest = { name: "@pulsing/core", type: "module", exports };
   await write(join(programs.path, "package.json"), JSON.stringify(manifest));
   for (const [entry, file] of Object.entries(exports)) {
@@ -90,26 +89,13 @@ export async function expectedOutputs({ path }: TemporaryFolder): Promise<Record
   return expected;
 }
 
-/** The numbered examples that have the same source and the same output in two releases. */
-export async function sameExamples(one: Release, other: Release): Promise<string[]> {
-  const read = async (release: Release, name: string) => {
-    const folder = join(await releaseFolder(release), "examples");
-    const files = [join(folder, `${name}.ts`), join(folder, "expected", `${name}.txt`)];
-    return (await Promise.all(files.map((file) => readFile(file, "utf8")))).join();
-  };
-  const same: string[] = [];
-  for (const name of await exampleNames(await releaseFolder(one))) {
-    if (await read(one, name) === await read(other, name)) same.push(name);
-  }
-  return same;
-}
-
 /** Checks the types of programs; gives the errors. */
 export async function checkTypes(
   { path }: TemporaryFolder,
   ...files: readonly string[]
 ): Promise<string> {
   await write(join(path, "tests", "harness.ts"), HARNESS);
+  await symlink(join(ROOT, "node_modules"), join(path, "node_modules"), "junction");
   const config = { compilerOptions: COMPILER_OPTIONS, include: files };
   await write(join(path, "tsconfig.json"), JSON.stringify(config));
   return await run(COMPILER, "--project", path);

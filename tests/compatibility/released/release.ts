@@ -1,12 +1,8 @@
 /**
  * The sources of the releases: this package as its users have it.
  *
- * They are unpacked from the git history into `~/.cache/pulsing-test-release-…`. The releases
- * `first` and `second` were both numbered 0.1.0.
- *
- * The short forms run most checks with the newest release only. Of the older releases they open the
- * data in SQLite, and run a few mixed clusters. Data and mixed clusters on servers are in `deno
- * task check nats --only "(nats)"` and `deno task check postgres`.
+ * They are unpacked from the git history into `~/.cache/pulsing-test-release-…`. The tests in this
+ * folder use the last release, and `../stored/make.ts` any.
  *
  * @module
  */
@@ -21,21 +17,19 @@ import { skip, test as testAnywhere } from "../../harness.ts";
 import { CACHE_FOLDER } from "../../tools/cache_folder.ts";
 import { type ReadyChild, startScript } from "../../tools/other_runtime.ts";
 import { ROOT } from "../../tools/source_file.ts";
-import { isLong } from "../../tools/test_length.ts";
 import { type Release, RELEASES } from "../stored/releases.ts";
 
-export { type Release, RELEASES };
+export const LAST_RELEASE = Object.keys(RELEASES).at(-1) as Release;
 
 const execute = promisify(execFile);
 
-const missing = Object.values(RELEASES).find((commit) => !hasCommit(commit));
-
-/** Why the sources of the releases cannot be had; `undefined` where they can. */
-const whyNoRelease = missing &&
-  `the history lacks commit ${missing.slice(0, 7)}, run "git fetch --unshallow"`;
+/** Why the sources of the last release cannot be had; `undefined` where they can. */
+const whyNoRelease = hasCommit(RELEASES[LAST_RELEASE])
+  ? undefined
+  : `the history lacks release ${LAST_RELEASE}, run "git fetch --unshallow"`;
 
 /**
- * Registers a test that needs the release. Without it, the test is skipped with the reason.
+ * Registers a test that needs the last release. Without it, the test is skipped with the reason.
  *
  * @param name What must hold, in plain words.
  * @param body The test.
@@ -47,14 +41,8 @@ export function test(name: string, body: () => Promise<void>, whyNot?: string): 
   else skip(name, reason);
 }
 
-/** The releases with which to repeat a test: all since `oldest`, or the newest in the short form. */
-export function releasesSince(oldest: Release): Release[] {
-  const releases = Object.keys(RELEASES) as Release[];
-  return releases.slice(isLong ? releases.indexOf(oldest) : -1);
-}
-
 /** The folder with the sources of a release. They are unpacked once for all checkouts. */
-export async function releaseFolder(release: Release = "first"): Promise<string> {
+export async function releaseFolder(release: Release): Promise<string> {
   const commit = RELEASES[release];
   const kept = join(CACHE_FOLDER, `pulsing-test-release-${commit.slice(0, 7)}`);
   if (await exists(kept)) return kept;
@@ -74,14 +62,14 @@ export async function releaseFolder(release: Release = "first"): Promise<string>
 }
 
 /**
- * Starts a script of this folder with the package of the release, on Deno.
+ * Starts a script with the package of a release, on Deno.
  *
  * The script gets the package from `package.ts`.
  */
 export async function startWithRelease(
   script: URL,
-  args: readonly string[] = [],
-  release: Release = "first",
+  args: readonly string[],
+  release: Release,
 ): Promise<ReadyChild> {
   const folder = await releaseFolder(release);
   const { command, args: run } = await runtimeCommand("deno");
