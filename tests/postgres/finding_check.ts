@@ -62,7 +62,7 @@ test("postgres: a role that may not create the index scans, until the printed SQ
   await server.sql("CREATE ROLE app LOGIN PASSWORD 'x'");
   await server.psql(scriptOfAllParts("pulsing", "app"));
   await server.psql(`DROP FUNCTION pulsing.mark_run CASCADE;
-    DROP TABLE pulsing.runs, pulsing.run_counts, pulsing.changed_runs, pulsing.run_fills;
+    DROP TABLE pulsing.runs, pulsing.run_counts, pulsing.changed_runs, pulsing.run_backfills;
     DELETE FROM pulsing.table_versions WHERE part = 'runs'`);
   const storage = storageAt(urlOf(server.address, "app", "x"));
   const { runs, bring } = declareFates(await nodes.start(), storage);

@@ -2,7 +2,7 @@
  * The index by which the runs of one workflow are listed and counted in PostgreSQL. It implements
  * the contract in `../run_index.ts`.
  *
- * One node at a time changes it, under the lock of the workflow's row in `run_fills`. That node
+ * One node at a time changes it, under the lock of the workflow's row in `run_backfills`. That node
  * never waits for a writer of records, so the two cannot deadlock.
  *
  * Triggers mark each written record in `changed_runs`, and `catchUp` indexes the marked ones.
@@ -134,7 +134,7 @@ export class PostgresRunIndex implements RunIndex {
 
   async #isCurrent(after: string): Promise<boolean> {
     const { schema, name } = this.#target;
-    const sql = `SELECT FROM ${schema}.run_fills WHERE class = $1 AND last_key IS NULL
+    const sql = `SELECT FROM ${schema}.run_backfills WHERE class = $1 AND last_key IS NULL
       AND NOT EXISTS (SELECT FROM ${schema}.changed_runs WHERE class = $1 AND key > $2)`;
     return (await this.#client.read([sql, name, bytesOfName(after)])).length > 0;
   }
@@ -147,8 +147,8 @@ export class PostgresRunIndex implements RunIndex {
   async #fill(send: Send, summarize: Summarize): Promise<boolean> {
     const { schema, name } = this.#target;
     const [, locked] = await send(
-      [`INSERT INTO ${schema}.run_fills VALUES ($1, '') ON CONFLICT DO NOTHING`, name],
-      [`SELECT last_key FROM ${schema}.run_fills WHERE class = $1 FOR UPDATE`, name],
+      [`INSERT INTO ${schema}.run_backfills VALUES ($1, '') ON CONFLICT DO NOTHING`, name],
+      [`SELECT last_key FROM ${schema}.run_backfills WHERE class = $1 FOR UPDATE`, name],
     );
     const lastKey = locked?.rows[0]?.["last_key"];
     if (!(lastKey instanceof Uint8Array)) return false;
@@ -157,7 +157,7 @@ export class PostgresRunIndex implements RunIndex {
     const page = await readPage(send, summarize, [sql, name, lastKey]);
     const next = page[INDEX_PAGE - 1]?.key;
     await send(...indexStatements(this.#target, page), [
-      `UPDATE ${schema}.run_fills SET last_key = $2 WHERE class = $1`,
+      `UPDATE ${schema}.run_backfills SET last_key = $2 WHERE class = $1`,
       name,
       next === undefined ? null : bytesOfName(next),
     ]);

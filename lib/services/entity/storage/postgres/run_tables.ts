@@ -18,9 +18,12 @@ const BUSY =
 
 /**
  * - `changed_runs` has the keys whose records were written since they were indexed, and how often.
- * - `run_fills` has the last key that was read from before the triggers, and NULL after the last
- *   one.
- * - The function runs as its owner, so that the role of an older node needs no new privilege.
+ * - `run_backfills` has the last key that was read from before the triggers, and NULL after the
+ *   last one.
+ * - The function runs as its owner, so that a role that writes records needs no further privilege.
+ *
+ * A node leaves a run that it cannot read out of the index. So version 2 renames a table, which
+ * stops the indexing of an earlier release even if that is still running, and reads all runs again.
  */
 export const RUN_TABLES: Tables = {
   part: "runs",
@@ -53,5 +56,8 @@ export const RUN_TABLES: Tables = {
     EXECUTE FUNCTION ${schema}.mark_run()`,
     `CREATE TRIGGER run_changed AFTER UPDATE OR DELETE ON ${schema}.entities FOR EACH ROW
     WHEN (starts_with(OLD.class, '${WORKFLOW_PREFIX}')) EXECUTE FUNCTION ${schema}.mark_run()`,
+  ], [
+    `ALTER TABLE ${schema}.run_fills RENAME TO run_backfills`,
+    `DELETE FROM ${schema}.run_backfills`,
   ]],
 };

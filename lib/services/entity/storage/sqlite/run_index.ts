@@ -2,8 +2,6 @@
  * The index by which the runs of a workflow are listed and counted, in the workflow's SQLite file.
  * It implements the contract in `../run_index.ts`.
  *
- * Its tables do not raise the version of the file, so nodes of 0.2.0 go on using it.
- *
  * Triggers mark each written record in `changed_runs`, and `catchUp` indexes the marked ones.
  * Records that are older than the triggers are indexed once, in a backfill. Runs are also indexed
  * by tenant, which is the first element of an id that is an array: `"acme"` in
@@ -26,10 +24,7 @@ import type { Session } from "./session.ts";
 
 const MARK = "INSERT INTO changed_runs VALUES (new.key) ON CONFLICT DO NOTHING";
 
-/**
- * `run_fill` has the last key that was read from before the triggers, and NULL after the last one.
- * A delete takes effect at once, since it promises that the key is erased from the file.
- */
+/** A delete takes effect at once, since it promises that the key is erased from the file. */
 const TABLES = `
 CREATE TABLE runs (
   key TEXT PRIMARY KEY, tenant TEXT NOT NULL, state TEXT NOT NULL, started_at REAL NOT NULL,
@@ -41,8 +36,6 @@ CREATE TABLE run_counts (
   tenant TEXT, state TEXT, runs INTEGER NOT NULL, PRIMARY KEY (tenant, state)
 ) STRICT, WITHOUT ROWID;
 CREATE TABLE changed_runs (key TEXT PRIMARY KEY) STRICT, WITHOUT ROWID;
-CREATE TABLE run_fill (last_key TEXT) STRICT;
-INSERT INTO run_fill VALUES ('');
 CREATE TRIGGER run_inserted AFTER INSERT ON entities BEGIN ${MARK}; END;
 CREATE TRIGGER run_updated AFTER UPDATE ON entities BEGIN ${MARK}; END;
 CREATE TRIGGER run_deleted AFTER DELETE ON entities BEGIN
@@ -58,6 +51,18 @@ CREATE TRIGGER run_uncounted AFTER DELETE ON runs BEGIN
   UPDATE run_counts SET runs = runs - 1 WHERE tenant IN ('', old.tenant) AND state = old.state;
   DELETE FROM run_counts WHERE tenant IN ('', old.tenant) AND runs = 0;
 END;
+`;
+
+/**
+ * `run_backfill` has the last key that was read from before the triggers, and NULL after the last
+ * one. It replaces the `run_fill` of a file that 0.7.0 or an earlier release has stored. A node of
+ * such a release leaves the runs that it cannot read out of the index. Without its table it stops
+ * indexing, even if it is still running, and the new backfill reads all runs again.
+ */
+const BACKFILL = `
+DROP TABLE IF EXISTS run_fill;
+CREATE TABLE run_backfill (last_key TEXT) STRICT;
+INSERT INTO run_backfill VALUES ('');
 `;
 
 const COLUMNS = "key, state, started_at AS startedAt, ended_at AS endedAt, parent";
@@ -82,7 +87,8 @@ export class SqliteRunIndex implements RunIndex {
   async catchUp(summarize: Summarize, after: string): Promise<string | undefined> {
     if (await this.#session.read(() => this.#isCurrent(after))) return undefined;
     return await this.#session.write(() => {
-      if (!this.#exists()) this.#file.database.exec(TABLES);
+      if (!this.#has("runs")) this.#file.database.exec(TABLES);
+      if (!this.#has("run_backfill")) this.#file.database.exec(BACKFILL);
       return this.#fill(summarize) ? after : this.#update(summarize, after);
     });
   }
@@ -126,23 +132,23 @@ export class SqliteRunIndex implements RunIndex {
     return rows as IndexedRun[]; // a strict table
   }
 
-  #exists(): boolean {
-    return this.#file.sql("SELECT 1 FROM sqlite_schema WHERE name = 'runs'").get() !== undefined;
+  #has(table: string): boolean {
+    return this.#file.sql("SELECT 1 FROM sqlite_schema WHERE name = ?").get(table) !== undefined;
   }
 
   #isCurrent(after: string): boolean {
-    const query = `SELECT 1 FROM run_fill
+    const query = `SELECT 1 FROM run_backfill
       WHERE last_key IS NULL AND NOT EXISTS (SELECT 1 FROM changed_runs WHERE key > ?)`;
-    return this.#exists() && this.#file.sql(query).get(after) !== undefined;
+    return this.#has("run_backfill") && this.#file.sql(query).get(after) !== undefined;
   }
 
   /** Indexes a page of the records from before the triggers. Returns whether more may follow. */
   #fill(summarize: Summarize): boolean {
     const file = this.#file;
-    const lastKey = file.sql("SELECT last_key FROM run_fill").get()?.["last_key"];
+    const lastKey = file.sql("SELECT last_key FROM run_backfill").get()?.["last_key"];
     if (typeof lastKey !== "string") return false;
     const next = this.#index(summarize, UNFILLED, lastKey);
-    file.sql("UPDATE run_fill SET last_key = ?").run(next ?? null);
+    file.sql("UPDATE run_backfill SET last_key = ?").run(next ?? null);
     return next !== undefined;
   }
 
