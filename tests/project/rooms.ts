@@ -84,6 +84,8 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/services/queue": [
     "lib/actors/actor/stray_rejections.ts",
+    "lib/actors/wire/class_rules.ts",
+    "lib/actors/wire/codec_hooks.ts",
     "lib/actors/system",
     "lib/services/hosting",
     "lib/databases/nats",
@@ -91,6 +93,8 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/databases/sqlite",
   ],
   "lib/services/topic": [
+    "lib/actors/wire/class_rules.ts",
+    "lib/actors/wire/codec_hooks.ts",
     "lib/actors/system",
     "lib/services/hosting",
     "lib/actors/actor/call_observer.ts",

@@ -108,8 +108,8 @@ export function identityOf(path: string, platform: string = process.platform): s
  * The name under which a file or folder is stored: on Windows, that of a device gets a "+" in
  * front.
  *
- * What exists keeps its name. So do all names on other systems, where nodes of earlier versions may
- * share the folder and must find the same files.
+ * What exists keeps its name. So do all names on other systems, where such files are stored
+ * under their plain names.
  */
 export function storedName(
   folder: string,

@@ -31,8 +31,7 @@ export const HOLDS_CLASS = "pulsing-holds";
 
 /**
  * The second argument of a run's `start`, if the caller has just made up the run's id. The node
- * that owns the key then does not look for a stored run first; see `host/activation.ts`. Nodes of
- * 0.4.0 ignore it.
+ * that owns the key then does not look for a stored run first; see `host/activation.ts`.
  */
 export const NEW_RUN = "new";
 

@@ -32,7 +32,7 @@ export const MOVED_READER = -2;
 
 /**
  * Marks a reader of `$changes` for which the host does not poll the storage: as the payload of that
- * call, and as the last argument of `watch`. A host before version 0.5.0 ignores it.
+ * call, and as the last argument of `watch`.
  */
 export const QUIET = "quiet";
 /** The longest time for which `watch` waits for a change, for a reader marked {@link QUIET}. */
@@ -116,7 +116,7 @@ export interface InspectedEntity {
   readonly collections?: readonly Omit<CollectionHead, "id">[];
 }
 
-/** What `items` asks for. Hosts before 0.4.0 lack this method. */
+/** What `items` asks for. */
 export interface ItemRequest {
   /** The field of the list or map. */
   readonly name: string;

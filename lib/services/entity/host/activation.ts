@@ -101,8 +101,8 @@ export async function load(
 /**
  * Whether a sleeping entity has to be woken for a `$delete`, so that its instance can refuse it.
  * That is so if its record has a version above the class's `version`, up to `latestVersion`. Only
- * the entities of a workflow have such records: they raise their version when they use a newer
- * feature, such as child runs. See `BackgroundWork.beforeDelete`.
+ * the entities of a workflow have such records: they raise their version when they have a
+ * parent, children or a slot. See `BackgroundWork.beforeDelete`.
  */
 export async function wakesToDelete(host: InstanceHost, key: string): Promise<boolean> {
   try {

@@ -28,10 +28,7 @@ import type { EntityCell } from "./entity_cell.ts";
 
 /** Ticks of the host, of a second each, between two probes for one call. */
 const PROBE_TICKS = 2;
-/**
- * The timeout of a probe. An older node queues a probe like any call, and so answers only when its
- * entity is free.
- */
+/** The timeout of a probe. */
 export const PROBE_MS = 5_000;
 
 /** The argument of {@link PROBE}. */
@@ -174,8 +171,8 @@ export class EntityWaits {
 }
 
 /**
- * Resolves with the first answer that has a cycle. It does not wait for the others, since an older
- * node may not answer for long.
+ * Resolves with the first answer that has a cycle. It does not wait for the others, since a node
+ * may be unreachable.
  */
 export function firstCycle(answers: readonly Promise<unknown>[]): Promise<Cycle> {
   const cycles = answers.map((answer) =>

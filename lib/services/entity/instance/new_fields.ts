@@ -5,7 +5,7 @@
  * For example, if the class changes from `state = { a: 1 }` to `state = { a: 1, b: 2 }`, a loaded
  * state gets `b: 2`. But a field that the entity has deleted on purpose must not come back. So the
  * stored record lists the fields of all versions of the class that have written it, and a listed
- * field is never added. Nodes before 0.2.0 write no such list.
+ * field is never added. Records that 0.1.0 has stored have no such list.
  *
  * @module
  */

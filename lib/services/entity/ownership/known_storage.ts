@@ -208,12 +208,10 @@ export class KnownStorage {
   }
 }
 
-/** Reads the claims in a host's metadata. A host before 0.2.0 has only `storage` and `since`. */
-export function claimsIn(metadata: Metadata): Omit<Claimant, "nodeId"> {
-  const storage = storageName(`${metadata["backend"]}`, `${metadata["storage"]}`);
-  const since = Number(metadata["since"]) || 0;
-  const claim = claimIn(metadata["claim"]) ?? { storage, disk: "", generation: 0, since };
-  return { claim, heard: claimIn(metadata["heard"]) };
+/** Reads the claims in a host's metadata. A malformed claim names no storage, and is the weakest. */
+export function claimsIn({ claim, heard }: Metadata): Omit<Claimant, "nodeId"> {
+  const none = { storage: "memory ", disk: "", generation: 0, since: Infinity };
+  return { claim: claimIn(claim) ?? none, heard: claimIn(heard) };
 }
 
 function stillInUse(name: string, nodeId: NodeId): PulsingRuntimeError {

@@ -16,10 +16,7 @@ import { hashOf } from "../hash.ts";
 export interface StorageClaim {
   /** The backend and the `id` of the storage. */
   readonly storage: string;
-  /**
-   * Distinguishes the storage from its copies. Empty if it names no disk, or its host is before
-   * 0.2.0.
-   */
+  /** Distinguishes the storage from its copies. Empty if it names no disk. */
   readonly disk: string;
   /** Each use of `adoptStorage` raises it. The highest wins. */
   readonly generation: number;

@@ -4,9 +4,8 @@
  * `["acme", "order-7"]`. `runs/run_indexer.ts` updates and queries the index.
  *
  * A trigger in the database marks each key whose record is written. So no write is missed, whether
- * it comes from a call, an import or a node of version 0.2.0. Hosts move the marked records into
- * the index in batches, and always before they read it. Records from before the trigger are read
- * once, by key.
+ * it comes from a call or an import. Hosts move the marked records into the index in batches, and
+ * always before they read it. Records from before the trigger are read once, by key.
  *
  * @module
  */
@@ -42,7 +41,7 @@ export interface RunQuery {
   /** Only runs that are older than this. */
   readonly after: RunPosition | undefined;
   readonly limit: number;
-  /** Lets an index leave out the runs that have no timer within this time. 0.3.0 ignores it. */
+  /** Lets an index leave out the runs that have no timer within this time. */
   readonly dueWithinMs?: number;
 }
 

@@ -8,7 +8,7 @@
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { EntityStorage } from "./entity_storage.ts";
 
-/** The methods that a storage written for version 0.1 lacks. */
+/** The methods that a storage may lack. */
 export type OptionalMethod =
   | "commit"
   | "readItems"

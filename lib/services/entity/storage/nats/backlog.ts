@@ -11,7 +11,7 @@
  * the rest  { record, backlog } in the codec of the wire
  * ```
  *
- * This looks like a record of format 255, so a node before 0.2.0 refuses it and asks for an update.
+ * The first byte tells it from a plain record, which begins with its format.
  *
  * @module
  */

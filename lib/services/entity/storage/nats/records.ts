@@ -28,10 +28,7 @@ const MAX_KNOWN_BYTES = 32 * 1_048_576;
 /** The size of one cached head, apart from its key and its backlog. */
 const KEY_BYTES = 512;
 
-/**
- * The body of a marker. A node before 0.2.0 does not know markers, and this makes it ask for an
- * update.
- */
+/** The body of a marker: an empty record. */
 const MARKER_BYTES = pack(new Uint8Array(), NO_BACKLOG);
 
 /** The last message of a key, without the bytes of its record. */
@@ -42,10 +39,6 @@ export interface Head {
   /**
    * The id of the write that has stored the message. It is the same on all NATS servers of a
    * replicated stream, whereas servers of 2.9.10 can give one message different sequence numbers.
-   *
-   * It is left out for a record that is stored without a backlog. Nodes of Pulsing before 0.2.0 can
-   * read such a record, and name it by its revision when they replace it. Of two racing writers,
-   * one is certain to be refused only if both use the same name.
    */
   readonly writeId?: string | undefined;
   /** The bytes of the record's message; 0 for a marker, or if there is no message. */
@@ -88,10 +81,8 @@ export class Records {
     const writeId = last.header.get(WRITE_HEADER);
     if (marker !== undefined) return { head: this.remember(key, { ...NO_HEAD, marker, writeId }) };
     const { record, backlog } = unpack(data);
-    const head = { revision: last.seq, size: data.length, backlog };
-    // `unpack` returns the message itself if it was stored without a backlog.
-    const named = record === data ? head : { ...head, writeId };
-    return { head: this.remember(key, named), bytes: record };
+    const head = { revision: last.seq, size: data.length, backlog, writeId };
+    return { head: this.remember(key, head), bytes: record };
   }
 
   /** The current revision. A record that this node knows is not downloaded. */
@@ -120,8 +111,7 @@ export class Records {
     const headers: Record<string, string> = dueAt === undefined ? {} : { [DUE_HEADER]: `${dueAt}` };
     const written = await this.#write(key, old, bytes, headers);
     if (written === undefined) return undefined;
-    const head = { revision: written.revision, size: bytes.length, backlog: backlog ?? NO_BACKLOG };
-    return this.remember(key, backlog ? { ...head, writeId: written.writeId } : head);
+    return this.remember(key, { ...written, size: bytes.length, backlog: backlog ?? NO_BACKLOG });
   }
 
   /**

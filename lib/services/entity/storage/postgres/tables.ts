@@ -15,7 +15,8 @@ const VACUUM = "autovacuum_vacuum_scale_factor = 0.02";
 
 /**
  * - Revisions come from one sequence, so a key that was deleted never gets an earlier one again.
- * - Only nodes of 0.2.0 take the numbers of collections and of garbage from their sequences.
+ * - Nodes choose the numbers of collections and of garbage. Only rows that 0.2.0 has stored have
+ *   them from the sequences.
  * - `write_id` lets a node recognize its own commit when the answer was lost.
  * - `entity_garbage` has the ranges of items that are still to be removed.
  * - `entity_imports` has the keys with staged items, which no record may refer to yet.

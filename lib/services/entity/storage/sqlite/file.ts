@@ -2,9 +2,8 @@
  * Finds, opens and upgrades the SQLite file that stores one entity class. All processes of a
  * machine open the same one.
  *
- * A file has version 1 until the first item of a list or map is stored, or its first key is
- * deleted. It then gets the tables of version 2. Nodes before 0.2.0 refuse version 2, and they
- * must: they would reuse the revisions of a deleted key.
+ * Files have version 2. One of version 1, which lacks the tables of lists, maps and deleted keys,
+ * gets them when it is opened for writing.
  *
  * @module
  */
@@ -37,7 +36,9 @@ type Place = Pick<EntityOpening, "name" | "storagePath">;
 /** "PulE" in ASCII. */
 const APPLICATION_ID = 0x50756c45;
 
-const SCHEMA = `
+const VERSION = 2;
+
+const VERSION_1 = `
 PRAGMA application_id = ${APPLICATION_ID};
 PRAGMA user_version = 1;
 CREATE TABLE storage (id TEXT NOT NULL, name TEXT NOT NULL) STRICT;
@@ -93,9 +94,9 @@ export function openFile(opening: InternalOpening): { file: Connection; id: stri
     if (id !== "" && found !== id) throw fileGone();
     database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
     database.exec(ERASE_DELETED);
-    const create = () => idOf(database, opening) ?? createSchema(database, opening);
-    id = found ?? inTransaction(database, create);
-    if (simulated === undefined && found === undefined) emptyLog(database);
+    const isCurrent = found !== undefined && versionOf(database) === VERSION;
+    id = isCurrent ? found : inTransaction(database, () => createOrMigrate(database, opening));
+    if (simulated === undefined && !isCurrent) emptyLog(database);
   };
   if (simulated === undefined) {
     return { file: openGuarded(path, setUp, opening.clock, opening.logger), id };
@@ -147,16 +148,6 @@ export function classIn(
   return { name, id: idOf(database, { name, storagePath: dirname(path) }) ?? "" };
 }
 
-/** Whether the file has version 2. Another process may raise it at any time. */
-export function isExtended(file: Connection): boolean {
-  return file.sql("SELECT 1 FROM sqlite_schema WHERE name = 'items'").get() !== undefined;
-}
-
-/** Raises the file to version 2, within a transaction. */
-export function extend(file: Connection): void {
-  if (!isExtended(file)) file.database.exec(VERSION_2);
-}
-
 /**
  * Identifies a file, so that a copy of it is detected. It uses the empty marker file
  * `<database>-place`.
@@ -174,9 +165,20 @@ export function placeOf(path: string): StoragePlace {
   }
 }
 
+/** Returns the file's id. It checks the file again, since another process may have been faster. */
+function createOrMigrate(database: Database, opening: EntityOpening): string {
+  const id = idOf(database, opening) ?? createSchema(database, opening);
+  if (versionOf(database) === 1) database.exec(VERSION_2);
+  return id;
+}
+
+function versionOf(database: Database): number {
+  return Number(database.prepare("PRAGMA user_version").get()?.["user_version"]);
+}
+
 function createSchema(database: Database, { name, random }: EntityOpening): string {
   const id = randomId(random);
-  database.exec(SCHEMA);
+  database.exec(VERSION_1);
   database.prepare("INSERT INTO storage VALUES (?, ?)").run(id, name);
   return id;
 }
@@ -192,9 +194,7 @@ function idOf(database: Database, opening: Place): string | undefined {
     );
   if (valueOf("SELECT count(*) FROM sqlite_schema") === 0) return undefined;
   if (valueOf("PRAGMA application_id") !== APPLICATION_ID) throw unusable("no file of entities");
-  if (Number(valueOf("PRAGMA user_version")) > 2) {
-    throw unusable("of a later version of this package");
-  }
+  if (versionOf(database) > VERSION) throw unusable("of a later version of this package");
   // Where the file system ignores case, "Room" and "room" have the same path.
   if (valueOf("SELECT name FROM storage") !== opening.name) throw unusable("of another class");
   return String(valueOf("SELECT id FROM storage"));

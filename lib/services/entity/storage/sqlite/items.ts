@@ -1,6 +1,5 @@
 /**
  * Reads and writes the items of entities' stored lists and maps in the SQLite file of their class.
- * The file must have version 2; see `file.ts`.
  *
  * A write that trims or drops a collection only notes the range of its items in the table
  * `garbage`. `sweep` deletes them in batches. `storage.ts` calls these functions.

@@ -24,7 +24,6 @@ import { RateLimitedWarnings } from "../../../../base/platform/rate_limited_warn
 import type { EntityOpening, InternalOpening } from "../entity_storage.ts";
 import { pathOf } from "./file.ts";
 import { StrayCopies } from "../../../../databases/sqlite/stray_copies.ts";
-import { WriteCounter } from "./write_counter.ts";
 
 /** How long to wait while other processes write. */
 const BUSY_MS = 10_000;
@@ -53,12 +52,8 @@ interface Write {
 export class Session {
   readonly #opening: EntityOpening;
   readonly #file: Connection;
-  /**
-   * Tells nodes of version 0.1 of each transaction; see `write_counter.ts`. It is `undefined` on a
-   * simulated node, which has no real file, and for read-only access. The session then does not
-   * tidy the file up either.
-   */
-  readonly #counter: WriteCounter | undefined;
+  /** Whether the file is left untidied: it is only read, or belongs to a simulated node. */
+  readonly #isPassive: boolean;
   /** Removes the copies of deleted data that SQLite leaves in the file. */
   readonly #strays: StrayCopies | undefined;
   readonly #warnings: RateLimitedWarnings;
@@ -66,7 +61,6 @@ export class Session {
   #writes: Write[] = [];
   /** Whether a flush is planned or running. */
   #isFlushing = false;
-  #transactions = 0;
   #trustedUntil = -Infinity;
   /** Empties the log. */
   #logTimer: Timer | undefined = undefined;
@@ -78,18 +72,12 @@ export class Session {
     this.#opening = opening;
     this.#file = file;
     this.#warnings = new RateLimitedWarnings(opening.clock, opening.logger);
-    const isPassive = machineOf(opening.clock) !== undefined || opening.isReadOnly;
-    this.#counter = isPassive ? undefined : new WriteCounter(pathOf(opening));
-    this.#strays = this.#counter && new StrayCopies(opening.clock, {
+    this.#isPassive = machineOf(opening.clock) !== undefined || opening.isReadOnly === true;
+    this.#strays = this.#isPassive ? undefined : new StrayCopies(opening.clock, {
       emptyLog: () => this.#emptyLog(),
       rebuild: () => this.#tidy(() => rebuildIfSmall(this.#file.database)),
     });
     this.#planEmptying(SOON_MS); // a process that was killed has left its log
-  }
-
-  /** How many transactions have begun, including those that were rolled back. */
-  get transactions(): number {
-    return this.#transactions;
   }
 
   /**
@@ -146,7 +134,6 @@ export class Session {
     this.#logTimer?.cancel();
     this.#isClosed = true;
     this.#trustedUntil = -Infinity;
-    this.#counter?.close();
     await this.#file.close();
   }
 
@@ -174,16 +161,11 @@ export class Session {
   /** Commits the waiting writes. Those that arrive while another process has the lock join them. */
   async #flush(): Promise<void> {
     const writes = this.#writes;
-    const writeAll = () => {
-      this.#transactions++;
-      return writes.map(({ run }) => run());
-    };
+    const writeAll = () => writes.map(({ run }) => run());
     try {
       await retryWhileLocked("store", this.#opening, () => {
         this.#check();
-        const { database } = this.#file;
-        const answers = this.#counter?.transaction(database, writeAll) ??
-          inTransaction(database, writeAll);
+        const answers = inTransaction(this.#file.database, writeAll);
         this.#file.confirm();
         this.#writes = [];
         return this.#answerWhenDurable(answers);
@@ -219,7 +201,7 @@ export class Session {
 
   /** Empties the log after a delay, unless that is planned already. */
   #planEmptying(delayMs: number): void {
-    if (this.#counter === undefined || this.#isClosed) return;
+    if (this.#isPassive || this.#isClosed) return;
     this.#logTimer ??= this.#opening.clock.setTimer(() => this.#emptyLog(), delayMs);
   }
 
@@ -241,7 +223,7 @@ export class Session {
 
   /** Returns `false` if another process is in the way. */
   #tidy(step: () => boolean | void): boolean {
-    if (this.#counter === undefined || this.#isClosed) return true;
+    if (this.#isPassive || this.#isClosed) return true;
     try {
       this.#check();
       return step() ?? true;

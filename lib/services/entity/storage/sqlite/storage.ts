@@ -30,7 +30,7 @@ import type {
   StoredItem,
 } from "../entity_storage.ts";
 import type { IndexingStorage } from "../run_index.ts";
-import { extend, isExtended, openFile, pathOf, placeOf } from "./file.ts";
+import { openFile, pathOf, placeOf } from "./file.ts";
 import { change, drop, hasGarbage, type ItemRange, rangeOf, readPage, sweep } from "./items.ts";
 import { SqliteRunIndex } from "./run_index.ts";
 import { retryWhileLocked, Session } from "./session.ts";
@@ -78,8 +78,6 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
   /** The last write. The next write checks that it is still in the file. */
   #written: { readonly key: string; readonly revision: number } | undefined = undefined;
   #sweeping: Promise<void> | undefined = undefined;
-  /** The last transaction that is known to have the tables of items. */
-  #extendedIn = 0;
 
   constructor(opening: InternalOpening, file: Connection, id: string) {
     this.id = id;
@@ -88,10 +86,10 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
     this.#opening = opening;
     this.#clock = clock;
     this.#file = file;
-    const wasInterrupted = isExtended(file) && hasGarbage(file);
+    const wasInterrupted = !isReadOnly && hasGarbage(file);
     this.#session = new Session(opening, file);
     this.runIndex = new SqliteRunIndex(file, this.#session);
-    if (wasInterrupted && !isReadOnly) this.#sweepSoon();
+    if (wasInterrupted) this.#sweepSoon();
   }
 
   load(key: string): StoredEntity | undefined | Promise<StoredEntity | undefined> {
@@ -148,24 +146,20 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
   async *stagedKeys(before: number): AsyncGenerator<string> {
     const file = this.#file;
     const query = "SELECT entity FROM staged WHERE at < ?";
-    const rows = await this.#session.read(() =>
-      isExtended(file) ? file.sql(query).all(before) : []
-    );
+    const rows = await this.#session.read(() => file.sql(query).all(before));
     for (const { entity } of rows) yield String(entity);
   }
 
   endStaging(key: string): Promise<void> {
     return this.#session.write(() => {
-      if (isExtended(this.#file)) this.#file.sql("DELETE FROM staged WHERE entity = ?").run(key);
+      this.#file.sql("DELETE FROM staged WHERE entity = ?").run(key);
     });
   }
 
   stagedCollections(key: string): string[] | Promise<string[]> {
     const file = this.#file;
     const query = "SELECT id FROM collections WHERE entity = ?";
-    return this.#session.read(() =>
-      isExtended(file) ? file.sql(query).all(key).map(({ id }) => String(id)) : []
-    );
+    return this.#session.read(() => file.sql(query).all(key).map(({ id }) => String(id)));
   }
 
   /**
@@ -180,7 +174,6 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
         expected,
       );
       if (Number(row.changes) === 0) return false;
-      extend(file);
       file.sql("UPDATE storage SET floor = max(floor, ?)").run(expected);
       file.sql("DELETE FROM staged WHERE entity = ?").run(key);
       drop(file, "entity", key);
@@ -199,10 +192,10 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
     let left: ItemRange | undefined = rangeOf(query);
     while (left !== undefined && left.limit > 0) {
       const range: ItemRange = left;
-      const read = () => isExtended(file) ? readPage(file, key, range) : undefined;
+      const read = () => readPage(file, key, range);
       const page = await this.#session.read(read, isUnchanged);
-      yield* page?.items ?? [];
-      left = page?.rest;
+      yield* page.items;
+      left = page.rest;
     }
   }
 
@@ -265,9 +258,7 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
     if (written === undefined) return;
     const { key, revision } = written;
     if (this.#revisionOf(key) >= revision) return;
-    if (isExtended(this.#file) && this.#number("SELECT floor AS n FROM storage") >= revision) {
-      return;
-    }
+    if (this.#number("SELECT floor AS n FROM storage") >= revision) return;
     logger.warn(
       "the SQLite file has lost a write: another program has removed the row or copied an older " +
         "file over it, stop all hosts to restore one",
@@ -280,8 +271,8 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
     this.#checkWritten();
     const { bytes, dueAt } = record;
     const file = this.#file;
-    const hasFloor = expected === 0 && isExtended(file);
-    const revision = 1 + (hasFloor ? this.#number("SELECT floor AS n FROM storage") : expected);
+    const revision = 1 +
+      (expected === 0 ? this.#number("SELECT floor AS n FROM storage") : expected);
     const { changes } = expected === 0
       ? file.sql("INSERT INTO entities VALUES (?, ?, ?, ?) ON CONFLICT DO NOTHING")
         .run(key, revision, dueAt ?? null, bytes)
@@ -304,9 +295,6 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
 
   #change(key: string, changes: readonly ItemChange[]): void {
     if (changes.length === 0) return;
-    const { transactions } = this.#session;
-    if (this.#extendedIn !== transactions) extend(this.#file);
-    this.#extendedIn = transactions;
     change(this.#file, key, changes);
     const makesGarbage = changes.some(({ kind }) => kind === "trim" || kind === "drop");
     if (makesGarbage && sweep(this.#file)) this.#sweepSoon();
