@@ -50,14 +50,11 @@ export function unlessIndex<Options>(given: Options, list: unknown): Options | u
   return typeof given === "number" && Array.isArray(list) ? undefined : given;
 }
 
-/**
- * Warns of arguments behind the options, as in `spawn({ name }, 10)`. Released programs run with
- * them, so they are not refused.
- */
-export function warnOfDropped(
-  logger: { warn(text: string): void },
-  rest: readonly unknown[],
-): void {
-  if (unlessIndex(rest[0], rest[1]) === undefined) return;
-  logger.warn('arguments behind the options are ignored: give the constructor its own in "args"');
+/** The error for arguments behind the options, as in `spawn({ name }, 10)`, if there are any. */
+export function argumentsAfterOptions(rest: readonly unknown[]): TypeError | undefined {
+  if (unlessIndex(rest[0], rest[1]) === undefined) return undefined;
+  return new TypeError(
+    `Cannot use ${shown(rest[0])} after the options: give the constructor its arguments in ` +
+      `"args", as in ${EXAMPLES.spawn}`,
+  );
 }

@@ -19,7 +19,7 @@ import {
 } from "../../lib/databases/nats/internals.ts";
 import { GUARDED_TRANSPORTS } from "../../lib/databases/nats/transport.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";
-import { runtime, test } from "../harness.ts";
+import { test } from "../harness.ts";
 import { Buckets } from "./buckets.ts";
 import { LOCALHOST } from "./localhost_certificate.ts";
 import { refusal } from "./refusal.ts";
@@ -70,13 +70,11 @@ test("a certificate for localhost is not valid for every address", async () => {
   await buckets.connect({ tls: { ...tls, servername: "localhost" } });
 });
 
-test("an upgrade takes an address for localhost only where the client does", async () => {
+test("a certificate for localhost is not valid for an address after an upgrade either", async () => {
   await using secure = await listen(tlsServer(""));
   await using server = await listen(upgradingServer(greeting({ tls_required: true }), secure.port));
   await using buckets = new Buckets({ ...PATIENT, servers: `127.0.0.1:${server.port}` });
-  const connected = buckets.connect({ tls: { ca } });
-  if (runtime === "deno") await connected;
-  else await assert.rejects(connected, { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
+  await assert.rejects(buckets.connect({ tls: { ca } }), { code: "ERR_TLS_CERT_ALTNAME_INVALID" });
 });
 
 test("plain text after the greeting is not read as part of the TLS connection", async () => {

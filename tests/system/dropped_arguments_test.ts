@@ -71,7 +71,7 @@ test("each form of spawn, pool and resolve refuses what stands in place of its o
   assert.deepEqual(system.allNamedActors().map(({ path }) => path), ["actors/counter"]);
 });
 
-test("what released programs pass for no options still works", async () => {
+test("false, and the index that map passes, count as no options", async () => {
   await using _system = await pul.init();
   await Counter.spawn({ name: "counter" });
   assert.equal(await (await Counter.spawn(false as never)).incr(), 1);
@@ -93,30 +93,21 @@ test("bound forms of resolve and spawn still serve as the callback of map", asyn
   assert.equal(await spawned!.ask("hi"), "heard");
 });
 
-test("each form of spawn and pool warns of arguments behind its options", async () => {
-  const { warnings, logger } = noting();
-  await using system = await pul.init({ logger });
+test("each form of spawn and pool refuses arguments behind its options", async () => {
+  await using system = await pul.init();
   const ten = [10] as unknown as [];
   const parent = await Counter.spawn({}, ...[undefined] as unknown as []);
   await Promise.all([{}, {}].map(Counter.spawn, Counter));
-  assert.equal(warnings.length, 0);
-  const signal = AbortSignal.abort();
   const forms = [
     () => Counter.spawn({ name: "counter" }, ...ten),
     () => Counter.pool({}, ...ten),
     () => system.spawnClass(Counter, {}, ...ten),
     () => parent.child(Counter as never, {} as never, ...ten),
-    () => assert.rejects(Embedder.spawn({ placement: "worker" }, ...ten), TypeError),
-    () => assert.rejects(Embedder.pool({ signal }, ...ten)),
+    () => Embedder.spawn({}, ...ten),
+    () => Embedder.pool({}, ...ten),
   ];
-  for (const form of forms) {
-    await form();
-    assert.deepEqual(
-      warnings.splice(0).map(([text]) => text.includes('"args"')),
-      [true],
-      `${form}`,
-    );
-  }
+  for (const form of forms) await assert.rejects(form, /Cannot use 10 after .* "args"/, `${form}`);
+  assert.deepEqual(system.allNamedActors(), []);
 });
 
 test("pul.spawn of a class says how to spawn it", async () => {
@@ -124,24 +115,6 @@ test("pul.spawn of a class says how to spawn it", async () => {
   await assert.rejects(pul.spawn(Counter as never), /, call Counter\.spawn\(\) instead$/);
   await assert.rejects(pul.spawn(Embedder as never), /, call Class\.spawn\(\) instead$/);
   await assert.rejects(pul.spawn(class Plain {} as never), /call pul\.remote\(Plain\)\.spawn\(\)/);
-});
-
-test("pul.stop warns if its reason is the name of another actor, which lives on", async () => {
-  const { warnings, logger } = noting();
-  await using _system = await pul.init({ logger });
-  const counter = await Counter.spawn({ name: "counter" });
-  await Counter.spawn({ name: "hidden", public: false });
-  const once = await pul.spawn(pul.stateless(() => pul.stop("once")), { name: "once" });
-  await once.ask("go");
-  assert.deepEqual(pul.stop("no name"), pul.BehaviorAction.stop("no name"));
-  assert.deepEqual([...warnings], []);
-  for (const name of ["counter", "actors/counter", "hidden"]) {
-    assert.ok(!("then" in pul.stop(name)));
-  }
-  assert.match(warnings[0]![0], /call getSystem\(\)\.stop\(name\)/);
-  const named = warnings.map(([, fields]) => fields?.actor);
-  assert.deepEqual(named, ["actors/counter", "actors/counter", "actors/hidden"]);
-  assert.equal(await counter.incr(), 1);
 });
 
 test("unmount warns that it leaves a spawned actor running", async () => {

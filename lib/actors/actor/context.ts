@@ -7,7 +7,7 @@
 
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
-import { warnOfDropped } from "../../base/options_argument.ts";
+import { argumentsAfterOptions } from "../../base/options_argument.ts";
 import type { ActorCell } from "./cell/actor_cell.ts";
 import type { Receiver } from "./actor_interfaces.ts";
 import { ActorRef, type ActorTarget } from "./actor_ref.ts";
@@ -231,7 +231,8 @@ class MessageContext implements CellContext {
   // The overloads of the interface give the result type for each kind of actor.
   // deno-lint-ignore no-explicit-any -- a promise of both results satisfies neither overload
   spawn(actor: unknown, options?: object, ...rest: unknown[]): Promise<any> {
-    warnOfDropped(this.#cell.node.logger, rest);
+    const mistake = argumentsAfterOptions(rest);
+    if (mistake !== undefined) return Promise.reject(mistake);
     // Records whether the handler awaits the spawn, for the detection of call cycles.
     return observeWait(async () => {
       this.#checkNotEnded();

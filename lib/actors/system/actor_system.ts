@@ -46,7 +46,7 @@ import { backup, restore } from "./services/lazy_backups.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
 import { checkDeclarations } from "./services/production_checks.ts";
 import { addNode } from "./services/service_host.ts";
-import { unlessIndex, warnOfDropped } from "../../base/options_argument.ts";
+import { argumentsAfterOptions, unlessIndex } from "../../base/options_argument.ts";
 import { checkIsSpawnOptions, ownerOf } from "./spawning.ts";
 import { uniqueSpawnsOf } from "./unique/unique_spawns.ts";
 import { Workers } from "./workers/workers.ts";
@@ -365,7 +365,8 @@ export class ActorSystem implements AsyncDisposable {
       ClassSpawnOptions<ConstructorParameters<C>>
     >
   ): Promise<ActorProxy<InstanceType<C>>> {
-    warnOfDropped(this.#parts.node.logger, rest);
+    const mistake = argumentsAfterOptions(rest);
+    if (mistake !== undefined) return Promise.reject(mistake);
     return observeWait((this.#spawnClass<C>).bind(this, cls, options));
   }
 
@@ -585,8 +586,8 @@ export class ActorSystem implements AsyncDisposable {
    * @param options A workflow or a queue. Without either, all work is held.
    * @returns Resolves when every node knows the hold. That takes 5 s if there can be visitors, or
    * stand-alone processes that share only the storage.
-   * @throws {PulsingRuntimeError} Kind `"unsupported"`: a member is older than 0.5.0, and nothing
-   * is held. After any other error some nodes may have the hold, so call it again.
+   * @throws {PulsingRuntimeError} A node has not confirmed the hold. Some may have it, so call this
+   * again.
    *
    * @example A job waits for the end of a hold
    * ```ts

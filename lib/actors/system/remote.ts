@@ -29,7 +29,7 @@ import {
   isText,
   nonEmptyText,
 } from "../../base/options.ts";
-import { checkIsOptions, unlessIndex, warnOfDropped } from "../../base/options_argument.ts";
+import { argumentsAfterOptions, checkIsOptions, unlessIndex } from "../../base/options_argument.ts";
 import { HigherModule } from "../../base/platform/late_module.ts";
 import type { ActorSystem } from "./actor_system.ts";
 import { getSystem } from "./global.ts";
@@ -278,9 +278,10 @@ export const poolCode: HigherModule<PoolCode> = new HigherModule("start a pool")
 
 async function startPool(cls: PlacedClass, given: GivenPoolOptions, rest: []): Promise<unknown> {
   checkIsSpawnOptions("pool", given);
+  const mistake = argumentsAfterOptions(rest);
+  if (mistake !== undefined) throw mistake;
   const { system, ...options } = given;
   const chosen = system ?? getSystem();
-  warnOfDropped(placementOf(chosen).parts.node.logger, rest);
   return await (await poolCode.load()).openPool(chosen, cls, options);
 }
 
@@ -348,9 +349,10 @@ export function python<
     spawn: (given: PythonSpawnOptions<A> = {}, ...rest: []) =>
       observeWait(async () => {
         checkIsSpawnOptions("spawn", given);
+        const mistake = argumentsAfterOptions(rest);
+        if (mistake !== undefined) throw mistake;
         const { system, ...spawnOptions } = given;
         const placement = placementOf(system ?? getSystem());
-        warnOfDropped(placement.parts.node.logger, rest);
         if (spawnOptions.unique === true) {
           return proxyOf(await uniqueSpawnsOf(placement).ofClass(declaration, spawnOptions));
         }

@@ -31,12 +31,6 @@ const { checkOptions, DataBuffer, extractProtocolMessage, INFO } = internals;
 /** A longer first line does not come from a NATS server. */
 const MAX_GREETING_BYTES = 1_048_576;
 
-/**
- * Except on Bun, the client's own transport expects a certificate for "localhost" when it upgrades
- * a connection to an IP address. Setups that rely on that keep working.
- */
-const TAKES_ADDRESSES_FOR_LOCALHOST = !("Bun" in globalThis);
-
 /** What the client needs in order to use {@link GuardedTransport}. */
 export const GUARDED_TRANSPORTS: TransportFactory = {
   factory: () => new GuardedTransport(),
@@ -185,20 +179,12 @@ async function tlsSettings(
   { caFile, certFile, keyFile, ...options }: TlsOptions,
 ): Promise<tls.ConnectionOptions> {
   const name = tlsName || hostname;
-  const mayBeLocalhost = TAKES_ADDRESSES_FOR_LOCALHOST && !options.handshakeFirst &&
-    !("servername" in options);
-  const byAddress = { host: name, ...(mayBeLocalhost && { checkServerIdentity: orLocalhost }) };
   return {
     rejectUnauthorized: true,
-    ...(isIP(name) ? byAddress : { servername: name }),
+    ...(isIP(name) ? { host: name } : { servername: name }),
     ...options,
     ...(caFile && { ca: await readFile(caFile) }),
     ...(certFile && { cert: await readFile(certFile) }),
     ...(keyFile && { key: await readFile(keyFile) }),
   };
-}
-
-function orLocalhost(name: string, certificate: tls.PeerCertificate): Error | undefined {
-  return tls.checkServerIdentity("localhost", certificate) &&
-    tls.checkServerIdentity(name, certificate);
 }

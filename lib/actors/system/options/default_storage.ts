@@ -60,15 +60,12 @@ export async function readStorage(
 /**
  * Reads the `storage` of a system's options, and checks it against their `discovery`.
  *
- * @throws {TypeError | RangeError} As {@link readStorage}, or a text has a {@link discoveryFault}.
- * An object with that fault only gets a warning, since released programs run with it.
+ * @throws {TypeError | RangeError} As {@link readStorage}, or it has a {@link discoveryFault}.
  */
 export async function storageOf(options: InitOptions, logger: Logger): Promise<StorageOptions> {
   const storage = await readStorage(options.storage, logger);
   const fault = discoveryFault(storage, options.discovery);
-  if (fault === undefined) return storage;
-  if (isText(options.storage)) throw new TypeError(`Cannot start the system: ${fault}`);
-  logger.warn(fault);
+  if (fault !== undefined) throw new TypeError(`Cannot start the system: ${fault}`);
   return storage;
 }
 
