@@ -6,7 +6,8 @@
 
 import process from "node:process";
 import { makeSecret } from "../lib/actors/link/handshake/passphrase_proofs.ts";
-import { encodeIntroduction, PROTOCOL } from "../lib/actors/link/handshake/handshake_messages.ts";
+import { encodeIntroduction } from "../lib/actors/link/handshake/handshake_messages.ts";
+import { VERSION } from "../lib/base/version.ts";
 import { FrameKind, frameOf, MAGIC } from "../lib/actors/wire/frame.ts";
 import * as pul from "../mod.ts";
 import { compare, type Comparison, oneAtATime, report, type Row } from "./harness.ts";
@@ -123,12 +124,11 @@ async function nodeDialler(): Promise<() => Promise<number>> {
   const hello = frameOf(
     FrameKind.hello,
     encodeIntroduction({
-      protocol: PROTOCOL,
+      release: VERSION,
       cluster: "pulsing",
       nodeId,
       incarnation: 0,
       addr: "",
-      features: [],
       window: { items: 1, bytes: 1 },
       isOnlyLink: false,
       nonce: new Uint8Array(32),

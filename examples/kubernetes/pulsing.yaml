@@ -28,8 +28,8 @@ metadata:
   labels: { app: pulsing }
 data:
   main.ts: |
-    import * as pul from "jsr:@pulsing/core@0.7";
-    import { gateway } from "jsr:@pulsing/core@0.7/gateway";
+    import * as pul from "jsr:@pulsing/core@0.8";
+    import { gateway } from "jsr:@pulsing/core@0.8/gateway";
 
     const Greeter = pul.remote(
       class Greeter {

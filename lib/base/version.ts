@@ -5,7 +5,26 @@
  */
 
 /** A test keeps it equal to that of `deno.json`, which not every installation has. */
-export const VERSION = "0.7.0";
+export const VERSION = "0.8.0";
+
+/** What to do about nodes whose versions do not go together. */
+export const VERSION_ADVICE: string =
+  "all nodes of a cluster need the same minor version, so stop " +
+  "the old ones before you start the new ones";
+
+/** Whether two versions are known and begin with the same two numbers, as 1.2.0 and 1.2.3 do. */
+export function isSameMinor(version: string | undefined, other: string | undefined): boolean {
+  return version !== undefined && other !== undefined && minorOf(version) === minorOf(other);
+}
+
+/** Names the version of a node for a message. Only earlier releases keep theirs to themselves. */
+export function nameOfVersion(version: string | undefined): string {
+  return version === undefined ? `a version before ${minorOf(VERSION)}` : `version ${version}`;
+}
+
+function minorOf(version: string): string {
+  return version.split(".", 2).join(".");
+}
 
 /** Whether one version, such as "3.51.3", is older than another. */
 export function isBefore(version: string, other: string): boolean {

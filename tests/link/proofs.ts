@@ -5,5 +5,5 @@ import type { PassphraseProofs } from "../../lib/actors/link/handshake/passphras
 
 /** Makes proofs with one key, and accepts no other. */
 export function proofsWith(key: Uint8Array): PassphraseProofs {
-  return proofsFor(key, [], []);
+  return proofsFor(key, []);
 }

@@ -12,11 +12,7 @@ import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
 import { backgroundClock } from "../../lib/base/platform/clock.ts";
-import {
-  isTrusted,
-  type Trust,
-  type TrustFault,
-} from "../../lib/base/contracts/tls_credentials.ts";
+import type { Trust, TrustFault } from "../../lib/base/contracts/tls_credentials.ts";
 import { asError } from "../../lib/base/errors.ts";
 import type { ListenOptions } from "../../lib/base/contracts/transport.ts";
 import type { HttpSockets } from "./http_sockets.ts";
@@ -118,7 +114,7 @@ export class IncomingSockets {
     const onClose = () => {
       // A node that does not trust this one closes without giving a reason. If this node does not
       // trust it either, that is the reason to report.
-      if (isNode && !isTrusted(trust)) this.#reportUntrusted(incoming, trust);
+      if (isNode && trust !== "trusted") this.#reportUntrusted(incoming, trust);
     };
     socket.once("close", onClose);
     peek(socket, (protocol) => {

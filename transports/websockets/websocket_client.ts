@@ -10,7 +10,7 @@
  */
 
 import { parseHostPort } from "../../lib/base/address.ts";
-import { type Credentials, isTrusted } from "../../lib/base/contracts/tls_credentials.ts";
+import type { Credentials } from "../../lib/base/contracts/tls_credentials.ts";
 import { isNodeUrl, upgradeUrlOf } from "../../lib/actors/wire/node_url.ts";
 import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
 import type { Connection, DialOptions } from "../../lib/base/contracts/transport.ts";
@@ -33,7 +33,7 @@ export async function dialWebSocket(
   if (credentials === undefined) return await upgrade(ws, address, signal);
   if (isNodeUrl(address)) return await dialTunnel(ws, address, credentials, signal);
   const dialled = await dialSocket(address, options);
-  if (isTrusted(dialled.trust)) return await upgrade(ws, address, signal, dialled);
+  if (dialled.trust === "trusted") return await upgrade(ws, address, signal, dialled);
   // A side whose certificate is not trusted gets no request. The node sees that in the connection's
   // `trust`, and closes it.
   return new SocketConnection(dialled.socket, { remoteAddress: address, trust: dialled.trust });

@@ -34,7 +34,7 @@ export interface ScheduleOptions {
   readonly everyMs?: number;
   /**
    * A cron expression, such as `"0 9 * * MON-FRI"`: minute, hour, day, month and day of the week.
-   * A sixth field in front is the second. All hosts of the class need version 0.2.0.
+   * A sixth field in front is the second.
    *
    * AWS's daily `0 10 * * ? *` has six fields, so it runs every hour here. A warning shows the five
    * fields to use.
@@ -120,8 +120,8 @@ export interface EntityContext {
    * The instance then ends with its streams, and the next call starts with the initial state.
    * A timer or `onIdle` may call it too.
    *
-   * @throws {PulsingRuntimeError} Kind `"unsupported"`: in `onStart`, or the backend or a host is
-   *   too old.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: in `onStart`, or the backend cannot
+   *   delete.
    */
   delete(): void;
 }

@@ -27,6 +27,7 @@ import type { Discovery, NodeDirectory } from "../system/options/discovery_optio
 import { abortAfter, sleep } from "../../base/platform/clock.ts";
 import { externalHost } from "../../base/platform/network_interfaces.ts";
 import { untilAborted } from "../../base/platform/when_aborted.ts";
+import { isSameMinor, nameOfVersion, VERSION, VERSION_ADVICE } from "../../base/version.ts";
 
 /** How many nodes are dialled at a time. Gossip brings the others. */
 const MAX_DIALS = 8;
@@ -83,6 +84,8 @@ class Meeting implements AsyncDisposable {
   readonly #newcomer: Newcomer;
   /** The database client and the list of nodes, which this node shares with its storages. */
   readonly #shared: SharedSchema;
+  /** The first heartbeat that was seen of each listed node of another minor version. */
+  readonly #firstSeen = new Map<string, string>();
   #isMeeting = false;
 
   constructor(options: PostgresOptions, cluster: string, newcomer: Newcomer) {
@@ -135,8 +138,32 @@ class Meeting implements AsyncDisposable {
       await sleep(this.#newcomer.clock, RELISTING_MS, signal);
       listed = await this.#announce();
     }
+    this.#checkVersions(listed);
     if (listed.some(({ nodeId }) => this.#isMember(nodeId))) return;
     await this.#meetAny(listed);
+  }
+
+  /**
+   * Throws while the cluster lists a node of another minor version. The handshake is not enough:
+   * two new nodes could link to each other, and run beside the old ones. The error is retryable
+   * until such a node has sent another heartbeat, since it may have been killed.
+   */
+  #checkVersions(listed: readonly ListedNode[]): void {
+    const others = listed.filter(({ cluster, release }) =>
+      cluster === this.#cluster && !isSameMinor(release, VERSION)
+    );
+    for (const { nodeId, seenAt } of others) {
+      if (!this.#firstSeen.has(nodeId)) this.#firstSeen.set(nodeId, seenAt);
+    }
+    const living = others.find(({ nodeId, seenAt }) => this.#firstSeen.get(nodeId) !== seenAt);
+    const other = living ?? others[0];
+    if (other === undefined) return;
+    const { nodeId, release } = other;
+    throw new PulsingRuntimeError(
+      `Cannot link to node ${nodeId}: it has ${nameOfVersion(release)} of Pulsing, ` +
+        `and this node ${nameOfVersion(VERSION)}; ${VERSION_ADVICE}`,
+      { kind: "handshake-failed", retryable: living === undefined, nodeId },
+    );
   }
 
   async #announce(): Promise<ListedNode[]> {

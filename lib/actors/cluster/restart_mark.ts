@@ -2,9 +2,8 @@
  * How a node announces that one of its actors is restarting: it registers an extra name, the mark,
  * in the cluster's registry of actor names. Callers then prefer other actors with the same name.
  *
- * The mark is not a field of the actor's own entry, for two reasons. A changed entry gets a new
- * version, and a node that heard of that version before it got the entry would take the actor for
- * stopped. And older nodes would drop an unknown field, while they pass on any name.
+ * The mark is not a field of the actor's own entry. A changed entry gets a new version, and a node
+ * that heard of that version before it got the entry would take the actor for stopped.
  *
  * `../system/workers/workers.ts` makes the marks, and `name_lookup.ts` reads them.
  *

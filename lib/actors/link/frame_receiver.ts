@@ -156,10 +156,7 @@ export class FrameReceiver {
     }
   }
 
-  /**
-   * Handles a frame for the link or the node. `../wire/frame.ts` explains the kinds. A kind that
-   * this release does not know is reported back, and does not end the link.
-   */
+  /** Handles a frame for the link or the node. `../wire/frame.ts` explains the kinds. */
   #handleOther(kind: number, head: HeadReader, body: Body | undefined): void {
     const { host, link, writer, bodies, bulk, goodbye } = this.#parts;
     switch (kind as FrameKind) {
@@ -182,7 +179,6 @@ export class FrameReceiver {
       case FrameKind.ping:
         return writer.bare(FrameKind.pong);
       case FrameKind.pong:
-      case FrameKind.unknown:
         return;
       case FrameKind.goodbye:
         return goodbye.received();
@@ -194,7 +190,9 @@ export class FrameReceiver {
           kind: "protocol-violation",
         });
       default:
-        return writer.unknown(kind);
+        throw new PulsingRuntimeError(`Cannot take frame ${kind}: no such kind exists`, {
+          kind: "protocol-violation",
+        });
     }
   }
 

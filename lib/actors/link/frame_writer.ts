@@ -180,11 +180,6 @@ export class FrameWriter {
     this.#numbers(kind);
   }
 
-  /** Tells the peer that this node does not know a kind of frame. */
-  unknown(kind: number): void {
-    this.#numbers(FrameKind.unknown, kind);
-  }
-
   /** Sends a message about members or actor names, such as gossip, to the other node. */
   control(message: unknown): void {
     this.#bodies.write(FrameKind.control, this.#outbox.begin(FrameKind.control), message);

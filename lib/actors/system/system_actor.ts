@@ -4,7 +4,7 @@
  * apply `system.hold`.
  *
  * `SystemActor` only passes each request to an `ObservedNode`, which `observe` builds from the
- * node's parts. Nodes of other releases call its methods by name.
+ * node's parts. Other nodes call its methods by name.
  *
  * @module
  */

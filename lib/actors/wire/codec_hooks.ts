@@ -70,8 +70,8 @@ export interface ClassRules {
   readonly byPrototype: Pick<WeakMap<object, ClassForm>, "get">;
   /** Whether the receiver has no classes, as in a browser, and gets only the data. */
   readonly sendsPlain?: boolean;
-  /** Called before the first declared instance of a value is encoded. It throws to refuse it. */
-  admit?(name: string): void;
+  /** Called before the first declared instance of a value is encoded. */
+  onDeclared?(): void;
   /** Called with the prototype of an instance that is encoded without its class. */
   onUndeclared?(prototype: object): void;
   /** Makes an instance of its data. It throws the kind `"not-decodable"`. */
@@ -85,8 +85,8 @@ export interface CodecHooks {
   /** How buffers are sent; absent: as to an actor of this node. */
   readonly zeroCopy?: ZeroCopyRules;
   /**
-   * Whether the receiver knows the extensions from {@link Ext.formedStream} to {@link Ext.match},
-   * and the view {@link NODE_BUFFER}. Absent for bytes that are stored, which older nodes may read.
+   * Whether to write the extensions from {@link Ext.formedStream} to {@link Ext.match},
+   * and the view {@link NODE_BUFFER}. Absent for bytes that are stored.
    */
   readonly hasValueForms?: boolean;
   /**
@@ -121,7 +121,7 @@ export interface CodecHooks {
   /**
    * Makes the stream for an id. Absent: streams are refused.
    *
-   * @param form What to make; a later version may have sent one that is not known here.
+   * @param form What to make. One that is not known counts as none.
    */
   attachStream?(id: number, form?: string): unknown;
 }
@@ -203,6 +203,6 @@ export const UINT8_VIEW = 2;
  * The number of a `Buffer` of Node, beside the body.
  *
  * Inside the body, a `Buffer` uses the number of `Uint8Array`. That number is free there, since a
- * `Uint8Array` is written as `bin`, and older nodes read it as a `Uint8Array`.
+ * `Uint8Array` is written as `bin`.
  */
 export const NODE_BUFFER = 14;

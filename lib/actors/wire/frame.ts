@@ -31,7 +31,7 @@ export const LENGTH_BYTES = 4;
 /** The most bytes of a chunk before its data: the kind and one varint. */
 const CHUNK_FIELD_BYTES = 9;
 
-/** The kinds of frames; the numbers are part of the protocol and never reused. */
+/** The kinds of frames. */
 export const FrameKind = {
   /** Begins the handshake; sent by the dialler. */
   hello: 0x01,
@@ -45,8 +45,6 @@ export const FrameKind = {
   pong: 0x05,
   /** This side sends no new calls, and closes the link after its last answers. */
   goodbye: 0x06,
-  /** Answers a frame whose kind this side does not know. */
-  unknown: 0x07,
   /** Proves in the handshake that this side knows the passphrase. */
   confirm: 0x08,
   /** Gives a name a number, which later frames of this link send in its place. */

@@ -1,8 +1,8 @@
 /**
  * The warning about a URL that names a schema as other clients expect it, such as Prisma's
  * `?schema=staging`. Only the option `schema` chooses one here, so two apps whose URLs differ in
- * nothing else share their data. Released programs run with such URLs, so they are not refused.
- * The same holds for a `schema` with a variable that nothing has expanded.
+ * nothing else share their data. The same holds for a `schema` with a variable that nothing has
+ * expanded.
  *
  * @module
  */

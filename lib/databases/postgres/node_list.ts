@@ -10,6 +10,7 @@
  */
 
 import type { NodeId } from "../../base/address.ts";
+import { VERSION } from "../../base/version.ts";
 import type { PostgresClient } from "./client.ts";
 import type { Poll } from "./heartbeat.ts";
 import type { PostgresNode } from "./pool.ts";
@@ -26,6 +27,13 @@ export const NODE_TABLES: Tables = {
 )`,
   ]],
 };
+
+/**
+ * Begins the first word of the column `addresses`, which has the node's version. A column of its
+ * own would need a new version of the table, which would lock a running cluster out as soon as one
+ * node of a later release has tried to join it.
+ */
+const RELEASE_WORD = "release=";
 
 /** A node counts as running for this long after its last heartbeat. */
 const RUNNING = "interval '5 s'";
@@ -52,6 +60,8 @@ export interface Listing {
 /** A running node. It has no addresses unless it uses `discovery`. */
 export interface ListedNode extends Listing {
   readonly nodeId: NodeId;
+  /** Its version of this package, if it has listed that. */
+  readonly release: string | undefined;
   /** Changes with each of its heartbeats. */
   readonly seenAt: string;
 }
@@ -113,7 +123,9 @@ export class NodeList {
   }
 
   #values(): (string | undefined)[] {
-    return [this.#node.nodeId, this.listing?.cluster, this.listing?.addresses.join(" ")];
+    const { listing } = this;
+    const words = listing && [RELEASE_WORD + VERSION, ...listing.addresses];
+    return [this.#node.nodeId, listing?.cluster, words?.join(" ")];
   }
 
   #onRows(rows: readonly Row[]): void {
@@ -152,10 +164,14 @@ export function runningIn(schema: string): string {
 }
 
 function othersIn(rows: readonly Row[], own: NodeId): ListedNode[] {
-  return rows.filter(({ id }) => id !== own).map(({ id, cluster, addresses, seen_at }) => ({
-    nodeId: String(id),
-    cluster: String(cluster ?? ""),
-    addresses: typeof addresses === "string" ? addresses.split(" ") : [],
-    seenAt: String(seen_at),
-  }));
+  return rows.filter(({ id }) => id !== own).map(({ id, cluster, addresses, seen_at }) => {
+    const words = typeof addresses === "string" ? addresses.split(" ") : [];
+    return {
+      nodeId: String(id),
+      cluster: String(cluster ?? ""),
+      release: words.find((word) => word.startsWith(RELEASE_WORD))?.slice(RELEASE_WORD.length),
+      addresses: words.filter((word) => !word.startsWith(RELEASE_WORD)),
+      seenAt: String(seen_at),
+    };
+  });
 }

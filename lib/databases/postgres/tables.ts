@@ -15,8 +15,8 @@ import type { Statement } from "./statement.ts";
 /**
  * The tables of one part.
  *
- * A node refuses a later version than it knows. So a new version locks earlier releases out. If
- * they have to go on using the database, put the new tables into a new part instead.
+ * A node refuses a later version than it knows. Add a version whenever the tables or their rows
+ * change.
  */
 export interface Tables {
   /** The name of the part in the table of versions, such as `"entities"`. */

@@ -328,10 +328,10 @@ function withData(this: Record<string, unknown>, key: string, json: unknown): un
 /** A structured clone, unless that would lose the class of a declared instance. */
 function copyOf<T>(value: T): T {
   let hasInstances = false;
-  const admit = () => {
+  const onDeclared = () => {
     hasInstances = true;
   };
-  const hooks = { classes: { ...DECLARED_CLASSES, admit } };
+  const hooks = { classes: { ...DECLARED_CLASSES, onDeclared } };
   try {
     const bytes = encodeValue(value, undefined, hooks);
     if (hasInstances) return decodeValue(bytes, undefined, hooks) as T; // a copy of the value

@@ -115,13 +115,13 @@ const FORMS: Readonly<Record<string, readonly [unknown, string, string]>> = {
   "large Buffer": [Buffer.alloc(4), "c7090c0e0000000000000004", "c7090c020000000000000004"],
 };
 
-for (const [name, [value, known, older]] of Object.entries(FORMS)) {
-  test(`a ${name} keeps its frozen bytes, for older nodes, too`, () => {
-    assert.deepEqual([encodedFor(true, value), encodedFor(false, value)], [known, older]);
+for (const [name, [value, known, plain]] of Object.entries(FORMS)) {
+  test(`a ${name} keeps its frozen bytes, with and without the forms of values`, () => {
+    assert.deepEqual([encodedFor(true, value), encodedFor(false, value)], [known, plain]);
   });
 }
 
-/** The bytes for a receiver that has the feature or not. */
+/** The bytes with the forms that a link has, or without them. */
 function encodedFor(hasValueForms: boolean, value: unknown): string {
   const hooks: CodecHooks = {
     hasValueForms,

@@ -132,8 +132,6 @@ class Reader {
 
   #fields(kind: number, head: HeadReader): Fields {
     switch (kind) {
-      case FrameKind.unknown:
-        return { of: head.varint() };
       case FrameKind.intern:
         return this.#intern(head);
       case FrameKind.ask:
@@ -242,10 +240,6 @@ const VECTORS: Readonly<Record<string, Vector>> = {
   ping: bare("ping"),
   pong: bare("pong"),
   goodbye: bare("goodbye"),
-  "unknown, of the highest kind": {
-    write: (writer) => writer.unknown(0xff),
-    fields: [{ kind: "unknown", of: 0xff }],
-  },
   "tell, defining a name and using it": {
     write(writer) {
       writer.tell({ ...CALL, payload: 1 });

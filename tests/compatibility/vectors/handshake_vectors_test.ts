@@ -31,22 +31,20 @@ import { RecordingConnection } from "./recording_connection.ts";
 const GOLDEN: Readonly<Record<string, string>> = vectors;
 
 const SILENT: Introduction = {
-  protocol: { oldest: 1, newest: 1 },
+  release: "1.2.0",
   cluster: "pulsing",
   nodeId: "00112233445566778899aabbccddeeff",
   incarnation: 0,
   addr: "",
-  features: [],
   window: { items: 1, bytes: 1 },
   isOnlyLink: false,
 };
 const FULL: Introduction = {
-  protocol: { oldest: 1, newest: 1_000 },
+  release: "1.2.300-rc.1",
   cluster: "pulsing",
   nodeId: "ffeeddccbbaa99887766554433221100",
   incarnation: Number.MAX_SAFE_INTEGER,
   addr: "127.0.0.1:7946",
-  features: ["of", "tomorrow"],
   window: { items: 1_024, bytes: 2 ** 31 },
   isOnlyLink: true,
 };
@@ -54,7 +52,7 @@ const FULL: Introduction = {
 const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   "hello, of a node that does not listen": SILENT,
   "hello, of the only link, all fields": FULL,
-  "hello, of a worker": { ...SILENT, role: "follower" },
+  "hello, of a follower": { ...SILENT, role: "follower" },
   "welcome, of a node that does not listen": SILENT,
   "welcome, all fields": FULL,
   "welcome, to a dialler that is seen": { ...SILENT, seenAs: "10.0.0.2" },
@@ -62,7 +60,7 @@ const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
 };
 
 const REJECTIONS: Readonly<Record<string, Rejection>> = {
-  "reject, protocol": { reason: "protocol", message: "versions" },
+  "reject, version": { reason: "version", message: "versions" },
   "reject, cluster": { reason: "cluster", message: "grün" },
   "reject, passphrase": WRONG_PASSPHRASE,
   "reject, certificate": { reason: "certificate", message: "compare the clocks" },
@@ -242,15 +240,8 @@ test("the certificate of an authority is frozen", async () => {
 });
 
 test("handshake skips fields that it does not know", () => {
-  const introduction = encodeValue({
-    tomorrow: [1],
-    ...FULL,
-    address: FULL.addr,
-    protocol: { ...FULL.protocol, x: 1 },
-  });
-  const { protocol, ...rest } = decodeIntroduction(introduction);
-  assert.deepEqual([protocol.oldest, protocol.newest], [1, 1_000]);
-  assert.deepEqual({ ...rest, protocol: FULL.protocol }, FULL);
+  const introduction = encodeValue({ tomorrow: [1], ...FULL, address: FULL.addr });
+  assert.deepEqual(decodeIntroduction(introduction), FULL);
   const rejection = encodeValue({ message: "later", reason: "moon", retryAfter: 5 });
   assert.deepEqual(decodeRejection(rejection), { reason: "moon", message: "later" });
   assert.equal(encodeRejection({ reason: "busy", message: "later" }).length > 0, true);
@@ -258,12 +249,11 @@ test("handshake skips fields that it does not know", () => {
 
 test("handshake refuses every field that is missing or malformed", () => {
   const broken: Readonly<Record<string, readonly unknown[]>> = {
-    protocol: [undefined, 1, { oldest: 2, newest: 1 }, { oldest: -1, newest: 1 }, { oldest: 1 }],
+    release: [undefined, 1, "1.2", "latest"],
     cluster: [undefined, 7],
     nodeId: [undefined, "", "A".repeat(32), "0".repeat(31)],
     incarnation: [undefined, -1, 1.5, 2 ** 53, "0"],
     address: [7, "x".repeat(257)],
-    features: [undefined, "a", [1], ["x".repeat(257)]],
     seenAs: [7, "x".repeat(257)],
     nonce: [7, null, "x".repeat(32), new Uint8Array(0), new Uint8Array(31), new Uint8Array(33)],
     window: [undefined, { items: 0, bytes: 1 }, { items: 1, bytes: 0 }, { items: 1 }],
@@ -300,36 +290,14 @@ test("openLink ends a connection whose first frame is no part of the handshake",
   }
 });
 
-async function opened() {
-  const listener = end(false, SILENT);
-  listener.connection.receive(Uint8Array.fromHex(GOLDEN["hello, of the only link, all fields"]!));
-  const link = await listener.outcome as Link;
-  listener.take();
-  const say = async (bytes: Uint8Array) => {
-    listener.connection.receive(bytes);
-    await listener.clock.settle();
-    return listener.take();
-  };
-  return { ...listener, link, say };
-}
-
-test("a frame of an unknown kind is answered with its kind and the link goes on", async () => {
+test("a frame of an unknown kind cuts the link", async () => {
   const known: readonly number[] = Object.values(FrameKind);
-  const { link, say } = await opened();
   for (let kind = 0; kind < 256; kind++) {
     if (known.includes(kind)) continue;
-    const answer = await say(frame(kind, Uint8Array.of(1, 2, 3)));
-    const number = kind < 128 ? [kind] : [kind & 0x7f | 0x80, kind >> 7];
-    assert.equal(answer, frame(FrameKind.unknown, Uint8Array.from(number)).toHex());
+    const { connection, outcome } = end(false, SILENT);
+    connection.receive(Uint8Array.fromHex(GOLDEN["hello, of the only link, all fields"]!));
+    const link = await outcome as Link;
+    connection.receive(frame(kind, Uint8Array.of(1, 2, 3)));
+    assert.deepEqual([link.isOpen, connection.isEnded], [false, true], `kind ${kind}`);
   }
-  assert.equal(await say(frame(FrameKind.ping, new Uint8Array(0))), "0000000105");
-  assert.ok(link.isOpen);
-  link.abort(new Error("the test is over"));
-});
-
-test("a frame that tells of an unknown kind is not answered", async () => {
-  const { link, say } = await opened();
-  assert.equal(await say(frame(FrameKind.unknown, Uint8Array.of(0x7f))), "");
-  assert.ok(link.isOpen);
-  link.abort(new Error("the test is over"));
 });

@@ -10,8 +10,8 @@ import {
   encodeRejection,
   HandshakeRejected,
   type Introduction,
-  PROTOCOL,
 } from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { VERSION } from "../../../lib/base/version.ts";
 import { openLink } from "../../../lib/actors/link/handshake/link_opening.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { memory, MemoryNetwork } from "../../../transports/memory.ts";
@@ -34,12 +34,11 @@ const PROOFS = proofsWith(new Uint8Array(32).fill(1));
 const MOST_WRITTEN = 6_000;
 
 const OURS: Introduction = {
-  protocol: PROTOCOL,
+  release: VERSION,
   cluster: "pulsing",
   nodeId: "00000001".repeat(4),
   incarnation: 3,
   addr: "10.0.0.1:1",
-  features: ["one"],
   window: { items: 4, bytes: 100 },
   isOnlyLink: false,
 };
@@ -105,7 +104,16 @@ function reasonOf({ reason }: HandshakeRejected): string {
 }
 
 const REASONS: readonly string[] = [
-  ...["protocol", "cluster", "passphrase", "certificate", "self", "other-node", "duplicate"],
+  ...[
+    "version",
+    "protocol",
+    "cluster",
+    "passphrase",
+    "certificate",
+    "self",
+    "other-node",
+    "duplicate",
+  ],
   ...["busy", "shutdown", "dead", "taken"],
 ];
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import * as pul from "../../../mod.ts";
 import { isPulsingError } from "../../../lib/base/errors.ts";
 import { Link } from "../../../lib/actors/link/link.ts";
-import { PROTOCOL } from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { VERSION } from "../../../lib/base/version.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { FrameKind, FrameReader } from "../../../lib/actors/wire/frame.ts";
 import { rawFrame } from "../hostile/raw_peer.ts";
@@ -86,12 +86,11 @@ const PREFACE = INTERNED.map((name, index) =>
 
 function linked(connection: FakeConnection) {
   const link = new Link(host, connection, {
-    protocol: PROTOCOL,
+    release: VERSION,
     cluster: "leak",
     nodeId: "00000002".repeat(4),
     incarnation: 0,
     addr: "",
-    features: [],
     window: { items: 4, bytes: 1_000 },
     isOnlyLink: false,
   }, false);

@@ -35,7 +35,7 @@ const TEXTS: readonly string[] = [
     "suspect",
   ],
   ...["dead", "left", "live", "stopped", "actors/a", "10.0.0.1:1", "echo", "take", "count", "wait"],
-  ...["protocol", "oldest", "newest", "cluster", "features", "window", "items", "bytes", "nonce"],
+  ...["release", "cluster", "window", "items", "bytes", "nonce"],
   ...["isOnlyLink", "expects", "seenAs", "role", "head", "worker", "reason", "message", "leak"],
   ...["type", "name", "cause", "details", "code", "retryable", "PulsingBusinessError", "TypeError"],
   ...[

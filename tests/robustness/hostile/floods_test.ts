@@ -90,8 +90,6 @@ const FLOODS: Readonly<Record<string, readonly [Frame, "goes on" | "is cut"]>> =
   "pings": [() => rawFrame(FrameKind.ping, EMPTY), "goes on"],
   "pongs": [() => rawFrame(FrameKind.pong, EMPTY), "goes on"],
   "goodbyes": [() => rawFrame(FrameKind.goodbye, EMPTY), "goes on"],
-  "frames of unknown kinds": [(n) => rawFrame(0x60 + n % 0x90, encodeValue(n)), "goes on"],
-  "answers to unknown kinds": [(n) => rawFrame(FrameKind.unknown, fields(n)), "goes on"],
   "watches of nobody": [(n) => rawFrame(FrameKind.watch, fields(`nobody ${n}`)), "goes on"],
   "unwatches of nobody": [(n) => rawFrame(FrameKind.unwatch, fields(`nobody ${n}`)), "goes on"],
   "ends of nobody": [

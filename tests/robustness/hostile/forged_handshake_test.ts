@@ -1,6 +1,7 @@
 /** Handshakes that were played before, changed on their way, or say what is not so. */
 
 import assert from "node:assert/strict";
+import { VERSION } from "../../../lib/base/version.ts";
 import * as pul from "../../../mod.ts";
 import {
   decodeIntroduction,
@@ -58,12 +59,13 @@ function between(inner: pul.Transport, hello: Change, welcome: Change): pul.Tran
   };
 }
 
+const OTHER_PATCH = VERSION.replace(/\d+$/, "999");
+
 const SAME: Change = (introduction) => introduction;
 
 /** What somebody on the way might want to change. */
 const CHANGES: Readonly<Record<string, Change>> = {
-  "an older protocol": (said) => ({ ...said, protocol: { oldest: 0, newest: 1 } }),
-  "a feature that nobody has": (said) => ({ ...said, features: ["none"] }),
+  "another patch release": (said) => ({ ...said, release: OTHER_PATCH }),
   "another address": (said) => ({ ...said, address: "10.6.6.6:6" }),
   "another incarnation": (said) => ({ ...said, incarnation: said.incarnation + 1 }),
   "another node": (said) => ({ ...said, nodeId: "6".repeat(32) }),
@@ -101,31 +103,28 @@ test("a listener that has no passphrase is not linked though it repeats the nonc
   await node[Symbol.asyncDispose]();
 });
 
-const RANGES: readonly (readonly [Introduction["protocol"], boolean])[] = [
-  [{ oldest: 1, newest: 1 }, true],
-  [{ oldest: 0, newest: MAX }, true],
-  [{ oldest: 0, newest: 0 }, false],
-  [{ oldest: 2, newest: MAX }, false],
-];
-for (const [protocol, isSpoken] of RANGES) {
-  const range = `${protocol.oldest} to ${protocol.newest}`;
-  test(`a dialler that speaks versions ${range} is ${isSpoken ? "linked" : "refused"}`, async () => {
-    await using at = await Arena.open();
-    const peer = await at.greet({ protocol });
-    assert.equal(peer.frames[0]?.kind, isSpoken ? FrameKind.welcome : FrameKind.reject);
-    if (!isSpoken) assert.equal(decodeRejection(peer.frames[0]!.payload).reason, "protocol");
-  });
-}
+test("a dialler of another patch release is linked", async () => {
+  await using at = await Arena.open();
+  const peer = await at.greet({ release: OTHER_PATCH });
+  assert.equal(peer.frames[0]?.kind, FrameKind.welcome);
+});
+
+test("a dialler of another version is told so, whatever else its hello has", async () => {
+  await using at = await Arena.open();
+  for (const release of ["99.0.0", undefined, { toString: 1 }]) {
+    const peer = await at.greet({ release, nodeId: 7, window: "wide" } as never);
+    assert.equal(decodeRejection(peer.frames[0]!.payload).reason, "version");
+  }
+  assert.deepEqual(at.node.links.all, []);
+});
 
 const NO_HELLO: readonly (readonly [string, Partial<Record<keyof Introduction, unknown>>])[] = [
-  ["a range that ends before it begins", { protocol: { oldest: 2, newest: 1 } }],
   ["a negative incarnation", { incarnation: -1 }],
   ["an incarnation that is no number", { incarnation: "1" }],
   ["a window of nothing", { window: { items: 0, bytes: 1 } }],
   ["a window that is negative", { window: { items: 1, bytes: -1 } }],
   ["a window that is no number", { window: { items: NaN, bytes: Infinity } }],
   ["a node id that is none", { nodeId: "__proto__" }],
-  ["features that are no texts", { features: [{ toString: 1 }] }],
   ["a cluster that is no text", { cluster: { toString: 1 } }],
   ["an address of a thousand characters", { addr: "a".repeat(1_000) }],
 ];
@@ -160,11 +159,11 @@ test("a second hello, in one piece with the first one, is a breach", async () =>
   assert.deepEqual(at.node.links.all, []);
 });
 
-test("downgrade: features that are taken out of a hello on its way make no link", async () => {
+test("downgrade: labels that are taken out of a hello on its way make no link", async () => {
   await using at = await Arena.open({ proofs: PROOFS });
   const nonce = new Uint8Array(32).fill(7);
   const peer = await at.greet({ nonce });
-  const said = encodeIntroduction({ ...peer.introduction("leak"), nonce, features: ["safer"] });
+  const said = encodeIntroduction({ ...peer.introduction("leak"), nonce, labels: { zone: "a" } });
   const hello = rawFrame(FrameKind.hello, said);
   const answer = rawFrame(FrameKind.welcome, peer.frames[0]!.payload);
   peer.send(rawFrame(FrameKind.confirm, PROOFS.prove("dialler", { hello, answer })));

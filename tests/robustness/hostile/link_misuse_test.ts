@@ -252,7 +252,7 @@ test("a second hello is a breach", async () => {
   await using at = await arena();
   at.peer.send(rawFrame(FrameKind.hello, new Uint8Array(0)));
   await at.sync();
-  assert.ok(at.peer.isEnded, "it is answered as an unknown kind");
+  assert.ok(at.peer.isEnded);
 });
 
 test("a stream in a control message is stopped", async () => {

@@ -9,8 +9,8 @@ import { randomId, systemRandom } from "../../../lib/base/platform/random.ts";
 import {
   encodeIntroduction,
   type Introduction,
-  PROTOCOL,
 } from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { VERSION } from "../../../lib/base/version.ts";
 import type {
   Connection,
   ConnectionHandler,
@@ -67,12 +67,11 @@ export class RawPeer implements ConnectionHandler, FrameSink {
   /** What a peer says about itself. */
   introduction(cluster: string): Introduction {
     return {
-      protocol: PROTOCOL,
+      release: VERSION,
       cluster,
       nodeId: this.nodeId,
       incarnation: 0,
       addr: "",
-      features: [],
       window: { items: 4, bytes: 1_000 },
       isOnlyLink: false,
     };

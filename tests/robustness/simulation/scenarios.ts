@@ -15,7 +15,6 @@ import { REFUSAL_SCENARIOS } from "./refusal_scenarios.ts";
 import type { Scenario } from "./scenario.ts";
 import { SCHEDULE_SCENARIOS } from "./schedule_scenarios.ts";
 import { TOPIC_SCENARIOS } from "./topic_scenarios.ts";
-import { UPGRADE_SCENARIOS } from "./upgrade_scenarios.ts";
 import { WORKFLOW_SCENARIOS } from "./workflow_scenarios.ts";
 
 /** Those of which one seed takes seconds. */
@@ -26,7 +25,6 @@ export const SCENARIOS: readonly Scenario[] = [
   ...PAUSE_SCENARIOS,
   ...REFUSAL_SCENARIOS,
   ...JOIN_SCENARIOS,
-  ...UPGRADE_SCENARIOS,
   ...NAME_SCENARIOS,
   ...CALL_SCENARIOS,
   ...POOL_SCENARIOS,

@@ -39,7 +39,6 @@ const REPEATED = [
   "black hole",
   "kills and retries",
   "join during a partition",
-  "rolling upgrade",
   "children and limits under crashes, freezes, partitions and joins",
 ];
 

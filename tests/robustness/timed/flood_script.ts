@@ -10,10 +10,8 @@ import { connect } from "node:net";
 import process from "node:process";
 import { parseHostPort } from "../../../lib/base/address.ts";
 import { randomId, systemRandom } from "../../../lib/base/platform/random.ts";
-import {
-  encodeIntroduction,
-  PROTOCOL,
-} from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { encodeIntroduction } from "../../../lib/actors/link/handshake/handshake_messages.ts";
+import { VERSION } from "../../../lib/base/version.ts";
 import { FrameKind, MAGIC } from "../../../lib/actors/wire/frame.ts";
 import { askOf, EMPTY, tellOf } from "../hostile/arena.ts";
 import { rawFrame } from "../hostile/raw_peer.ts";
@@ -53,12 +51,11 @@ socket.on("error", () => process.exit(0));
 socket.on("close", () => process.exit(0));
 socket.resume();
 const hello = encodeIntroduction({
-  protocol: PROTOCOL,
+  release: VERSION,
   cluster: "leak",
   nodeId: randomId(systemRandom),
   incarnation: 0,
   addr: "",
-  features: [],
   window: { items: 1, bytes: 1 },
   isOnlyLink: false,
 });

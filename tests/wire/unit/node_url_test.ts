@@ -1,8 +1,7 @@
 /** The URLs of nodes behind proxies. */
 
 import assert from "node:assert/strict";
-import { parseHostPort } from "../../../lib/base/address.ts";
-import { fromWireAddress, toWireAddress, upgradeUrlOf } from "../../../lib/actors/wire/node_url.ts";
+import { upgradeUrlOf } from "../../../lib/actors/wire/node_url.ts";
 import { resolveOptions } from "../../../lib/actors/system/options/init_option_checks.ts";
 import { variableOptions } from "../../../lib/actors/system/options/environment_options.ts";
 import { test } from "../../harness.ts";
@@ -12,17 +11,6 @@ test("the URL of a node is requested as it is, and /pulsing if it has no path", 
   assert.equal(upgradeUrlOf("wss://example.com"), "wss://example.com/pulsing");
   assert.equal(upgradeUrlOf("ws://[::1]:8080/"), "ws://[::1]:8080/pulsing");
   assert.equal(upgradeUrlOf("example.com:7000"), "ws://example.com:7000/pulsing");
-});
-
-test("the URL of a node travels as a host:port, which older nodes accept", () => {
-  assert.equal(toWireAddress("wss://example.com/a"), "wss%3A%2F%2Fexample.com%2Fa:0");
-  for (const url of ["wss://example.com", "ws://[::1]:8080/a%20b"]) {
-    assert.equal(parseHostPort(toWireAddress(url)).port, 0);
-    assert.equal(fromWireAddress(toWireAddress(url)), url);
-  }
-  for (const other of ["", "ws:7000", "ws:0", "ws%:0", "ws%3A%2F%2F:0"]) {
-    assert.equal(fromWireAddress(toWireAddress(other)), other);
-  }
 });
 
 test("a malformed URL is refused with the name of its option, and without its secrets", () => {
@@ -35,7 +23,7 @@ test("a malformed URL is refused with the name of its option, and without its se
     "me:secret@a",
     "a?secret",
     "a#b",
-    "a".repeat(250),
+    "a".repeat(251),
   ];
   for (const url of paths.map((rest) => `wss://${rest}`)) {
     const names = (name: string) => (error: unknown) =>

@@ -72,9 +72,8 @@ export function formatTraceparent({ trace, span, flags }: TracePoint): string {
 /**
  * Formats a position with its state, for the options and records that carry it within a cluster.
  *
- * The text has the form of a `traceparent` of a later version. The standard tells parsers to skip
- * the extra parts of such a value, so nodes before 0.2.0 continue the trace without its state.
- * Never pass it to other systems.
+ * The text has the form of a `traceparent` of a later version of the standard, which may have
+ * further parts. Jobs and journals store it. Never pass it to other systems.
  */
 export function formatTraceContext(point: TracePoint): string {
   const text = formatTraceparent(point);

@@ -128,8 +128,7 @@ export interface ProxyEnding extends AsyncDisposable {
    * the actor had ended before, or its node has left or is declared dead.
    * @throws {PulsingRuntimeError} Kind `"call-cycle"`: the actor cannot end before the caller's own
    * method has returned. It ends after that. Kind `"node-unreachable"` or `"node-lost"`: the actor
-   * may still run. Kind `"unsupported"`: it is an entity, belongs to the runtime, or runs on a node
-   * of version 0.4.0 or older.
+   * may still run. Kind `"unsupported"`: it is an entity, or belongs to the runtime.
    */
   $stop(options?: StopOptions): Promise<void>;
   /**

@@ -45,10 +45,7 @@ export interface SeedLog {
   update(record: SeedRecord, signal: AbortSignal): Promise<void>;
 }
 
-/**
- * The text of a record, without its number. Nodes of other versions read it. The fallbacks are
- * stored as `deputies`.
- */
+/** The text of a record, without its number. The fallbacks are stored as `deputies`. */
 export function encodeRecord({ seed, fallbacks }: SeedRecord): string {
   // The objects may have further properties, such as a logger, which must not be written.
   const address = ({ nodeId, addr }: NodeAddress): NodeAddress => ({ nodeId, addr });

@@ -114,7 +114,8 @@ export class HeadLink {
       if (reason === undefined || !attempt.signal.aborted) reason = result;
       // The waits are chosen so that the last dial starts shortly before the deadline.
       const remainingMs = attempt.deadline - clock.now() - limits.reconnectMinMs;
-      const isHopeless = remainingMs < Infinity && isRejected(result, "self");
+      const isHopeless = remainingMs < Infinity &&
+        (isRejected(result, "self") || isRejected(result, "version"));
       if (remainingMs <= 0 || isHopeless) throw joinFailed(headAddr, reason);
       await sleep(clock, Math.min(backoff.next(), remainingMs), signal);
     }
@@ -182,8 +183,10 @@ function unreachable(message: string): PulsingRuntimeError {
 }
 
 function joinFailed(headAddr: string, cause: Error): PulsingRuntimeError {
+  const isRefused = isRejected(cause, "version");
+  const state = isRefused ? "refuses this node" : "did not answer";
   return new PulsingRuntimeError(
-    `Cannot join the cluster: the head at "${headAddr}" did not answer: ${cause.message}`,
-    { kind: "join-failed", retryable: true, address: headAddr, cause },
+    `Cannot join the cluster: the head at "${headAddr}" ${state}: ${cause.message}`,
+    { kind: "join-failed", retryable: !isRefused, address: headAddr, cause },
   );
 }

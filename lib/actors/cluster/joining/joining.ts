@@ -7,7 +7,7 @@
  */
 
 import { PulsingRuntimeError } from "../../../base/errors.ts";
-import { lastingRefusal, RefusingSeeds } from "../../link/dialling/refusal_log.ts";
+import { hasOtherVersion, lastingRefusal, RefusingSeeds } from "../../link/dialling/refusal_log.ts";
 import { Backoff } from "../../../base/platform/backoff.ts";
 import type { InitialSync } from "./initial_sync.ts";
 import { SeedDials } from "./seed_dials.ts";
@@ -56,7 +56,8 @@ export class Joining {
    * @param seeds `host:port` each.
    * @param timeoutMs How long to try; with 0 this returns at once and the node keeps trying.
    * @param bound The address on which this node listens, if it may differ from its own.
-   * @throws {PulsingRuntimeError} kind `"join-failed"`, with each seed and its error.
+   * @throws {PulsingRuntimeError} kind `"join-failed"`, with each seed and its error. It is
+   * thrown at once if a seed has another minor version.
    * @throws The signal's reason.
    */
   async join(
@@ -100,7 +101,8 @@ export class Joining {
       if (remainingMs <= 0 && !dials.hasAnswer) await dials.settled();
       this.#options.signal.throwIfAborted();
       if (dials.hasAnswer || dials.leadBackHere || await initialSync.ofAny(0, signal)) return;
-      if (remainingMs <= 0) throw joinFailed(dials.failures);
+      const isHopeless = deadline < Infinity && hasOtherVersion(errorsIn(dials.failures));
+      if (remainingMs <= 0 || isHopeless) throw joinFailed(dials.failures);
       if (clock.now() >= warnAt && dials.failures.size > 0) {
         warnAt = Infinity;
         logger.warn("no seed has answered yet, still trying", {
@@ -123,18 +125,26 @@ function noAnswer(): PulsingRuntimeError {
   );
 }
 
-/** The error is retryable unless every seed has refused for good, as for a wrong passphrase. */
+function errorsIn(failures: ReadonlyMap<string, readonly Error[]>): Error[] {
+  return [...failures.values()].flat();
+}
+
+/**
+ * The error is retryable unless a seed has another version, or every seed has refused for good, as
+ * for a wrong passphrase.
+ */
 function joinFailed(failures: ReadonlyMap<string, readonly Error[]>): PulsingRuntimeError {
   const reasons = [...failures].map(([seed, [first, ...others]]) => {
     const more = others.length === 0 ? "" : `, and ${others.length} more of its addresses failed`;
     return `${seed} (${first?.message}${more})`;
   });
-  const errors = [...failures.values()].flat();
+  const errors = errorsIn(failures);
   return new PulsingRuntimeError(
     `Cannot join the cluster through any of its seeds: ${reasons.join(", ")}`,
     {
       kind: "join-failed",
-      retryable: !errors.every((error) => lastingRefusal(error) !== undefined),
+      retryable: !hasOtherVersion(errors) &&
+        !errors.every((error) => lastingRefusal(error) !== undefined),
       cause: new AggregateError(errors, "all seeds failed"),
     },
   );

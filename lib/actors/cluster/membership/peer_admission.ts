@@ -25,7 +25,7 @@ export function judgePeer(
 ): Rejection | undefined {
   if (theirs > MAX_INCARNATION) {
     return {
-      reason: "protocol",
+      reason: "incarnation",
       message: "the dialling node has an incarnation above the maximum",
     };
   }

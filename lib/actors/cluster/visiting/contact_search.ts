@@ -16,7 +16,7 @@
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 import { isWildcardAddress, type NodeId } from "../../../base/address.ts";
 import { asError, isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
-import { lastingRefusal } from "../../link/dialling/refusal_log.ts";
+import { hasOtherVersion, lastingRefusal } from "../../link/dialling/refusal_log.ts";
 import { isRejected } from "../../link/handshake/handshake_messages.ts";
 import type { Link } from "../../link/link.ts";
 import type { Links } from "../../link/links.ts";
@@ -207,7 +207,7 @@ function notReached(failures: ReadonlyMap<string, Error>): PulsingRuntimeError {
   const errors = [...failures.values()];
   return new PulsingRuntimeError(`Cannot reach the cluster: ${reasons.join(", ")}`, {
     kind: "join-failed",
-    retryable: errors.length === 0 || !errors.every(isLasting),
+    retryable: errors.length === 0 || !(hasOtherVersion(errors) || errors.every(isLasting)),
     cause: new AggregateError(errors, "all addresses failed"),
   });
 }

@@ -21,10 +21,7 @@ import type { ByteWriter } from "../../wire/byte_writer.ts";
 import type { HeadReader } from "../frames/head_reader.ts";
 import type { ReceivedNames, SentNames } from "../frames/interned_names.ts";
 
-/**
- * The header for the `tracestate` of W3C Trace Context. Older nodes show it to actors, so its name
- * is valid in HTTP too.
- */
+/** The header for the `tracestate` of W3C Trace Context. */
 export const TRACESTATE_HEADER = "pulsing-tracestate";
 
 /** Bits of the flags field, one for each optional field that is present. */

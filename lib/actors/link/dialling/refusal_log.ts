@@ -13,7 +13,7 @@ import { PeerWithoutPassphraseError } from "../../../base/contracts/tls_credenti
 import { asError, isPulsingError } from "../../../base/errors.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
 import type { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
-import { HandshakeRejected } from "../handshake/handshake_messages.ts";
+import { HandshakeRejected, isRejected } from "../handshake/handshake_messages.ts";
 
 /**
  * Reasons of rejections that get a kind of warning of their own.
@@ -21,7 +21,7 @@ import { HandshakeRejected } from "../handshake/handshake_messages.ts";
  * A peer may send any text as its reason. The logs remember the kinds of their warnings, so such a
  * text must not become one.
  */
-const KNOWN_REASONS: ReadonlySet<string> = new Set(["protocol", "cluster", "passphrase"]);
+const KNOWN_REASONS: ReadonlySet<string> = new Set(["version", "cluster", "passphrase"]);
 
 /**
  * Says why a link stays refused until somebody changes the settings of a node.
@@ -38,6 +38,14 @@ export function lastingRefusal(error: unknown): string | undefined {
   const { reason } = error;
   if (reason === "self" || reason === "taken") return undefined;
   return KNOWN_REASONS.has(reason) ? reason : "other";
+}
+
+/**
+ * Whether one of the dialled nodes has another minor version. A join then fails without waiting for
+ * the other addresses, where it could only find a second cluster beside that node's.
+ */
+export function hasOtherVersion(errors: readonly unknown[]): boolean {
+  return errors.some((error) => isRejected(error, "version"));
 }
 
 /** Logs the peers that this node refuses. */

@@ -9,19 +9,25 @@
  * @module
  */
 
+import { isSameMinor, nameOfVersion, VERSION_ADVICE } from "../../../base/version.ts";
 import type { Introduction, Rejection } from "./handshake_messages.ts";
 
-/** Compares protocol versions, clusters, roles and identities. */
+/**
+ * Refuses nodes of different minor versions. This comes before anything else is read from an
+ * introduction. A release is `undefined` if the node is too old to tell it.
+ */
+export function judgeVersions(
+  dialler: string | undefined,
+  listener: string | undefined,
+): Rejection | undefined {
+  if (isSameMinor(dialler, listener)) return undefined;
+  const message = `the dialling node has ${nameOfVersion(dialler)} of Pulsing, ` +
+    `the listening one ${nameOfVersion(listener)}; ${VERSION_ADVICE}`;
+  return { reason: "version", message };
+}
+
+/** Compares clusters, roles and identities. */
 export function judge(dialler: Introduction, listener: Introduction): Rejection | undefined {
-  const oldest = Math.max(dialler.protocol.oldest, listener.protocol.oldest);
-  const newest = Math.min(dialler.protocol.newest, listener.protocol.newest);
-  if (oldest > newest) {
-    return {
-      reason: "protocol",
-      message: `the dialling node speaks versions ${range(dialler)}, ` +
-        `the listening one ${range(listener)}`,
-    };
-  }
   if (dialler.cluster !== listener.cluster) {
     return {
       reason: "cluster",
@@ -45,8 +51,8 @@ function judgeRoles(dialler: Introduction, listener: Introduction): Rejection | 
   }
   if ((dialler.role === undefined) === (listener.role === undefined)) return undefined;
   const [one, other] = dialler.role === undefined ? ["gossip", "a head"] : ["a head", "gossip"];
-  // The end of this text must stay: by it, nodes of all versions that only visit a cluster learn
-  // that it has a head (`../../cluster/visiting/contact_search.ts`).
+  // The end of this text must stay: by it, a node that only visits a cluster learns that it has a
+  // head (`../../cluster/visiting/contact_search.ts`).
   const message = `the dialling node finds the others by ${one}, the listening one by ${other}`;
   return { reason: "cluster", message };
 }
@@ -70,8 +76,4 @@ export function judgePassphrases(
     ? "the listening node wants a passphrase, the dialling one has none"
     : "the dialling node wants a passphrase, the listening one has none";
   return { reason: "passphrase", message };
-}
-
-function range({ protocol }: Introduction): string {
-  return `${protocol.oldest} to ${protocol.newest}`;
 }

@@ -8,7 +8,7 @@
  * @module
  */
 
-import { isTrusted, type Trust, type TrustFault } from "../../../base/contracts/tls_credentials.ts";
+import type { Trust, TrustFault } from "../../../base/contracts/tls_credentials.ts";
 import type { Side } from "./passphrase_proofs.ts";
 import { type Rejection, WRONG_PASSPHRASE } from "./handshake_messages.ts";
 
@@ -52,7 +52,7 @@ const NOT_ENCRYPTED: Rejection = Object.freeze({
  * @returns Why the connection is not used, or `undefined` if it is.
  */
 export function judgeTrust(trust: Trust | undefined, side: Side): Rejection | undefined {
-  if (isTrusted(trust)) return undefined;
+  if (trust === "trusted") return undefined;
   if (trust !== undefined) return rejectionFor(trust);
   return side === "dialler" ? NOT_ENCRYPTED : rejectionFor("plain");
 }

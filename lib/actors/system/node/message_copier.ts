@@ -44,7 +44,7 @@ export class MessageCopier {
     this.#bytes = bytes;
     const hooks: CodecHooks = {
       zeroCopy: { ...LOCAL_RULES, mode: zeroCopy },
-      classes: { ...classRulesOf(logger), admit: () => this.#noteSpecial() },
+      classes: { ...classRulesOf(logger), onDeclared: () => this.#noteSpecial() },
       hasValueForms: true,
       sendsStacks: true, // the copy stays within the process
       errors: {

@@ -34,7 +34,7 @@ export interface PoolPlace {
 export interface PoolMembership extends PoolPlace {
   /** An actor in the pool's process, which lives as long as the pool wants the member. */
   readonly anchor: ActorRef;
-  /** How many members the pool has on this node, including the new one. Release 0.5.0 omits it. */
+  /** How many members the pool has on this node, including the new one. */
   readonly membersOnNode?: number | undefined;
 }
 

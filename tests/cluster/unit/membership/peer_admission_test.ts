@@ -3,21 +3,18 @@
 import assert from "node:assert/strict";
 import type { Member } from "../../../../lib/actors/cluster/membership/member.ts";
 import { judgePeer } from "../../../../lib/actors/cluster/membership/peer_admission.ts";
-import {
-  type Introduction,
-  PROTOCOL,
-} from "../../../../lib/actors/link/handshake/handshake_messages.ts";
+import type { Introduction } from "../../../../lib/actors/link/handshake/handshake_messages.ts";
+import { VERSION } from "../../../../lib/base/version.ts";
 import { test } from "../../../harness.ts";
 import { id, member } from "../fixtures.ts";
 
 function introduction(incarnation: number, changes: Partial<Introduction> = {}): Introduction {
   return {
-    protocol: PROTOCOL,
+    release: VERSION,
     cluster: "c",
     nodeId: id(2),
     incarnation,
     addr: member(2).addr,
-    features: [],
     window: { items: 1, bytes: 1 },
     isOnlyLink: false,
     ...changes,
@@ -37,7 +34,7 @@ const CASES: readonly [string, Member | undefined, Introduction, string | undefi
     "an incarnation above the highest is refused",
     undefined,
     introduction(2 ** 48 + 1),
-    "protocol",
+    "incarnation",
   ],
   ["the highest incarnation is accepted", member(2), introduction(2 ** 48), undefined],
   [

@@ -73,7 +73,7 @@ test("onProbe: an open circuit becomes half-open at once, others do not change",
 
 test("isTransportFailure: a refusal for good is not a failure of the path", () => {
   const reasons: [Rejection["reason"], boolean][] = [
-    ["protocol", false],
+    ["version", false],
     ["cluster", false],
     ["self", false],
     ["other-node", true],

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { isPulsingError } from "../../../../lib/base/errors.ts";
-import { judge } from "../../../../lib/actors/link/handshake/compatibility.ts";
+import { judge, judgeVersions } from "../../../../lib/actors/link/handshake/compatibility.ts";
 import {
   decodeIntroduction,
   decodeRejection,
@@ -15,12 +15,11 @@ import { test } from "../../../harness.ts";
 
 function introductionOf(digit: string, role: NodeRole | undefined): Introduction {
   return {
-    protocol: { oldest: 1, newest: 1 },
+    release: "1.2.3",
     cluster: "pulsing",
     nodeId: digit.repeat(32),
     incarnation: 0,
     addr: "",
-    features: [],
     window: { items: 1, bytes: 1 },
     isOnlyLink: false,
     ...(role !== undefined && { role }),
@@ -50,10 +49,8 @@ test("a role is read as it was written, and an unknown one is skipped", () => {
     const read = decodeIntroduction(encodeIntroduction(introduction));
     assert.deepEqual(read, introduction);
   }
-  for (const role of ["deputy", "follower"]) { // the wire says "worker"
-    const later = { ...introductionOf("a", undefined), role };
-    assert.equal(decodeIntroduction(encodeValue(later)).role, undefined);
-  }
+  const odd = { ...introductionOf("a", undefined), role: "deputy" };
+  assert.equal(decodeIntroduction(encodeValue(odd)).role, undefined);
 });
 
 // The listener writes the message and the dialler shows it, so "this node" would be wrong.
@@ -64,10 +61,19 @@ test("judge: a message speaks of the dialling and the listening node, for both t
     judge(dialler, listener)?.message,
     'the dialling node is in cluster "two", the listening one in "one"',
   );
-  const newer = { ...dialler, protocol: { oldest: 2, newest: 3 } };
-  assert.equal(
-    judge(newer, listener)?.message,
-    "the dialling node speaks versions 2 to 3, the listening one 1 to 1",
+});
+
+test("judgeVersions: nodes link exactly if their first two numbers are equal", () => {
+  for (const other of ["1.2.3", "1.2.0", "1.2.40", "1.2.0-rc.1"]) {
+    assert.equal(judgeVersions("1.2.3", other), undefined, other);
+  }
+  for (const other of ["1.3.3", "1.20.3", "2.2.3", "11.2.3", undefined]) {
+    assert.equal(judgeVersions("1.2.3", other)?.reason, "version", other);
+    assert.equal(judgeVersions(other, "1.2.3")?.reason, "version", other);
+  }
+  assert.match(
+    judgeVersions("1.2.3", "1.3.0")!.message,
+    /dialling.* 1\.2\.3 .*listening.* 1\.3\.0/,
   );
 });
 

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import {
-  completeRecord,
   type NodeRecord,
   nodeRecordIn,
   readNodeRecord,
@@ -31,13 +30,6 @@ test("an optional field is read where it is valid, and skipped where it is not",
   assert.deepEqual(nodeRecordIn(carrier), { ...RECORD, zone: "a" });
 });
 
-test("completeRecord keeps labels, cores and the release through every incarnation", () => {
-  const traits = { labels: { gpu: "a100" }, cores: 8, release: "0.7.0" };
-  const later = { ...RECORD, incarnation: 4 };
-  const known: NodeRecord = { ...RECORD, ...traits, isDraining: true };
-  assert.deepEqual(completeRecord(later, known), { ...later, ...traits });
-});
-
 test("labels and cores beyond their bounds are skipped", () => {
   const many = Object.fromEntries(Array.from({ length: 200 }, (_, n) => [`n${n}`, ""]));
   for (const labels of [many, { gpu: 1 }, { gpu: "\x1b[2J" }, ["a"], new Map(), "gpu=a100"]) {
@@ -55,14 +47,4 @@ test("a release is read if it is a version of a bounded length", () => {
   for (const release of ["", "0.7", "v0.7.0", "0.7.0\n", `0.7.0-${"x".repeat(33)}`, 7, ["0.7.0"]]) {
     assert.deepEqual(readNodeRecord({ ...RECORD, release }), RECORD);
   }
-});
-
-test("completeRecord adds what an older node has dropped, of the same incarnation only", () => {
-  using _zone = withZone();
-  const [zoned, later] = [{ ...RECORD, zone: "a" }, { ...RECORD, incarnation: 4 }];
-  assert.deepEqual(completeRecord(RECORD, zoned), zoned);
-  assert.equal(completeRecord(later, zoned), later);
-  const other = { ...RECORD, zone: "b" };
-  assert.equal(completeRecord(other, zoned), other);
-  assert.equal(completeRecord(RECORD, RECORD), RECORD);
 });

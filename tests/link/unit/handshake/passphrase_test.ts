@@ -129,27 +129,16 @@ test("drawNonce draws 32 new bytes each time, and the same ones from the same se
   assert.deepEqual(drawNonce(seededRandom(3)), one);
 });
 
-test("a line break at the end does not count, and former nodes that count it are trusted", () => {
+test("a line break at the end does not count", () => {
   const of = (passphrase: string, ...accepted: string[]) =>
     secretOf(passphrases(passphrase, ...accepted));
-  const keyOf = (text: string) =>
-    proofsWith(
-      new Uint8Array(hkdfSync("sha256", deriveKey(text, "pulsing"), "", "pulsing fence", 32)),
-    );
   const plain = of("secret");
   for (const end of ["\n", "\r\n", "\n\n"]) {
     const broken = of(`secret${end}`);
-    const former = keyOf(`secret${end}`);
     assert.deepEqual(broken.authoritySeeds, plain.authoritySeeds);
-    assert.deepEqual([broken.formerSeeds.length, plain.formerSeeds.length], [1, 0]);
-    const proof = (isForFormer?: boolean) => broken.proofs.prove("listener", OPENING, isForFormer);
-    assert.ok(plain.proofs.isProof(proof(), "listener", OPENING));
-    assert.ok(former.isProof(proof(true), "listener", OPENING));
-    assert.ok(broken.proofs.isProof(former.prove("dialler", OPENING), "dialler", OPENING));
-    assert.ok(!plain.proofs.isProof(proof(true), "listener", OPENING));
+    assert.ok(plain.proofs.isProof(broken.proofs.prove("listener", OPENING), "listener", OPENING));
   }
-  assert.equal(of("old\n", "new\n").formerSeeds.length, 2);
-  assert.equal(of("old", "new\n").authoritySeeds.length, 3);
+  assert.deepEqual(of("old", "secret\n").authoritySeeds, of("old", "secret").authoritySeeds);
   const [nothing, other] = [of("\n"), of("\r\n")]; // else an empty file would mean no passphrase
   assert.notDeepEqual(nothing.authoritySeeds, other.authoritySeeds);
 });
