@@ -70,7 +70,10 @@ export const workflowCode: LateModule<typeof import("./node_workflows.ts")> = ne
 export function runClass(
   definition: WorkflowDefinition,
   runAt: (id: EntityKey, system: ActorSystem) => WorkflowRun,
-): new () => Record<"status" | "hasClaim" | "holderOf", (...args: never[]) => unknown> {
+): new () => Record<
+  "status" | "outline" | "details" | "hasClaim" | "holderOf",
+  (...args: never[]) => unknown
+> {
   class Run {
     state: RunSummary & SchedulerState = { state: "not-started" };
     journal = storedList<JournalRecord>();

@@ -127,7 +127,7 @@ const CONCURRENCY = {
 } satisfies OptionTable<ConcurrencyOptions>;
 
 /** The methods of a workflow's entities that do not wait for a running call. */
-const READ_ONLY = ["status", "hasClaim", "holderOf"] as const;
+const READ_ONLY = ["status", "outline", "details", "hasClaim", "holderOf"] as const;
 
 /** Marks the body of a chat's workflow, so that the checks of `production` call it a chat. */
 export const IS_CHAT: unique symbol = Symbol();
