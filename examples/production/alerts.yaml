@@ -19,17 +19,12 @@ groups:
           unless count by (job) (pulsing_members{status="alive"})
         for: 2m
         annotations: { summary: No node of the cluster is scraped any more }
-      # In these two rules, the part after `or` is for nodes before 0.2.0.
       - alert: PulsingCallsReachNoNode
-        expr: >-
-          sum by (job) (rate(pulsing_errors_total{source="unreached"}[2m])) > 0
-          or sum by (job) (rate(rpc_client_call_duration_seconds_count{error_type=~"node-unreachable|node-lost|handshake-failed"}[2m])) > 0
+        expr: sum by (job) (rate(pulsing_errors_total{source="unreached"}[2m])) > 0
         for: 3m
         annotations: { summary: Calls keep failing before they reach an actor }
       - alert: PulsingWorkflowsFailed
-        expr: >-
-          sum by (job) (increase(pulsing_errors_total{source="run"}[1h])) > 0
-          or sum by (job) (increase(pulsing_workflow_run_duration_seconds_count{state="failed"}[1h])) > 0
+        expr: sum by (job) (increase(pulsing_errors_total{source="run"}[1h])) > 0
         annotations: { summary: A run of a workflow has failed in the last hour }
       # A rolling update may pause runs briefly. A node that has restarted counts a paused run only
       # from its next try, up to 15 minutes later, so the alert outlasts that gap.

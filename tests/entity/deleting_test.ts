@@ -7,7 +7,8 @@ import { Book, bookAt, contents, EMPTY, fill, FILLED, startBooks } from "./book.
 import { code, pause, type Rig } from "./rig.ts";
 
 function isGone({ records }: Rig): boolean {
-  return records.count() + records.due(Infinity).length === 0 && !records.hasItems('"a"');
+  return records.count() + records.due(Infinity).length === 0 &&
+    records.allItems('"a"').next().done === true;
 }
 
 /** Collects the items of each state that `$changes` shows. */

@@ -31,10 +31,16 @@ const put = (collection: string, key: number | string, text: string): ItemChange
   { kind: "put", collection, key, bytes: bytesOf(text) }
 );
 
-async function open(storagePath: string, clock: Clock = systemClock, logger = silentLogger) {
+async function open(
+  storagePath: string,
+  clock: Clock = systemClock,
+  logger = silentLogger,
+  access = {},
+) {
   const node = { nodeId: "", clock, random: systemRandom, logger };
   const storage = await openSqliteStorage({
     ...node,
+    ...access,
     name: "Box",
     storagePath,
     backendOptions: {},
@@ -64,34 +70,17 @@ function versionOf(folder: string): unknown {
   return database.prepare("PRAGMA user_version").get()?.["user_version"];
 }
 
-test("entity sqlite: the tables of items are made again after their transaction has failed", async () => {
+test("entity sqlite: a file of version 1 is migrated when it is opened for writing only", async () => {
   await using folder = await temporaryFolder();
+  const stored = new URL("./fixtures/format_1/Box.sqlite", import.meta.url);
+  fs.copyFileSync(stored, `${folder.path}/Box.sqlite`);
+  const keysOf = (storage: Required<EntityStorage>) => Array.fromAsync(storage.keys(""));
+  using reader = await open(folder.path, systemClock, silentLogger, { isReadOnly: true });
+  const keys = await keysOf(reader);
+  assert.deepEqual([keys.length > 0, versionOf(folder.path)], [true, 1]);
   using storage = await open(folder.path);
-  const first = () => storage.commit("a", recordOf("x", [put(LIST, 0, "x")]), 0);
-  const unfit = { bytes: null as never, dueAt: undefined };
-  await assert.rejects(Promise.all([first(), storage.store("b", unfit, 0)]));
-  assert.equal(versionOf(folder.path), 1);
-  assert.equal(await first(), 1);
-});
-
-test("entity sqlite: a file keeps version 1 until it gets an item or loses a key", async () => {
-  const raisers: ((storage: Required<EntityStorage>) => unknown)[] = [
-    (storage) => storage.commit("a", recordOf("x", [put(LIST, 0, "x")]), 1),
-    (storage) => storage.stageItems("b", [put(LIST, 0, "x")]),
-    (storage) => storage.delete("a", 1),
-  ];
-  for (const raise of raisers) {
-    await using folder = await temporaryFolder();
-    using storage = await open(folder.path);
-    await storage.store("a", recordOf("x"), 0);
-    await storage.commit("a", recordOf("refused", [put(LIST, 0, "x")]), 7);
-    await storage.delete("a", 7);
-    await Array.fromAsync(storage.keys(""));
-    await Array.fromAsync(storage.readItems("a", { kind: "entry", collection: MAP, key: "" }, 1));
-    assert.equal(versionOf(folder.path), 1);
-    await raise(storage);
-    assert.equal(versionOf(folder.path), 2);
-  }
+  assert.deepEqual([await keysOf(storage), versionOf(folder.path)], [keys, 2]);
+  assert.equal(await storage.commit("new", recordOf("x", [put(LIST, 0, "x")]), 0), 1);
 });
 
 test("entity sqlite: a copy of the main file has all writes once a node has been idle for 10 s", async () => {

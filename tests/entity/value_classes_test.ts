@@ -48,24 +48,6 @@ test("entity: instances come back from the state, a list, a map and a timer, on 
   assert.deepEqual(rig.warnings, []);
 });
 
-test("entity: a record gets format 3 with its first instance, wherever that is, and keeps it", async () => {
-  const { Box } = declareBox();
-  await using rig = await Rig.start(0);
-  await rig.cluster.add();
-  const ledgers = rig.declare(Ledger, IDLE);
-  for (const method of ["set", "push", "put", "later"] as const) {
-    await rig.run(ledgers.at(method).set(1));
-    await assert.rejects(rig.run(ledgers.at(method).push(new Box(1), true)));
-    await rig.run(ledgers.at(method).set(2));
-    assert.equal(formatOf(rig, method), 1);
-    await rig.run(ledgers.at(method)[method](new Box(1)));
-    assert.equal(formatOf(rig, method), 3);
-    await rig.cluster.advance(20_000);
-    await rig.run(ledgers.at(method).set(3));
-    assert.equal(formatOf(rig, method), 3);
-  }
-});
-
 test("entity: a change inside an instance is stored, and is undone if its call fails", async () => {
   const { Box } = declareBox();
   await using rig = await Rig.start(1, IDLE);

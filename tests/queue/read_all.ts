@@ -1,4 +1,4 @@
-/** Reads a whole queue. It imports only types, so that a released version can run it too. */
+/** Reads a whole queue. */
 
 import type { QueueReader } from "../../mod.ts";
 

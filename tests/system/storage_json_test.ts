@@ -93,7 +93,7 @@ test("storage: init warns of the schema in a URL, and starts", async () => {
   assert.doesNotMatch(inspect(warnings), /hunter2/);
 });
 
-test("storage: with its own schema, it does not join the nodes of a URL in discovery in silence", async () => {
+test("storage: with its own schema, it does not join the nodes of a URL in discovery", async () => {
   const url = `postgresql://app:hunter2@127.0.0.1:${await freePort()}/shop`;
   const storage = { backend: "postgres", backendOptions: { url, schema: "staging" } } as const;
   const variables = { PULSING_STORAGE: JSON.stringify(storage), PULSING_DISCOVERY: url };
@@ -109,14 +109,10 @@ test("storage: with its own schema, it does not join the nodes of a URL in disco
   assert.match(await notesOf("--json"), fault);
   assert.doesNotMatch(await notesOf("--seed storage"), fault);
 
-  const warningsOf = async (options: pul.InitOptions) => {
-    const logged: LogEntry[] = [];
-    await storageOf(options, loggerOf((entry) => logged.push(entry)));
-    return logged.map(({ message }) => message).join();
-  };
-  assert.match(await warningsOf({ storage, discovery: url }), fault);
-  assert.equal(await warningsOf({ storage: variables.PULSING_STORAGE, discovery: storage }), "");
-  assert.equal(await warningsOf({ storage: url, discovery: url }), "");
+  const read = (options: pul.InitOptions) => storageOf(options, pul.silentLogger);
+  await assert.rejects(read({ storage, discovery: url }), fault);
+  await read({ storage: variables.PULSING_STORAGE, discovery: storage });
+  await read({ storage: url, discovery: url });
 });
 
 test("storage: a schema with an unexpanded variable stays in use, with a warning", async () => {

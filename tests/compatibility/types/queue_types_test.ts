@@ -9,7 +9,7 @@ interface Login {
   readonly at?: number;
 }
 
-/** A writer that was written by hand needs only the members of 0.4.0. */
+/** A writer that was written by hand needs only these members. */
 export function handWritten(
   writer: Pick<pul.QueueWriter, "queue" | "put" | "flush" | "stats" | "close"> & AsyncDisposable,
 ): pul.QueueWriter {

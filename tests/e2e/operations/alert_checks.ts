@@ -47,13 +47,6 @@ const TROUBLES: readonly (readonly [string, readonly Node[], readonly string[]])
   ["a node dies and is back before a scrape", beside({ [DEATHS]: "0x9 1x40" }), ["NodeDied"]],
   ["all pods die", [GONE, GONE], ["ClusterGone"]],
   ["calls reach no node", beside({ [UNREACHED]: "0x9 1+1x40" }), ["CallsReachNoNode"]],
-  [
-    "calls of an older node reach no node",
-    beside({
-      'rpc_client_call_duration_seconds_count{error_type="node-unreachable"}': "_x9 1+1x40",
-    }),
-    ["CallsReachNoNode"],
-  ],
   ["the first workflow fails", beside({ [FAILED_RUNS]: "0x9 1x40" }), ["WorkflowsFailed"]],
   ["runs pause during a rolling update", beside({ [PAUSED]: "_x9 4x2 0x37" }), []],
   ["runs stay paused", beside({ [PAUSED]: "_x9 4x40" }), ["WorkflowsPaused"]],

@@ -1,4 +1,4 @@
-/** The form of a call to an entity on the wire, which released nodes share. */
+/** The form of a call to an entity on the wire. */
 
 import assert from "node:assert/strict";
 import type { ActorTarget } from "../../../lib/actors/actor/actor_ref.ts";

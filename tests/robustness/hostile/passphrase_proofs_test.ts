@@ -312,7 +312,7 @@ test("a listener with another passphrase is told so, and not linked", async () =
   assert.deepEqual([peer.isEnded, at.calls(), at.node.links.all], [true, 0, []]);
 });
 
-test("a listener without a passphrase, of an older version, is not linked", async () => {
+test("a listener that welcomes without a nonce is not linked", async () => {
   await using at = await dialling();
   await at.say(at.welcome({}), at.ask);
   const error = await at.outcome;

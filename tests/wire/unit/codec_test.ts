@@ -140,7 +140,7 @@ test("encodeValue keeps a Buffer as one, with memory of its own", () => {
   assert.ok(!Buffer.isBuffer(copyOf(Uint8Array.of(1))));
 });
 
-test("encodeValue keeps the texts of a text match, which may be stored for older nodes", () => {
+test("encodeValue keeps the texts of a text match, as it is stored", () => {
   const copy = copyOf("2026-01".match(/(\d+)-/)) as unknown[];
   assert.deepEqual([...copy], ["2026-", "2026"]);
   assert.deepEqual(Object.keys(copy), ["0", "1"]);

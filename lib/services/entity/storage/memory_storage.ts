@@ -113,10 +113,6 @@ export class MemoryStorage implements EntityStorage {
     return this.#records.keys();
   }
 
-  hasItems(key: string): boolean {
-    return this.#collections.has(key);
-  }
-
   /** All items of a key, as the changes that would make them. */
   *allItems(key: string): Generator<MovedItem> {
     for (const [collection, { items }] of this.#collections.get(key) ?? []) {

@@ -5,7 +5,6 @@ import type { MemberUpdate } from "../../../../lib/actors/cluster/membership/mem
 import { Membership } from "../../../../lib/actors/cluster/membership/membership.ts";
 import { seededRandom } from "../../../../lib/base/platform/random.ts";
 import { test } from "../../../harness.ts";
-import { withZone } from "../../../link/unit/handshake/zone_field.ts";
 import { DEFAULT_CLUSTER_SETTINGS as SETTINGS } from "../../default_settings.ts";
 import { id, member } from "../fixtures.ts";
 
@@ -213,14 +212,4 @@ test("revision only rises with changes", () => {
   assert.equal(table.revision, before);
   table.suspect(id(2), 0);
   assert.notEqual(table.revision, before);
-});
-
-test("a field that an older node has dropped is taken from the next copy of the record", () => {
-  using _zone = withZone();
-  const [table, zoned] = [tableOf(), { ...member(2), zone: "a" }];
-  table.merge(member(2), 0);
-  assert.equal(table.merge(zoned, 0), undefined, "others need not be told");
-  assert.deepEqual(table.get(id(2)), zoned);
-  table.merge(member(2, "suspect"), 0);
-  assert.deepEqual(table.get(id(2)), { ...zoned, status: "suspect" });
 });

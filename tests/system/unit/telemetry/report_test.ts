@@ -203,7 +203,7 @@ test("report: adds up the buckets of a queue, and lists topics", async () => {
   assert.deepEqual(topics, [{ name: "news", readers: 0, published: 1 }]);
 });
 
-test("report: refuses a malformed query, and ignores fields of later versions", async () => {
+test("report: refuses a malformed query, and ignores unknown fields", async () => {
   await using stage = await start();
   for (
     const query of [null, { actors: -1 }, { sort: "constructor" }, { follow: 1 }, { links: 1 }]
