@@ -179,3 +179,29 @@ test("status has the arguments, results and taken events only with values", asyn
   const last = await run.status({ values: true, lastSteps: 2 });
   assert.deepEqual(last.steps.map(({ value }) => value), values.slice(-2));
 });
+
+test("a run that a later release has stored stays in the index, and is not deleted", async () => {
+  await using folder = await temporaryFolder();
+  const open = async () => {
+    const system = await pul.actorSystem({ logger: pul.silentLogger });
+    const runs = pul.workflow("later", () => 1, { system, storagePath: folder.path });
+    return { runs, [Symbol.asyncDispose]: () => system.shutdown() };
+  };
+  {
+    await using node = await open();
+    await node.runs.at("a").start();
+    await node.runs.at("a").result();
+    assert.equal((await node.runs.counts()).done, 1);
+  }
+  using file = new DatabaseSync(join(folder.path, "workflow-later.sqlite"));
+  const record = file.prepare("SELECT record FROM entities").get()!["record"] as Uint8Array;
+  record[0]!++;
+  file.prepare("UPDATE entities SET record = ?").run(record);
+
+  await using node = await open();
+  await assert.rejects(node.runs.counts(), { kind: "not-decodable" });
+  await assert.rejects(node.runs.at("a").$delete(), { kind: "not-decodable" });
+  const tables = ["entities", "runs", "changed_runs"];
+  const counts = tables.map((table) => file.prepare(`SELECT key FROM ${table}`).all().length);
+  assert.deepEqual(counts, [1, 1, 1]);
+});

@@ -110,7 +110,8 @@ export async function wakesToDelete(host: InstanceHost, key: string): Promise<bo
     const stored = (await load(host, key)).content?.version ?? version;
     return stored > version && stored <= latestVersion;
   } catch (error) {
-    if (isPulsingError(error) && error.retryable) throw error;
+    // A run that a later release has stored may have relations, which this node could not tell.
+    if (isPulsingError(error) && (error.retryable || error.kind === "not-decodable")) throw error;
     return false; // a damaged record can always be deleted
   }
 }

@@ -15,6 +15,7 @@ import { runInBackground } from "../../hosting/run_outside_call.ts";
 import { endsWithin } from "../../../base/platform/clock.ts";
 import type { ExportHost } from "../export/export_host.ts";
 import { labelOf, notHere } from "../errors.ts";
+import { hasLaterFormat } from "../storage/record_codec.ts";
 import { NewestRuns, runOf } from "./newest_runs.ts";
 import {
   INDEX_PAGE,
@@ -196,11 +197,16 @@ export class RunIndexer {
     }
   }
 
+  /**
+   * @throws {PulsingRuntimeError} Kind `"not-decodable"`: a later release has stored the run. Its
+   * nodes share the index, so this node must not leave the run out.
+   */
   #summarize(key: string, record: Uint8Array): IndexedRun | undefined {
     const { codec, definition: { name } } = this.#host;
     try {
       return runOf(key, codec.decode(codec.fromRecord(record, labelOf(name, key)).state));
     } catch (error) {
+      if (isPulsingError(error, "not-decodable") && hasLaterFormat(record)) throw error;
       this.#host.warn("a run cannot be read, and is not listed", { error });
       return undefined;
     }

@@ -22,8 +22,9 @@ const BUSY =
  *   last one.
  * - The function runs as its owner, so that a role that writes records needs no further privilege.
  *
- * A node leaves a run that it cannot read out of the index. So version 2 renames a table, which
- * stops the indexing of an earlier release even if that is still running, and reads all runs again.
+ * Version 1 is what releases up to 0.7.0 have stored. Their nodes leave the runs that they cannot
+ * read out of the index. So version 2 renames a table, which stops their indexing even if they are
+ * still running, and reads all runs again.
  */
 export const RUN_TABLES: Tables = {
   part: "runs",

@@ -10,6 +10,7 @@
  * @module
  */
 
+import { isPulsingError } from "../../../../base/errors.ts";
 import type { Connection } from "../../../../databases/sqlite/connection.ts";
 import {
   INDEX_PAGE,
@@ -86,11 +87,19 @@ export class SqliteRunIndex implements RunIndex {
 
   async catchUp(summarize: Summarize, after: string): Promise<string | undefined> {
     if (await this.#session.read(() => this.#isCurrent(after))) return undefined;
-    return await this.#session.write(() => {
+    const next = await this.#session.write(() => {
       if (!this.#has("runs")) this.#file.database.exec(TABLES);
       if (!this.#has("run_backfill")) this.#file.database.exec(BACKFILL);
-      return this.#fill(summarize) ? after : this.#update(summarize, after);
+      try {
+        return this.#fill(summarize) ? after : this.#update(summarize, after);
+      } catch (error) {
+        // Thrown here, it would also fail the other writes of the transaction. The marks stay.
+        if (isPulsingError(error, "not-decodable")) return error;
+        throw error;
+      }
     });
+    if (next instanceof Error) throw next;
+    return next;
   }
 
   newest(
