@@ -147,11 +147,13 @@ class Meeting implements AsyncDisposable {
    * Throws while the cluster lists a node of another minor version. The handshake is not enough:
    * two new nodes could link to each other, and run beside the old ones. The error is retryable
    * until such a node has sent another heartbeat, since it may have been killed.
+   *
+   * Only nodes that are older than all of this version count. A younger one is being refused itself.
    */
   #checkVersions(listed: readonly ListedNode[]): void {
-    const others = listed.filter(({ cluster, release }) =>
-      cluster === this.#cluster && !isSameMinor(release, VERSION)
-    );
+    const ofCluster = listed.filter(({ cluster }) => cluster === this.#cluster);
+    const firstOwn = ofCluster.findIndex(({ release }) => isSameMinor(release, VERSION));
+    const others = firstOwn < 0 ? ofCluster : ofCluster.slice(0, firstOwn);
     for (const { nodeId, seenAt } of others) {
       if (!this.#firstSeen.has(nodeId)) this.#firstSeen.set(nodeId, seenAt);
     }

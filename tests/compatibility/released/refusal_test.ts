@@ -52,6 +52,17 @@ test("a seed of the last release ends init even while another seed is down", asy
   await assert.rejects(today.visit(options), REFUSED_TODAY);
 });
 
+test("a seed of the last release ends init even if a seed of today answers", async () => {
+  await using old = await startOld<Host>(PROGRAM);
+  await using first = new Host();
+  await using second = new Host();
+  const seeds = [await old.host.start({}), await first.start({})];
+  // The seeds are dialled in random order.
+  for (let tries = 0; tries < 10; tries++) {
+    await assert.rejects(second.start({ seeds, ...FOR_EVER }), REFUSED_TODAY);
+  }
+});
+
 test("the init of the last release fails beside today's node, and names both versions", async () => {
   await using old = await startOld<Host>(PROGRAM);
   await using today = new Host();
@@ -73,6 +84,8 @@ for (const [name, optionsFor] of Object.entries(LISTS)) {
   test(`with ${name}, no node starts beside a living one of another version`, async () => {
     await using server = await PostgresProcess.start();
     const options = { ...optionsFor(server.url), ...FOR_EVER };
+    const { addr, ...unlisted } = options;
+    const visiting = addr === undefined ? unlisted : { ...unlisted, seeds: [addr] };
     await using first = new Host();
     await using second = new Host();
     {
@@ -81,11 +94,13 @@ for (const [name, optionsFor] of Object.entries(LISTS)) {
       // These two could link to each other.
       const starts = [first, second].map((host) => host.start(options));
       await Promise.all(starts.map((start) => assert.rejects(start, REFUSED_TODAY)));
+      await assert.rejects(first.visit(visiting), REFUSED_TODAY);
       assert.equal(await old.host.memberCount(), 1);
     }
     await first.start(options); // the old node was killed, and is still listed
     await using old = await startOld<Host>(PROGRAM);
     await assert.rejects(old.host.start(options), { ...REFUSED_OLD, retryable: false });
+    await assert.rejects(old.host.visit({ ...visiting, joinTimeoutMs: 1_500 }), REFUSED_OLD);
     assert.equal(first.memberCount(), 1);
   }, whyNoPostgres);
 }

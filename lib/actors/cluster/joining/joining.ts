@@ -94,15 +94,19 @@ export class Joining {
     using dials = new SeedDials({ ...this.#options, seeds, signal, refusing });
     let warnAt = clock.now() + WARN_AFTER_MS;
     const backoff = new Backoff(limits.reconnectMinMs, limits.reconnectMaxMs);
+    const checkVersions = () => {
+      const isAwaited = deadline < Infinity; // else the node runs already, and goes on trying
+      if (isAwaited && hasOtherVersion(errorsIn(dials.failures))) throw joinFailed(dials.failures);
+    };
     while (true) {
       await dials.dialAll();
       // The waits are chosen so that the last try starts shortly before the deadline.
       const remainingMs = deadline - clock.now() - limits.reconnectMinMs;
       if (remainingMs <= 0 && !dials.hasAnswer) await dials.settled();
       this.#options.signal.throwIfAborted();
-      if (dials.hasAnswer || dials.leadBackHere || await initialSync.ofAny(0, signal)) return;
-      const isHopeless = deadline < Infinity && hasOtherVersion(errorsIn(dials.failures));
-      if (remainingMs <= 0 || isHopeless) throw joinFailed(dials.failures);
+      if (dials.hasAnswer || dials.leadBackHere || await initialSync.ofAny(0, signal)) break;
+      checkVersions();
+      if (remainingMs <= 0) throw joinFailed(dials.failures);
       if (clock.now() >= warnAt && dials.failures.size > 0) {
         warnAt = Infinity;
         logger.warn("no seed has answered yet, still trying", {
@@ -110,8 +114,10 @@ export class Joining {
         });
       }
       const waitMs = Math.min(backoff.next(), MAX_WAIT_MS, remainingMs);
-      if (await initialSync.ofAny(waitMs, this.#options.signal)) return;
+      if (await initialSync.ofAny(waitMs, this.#options.signal)) break;
     }
+    if (deadline < Infinity) await dials.dialStrangers();
+    checkVersions();
   }
 }
 

@@ -19,6 +19,9 @@ import { type Candidate, lookUpSeeds } from "./seeds.ts";
 /** Time until the next dial starts if the one before it has not ended, in milliseconds. */
 const DIAL_INTERVAL_MS = 250;
 
+/** The most addresses that {@link SeedDials.dialStrangers} dials. */
+const MAX_STRANGERS = 16;
+
 /** What dialling seeds depends on. */
 export interface SeedDialsOptions {
   readonly node: NodeBasics;
@@ -32,6 +35,8 @@ export interface SeedDialsOptions {
   readonly refusing: RefusingSeeds;
   /** Gets what a linked seed knows. */
   readonly initialSync: InitialSync;
+  /** Whether a link or a reachable member has an address. */
+  isKnown(address: string): boolean;
 }
 
 interface Failure {
@@ -47,6 +52,8 @@ export class SeedDials implements Disposable {
   readonly #pending = new Map<string, Promise<void>>();
   /** The last failure of each target, or of a seed that could not be looked up. */
   readonly #failures = new Map<string, Failure>();
+  /** The addresses of the last look-up that have not been dialled. */
+  #undialled: readonly Candidate[] = [];
   #hasAnswer = false;
 
   constructor(options: SeedDialsOptions) {
@@ -72,13 +79,30 @@ export class SeedDials implements Disposable {
       if (!targets.has(target)) this.#failures.delete(target);
     }
     for (const [seed, error] of found.failures) this.#failures.set(seed, { seed, error });
-    for (const candidate of found.candidates) {
-      if (this.#hasAnswer) return;
+    for (const [index, candidate] of found.candidates.entries()) {
+      if (this.#hasAnswer) {
+        this.#undialled = found.candidates.slice(index);
+        return;
+      }
       if (this.#pending.has(candidate.target)) continue;
-      const dialling = this.#dial(candidate);
-      this.#pending.set(candidate.target, dialling);
-      await endsWithin(node.clock, dialling, DIAL_INTERVAL_MS);
+      await endsWithin(node.clock, this.#begin(candidate), DIAL_INTERVAL_MS);
     }
+  }
+
+  /**
+   * Dials the addresses that {@link dialAll} has left out after an answer, unless a member has
+   * them. The seed that has answered may be just as new as this node, and know nothing of a running
+   * cluster at another seed.
+   *
+   * @returns Resolves when the dials have ended, or after {@link DIAL_INTERVAL_MS}.
+   */
+  async dialStrangers(): Promise<void> {
+    const { node, isKnown } = this.#options;
+    const dials = this.#undialled
+      .filter(({ address, target }) => !isKnown(address) && !isKnown(target))
+      .slice(0, MAX_STRANGERS)
+      .map((candidate) => this.#pending.get(candidate.target) ?? this.#begin(candidate));
+    if (dials.length > 0) await endsWithin(node.clock, Promise.all(dials), DIAL_INTERVAL_MS);
   }
 
   /** Whether a seed has sent its members and names. */
@@ -106,6 +130,12 @@ export class SeedDials implements Disposable {
 
   [Symbol.dispose](): void {
     this.#disposed.abort();
+  }
+
+  #begin(candidate: Candidate): Promise<void> {
+    const dialling = this.#dial(candidate);
+    this.#pending.set(candidate.target, dialling);
+    return dialling;
   }
 
   async #dial({ seed, target }: Candidate): Promise<void> {

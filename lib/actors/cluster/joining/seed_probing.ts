@@ -17,8 +17,6 @@ import type { SeedDialsOptions } from "./seed_dials.ts";
 export interface SeedProbingOptions extends Omit<SeedDialsOptions, "initialSync"> {
   /** Time between two dials, in milliseconds. */
   readonly probeIntervalMs: number;
-  /** Whether a link or a reachable member has an address. */
-  isKnown(address: string): boolean;
   /** The members with an address, whatever their status, this node included. */
   nodesAt(address: string): readonly NodeId[];
   /** Whether a member is alive or suspect. */

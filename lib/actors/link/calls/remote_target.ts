@@ -169,7 +169,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     ).then(() => message.done());
   }
 
-  /** The sender of a tell hears nothing, for example if the next node is too old for its value. */
+  /** The sender of a tell hears nothing, so its failure is logged. */
   #failRelayed(message: Envelope, error: unknown): void {
     if (!message.wantsReply) {
       const actor = this.path ?? this.actorId;
