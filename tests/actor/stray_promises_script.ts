@@ -88,37 +88,41 @@ const Forgetful = pul.remote(
   { restartPolicy: "on-failure", restartOn: () => false },
 );
 
-const Cart = pul.entity(
-  class Cart {
-    state = { calls: 0 };
-    run() {
-      forget();
-    }
-    change() {
-      this.state.calls++;
-      forget();
-    }
-  },
-);
+class Cart {
+  state = { calls: 0 };
+  run() {
+    forget();
+  }
+  change() {
+    this.state.calls++;
+    forget();
+  }
+}
 
-const Stepping = pul.workflow("stepping", (run) => run.step("one", () => void forget()), {
-  version: 1,
-});
-
-/** Each runs `forget` as an owner of that name. */
-const OWNERS: Record<string, (name: string) => Promise<unknown>> = {
-  "an actor": async (name) => await (await Forgetful.spawn({ name })).run(),
-  "a constructor": (name) => Forgetful.spawn({ name, args: [true] }),
-  "an entity": (name) => Cart.at(name).run(),
-  "an entity after a change": (name) => Cart.at(name).change(),
-  "a step": (name) => Stepping.at(name).start(),
-  async "a job"(name) {
-    const { promise, resolve } = Promise.withResolvers();
-    await (await pul.queue.write(name, { numBuckets: 1 })).put({});
-    await using _worker = await pul.queue.work(name, () => resolve(forget()));
-    await promise;
-  },
-};
+/**
+ * Each runs `forget` as an owner of that name. Only `system` hosts the entities and runs: one that
+ * moves to another node leaves no stray rejection, and the script would wait for ever.
+ */
+function ownersIn(system: pul.ActorSystem): Record<string, (name: string) => Promise<unknown>> {
+  const carts = pul.entity(Cart, { system });
+  const runs = pul.workflow("stepping", (run) => run.step("one", () => void forget()), {
+    version: 1,
+    system,
+  });
+  return {
+    "an actor": async (name) => await (await Forgetful.spawn({ name })).run(),
+    "a constructor": (name) => Forgetful.spawn({ name, args: [true] }),
+    "an entity": (name) => carts.at(name).run(),
+    "an entity after a change": (name) => carts.at(name).change(),
+    "a step": (name) => runs.at(name).start(),
+    async "a job"(name) {
+      const { promise, resolve } = Promise.withResolvers();
+      await (await pul.queue.write(name, { numBuckets: 1 })).put({});
+      await using _worker = await pul.queue.work(name, () => resolve(forget()));
+      await promise;
+    },
+  };
+}
 
 async function named(system: pul.ActorSystem) {
   const name = newName();
@@ -299,12 +303,13 @@ async function whoIsBlamed(own: () => Promise<unknown>, prepared: Awaited<Return
 
 async function main(): Promise<void> {
   const options = { addr: "127.0.0.1:0", storage: "memory", logger } as const;
-  const { addr } = await pul.init(options);
-  const other = await pul.actorSystem({ ...options, seeds: [`${addr}`] });
+  const system = await pul.init(options);
+  const owners = ownersIn(system);
+  const other = await pul.actorSystem({ ...options, seeds: [`${system.addr}`] });
   await Forgetful.spawn(); // so that the package's taker comes first
   onFatalRejection(() => blamed.push("nobody") > 0);
   for (const [promise, prepare] of Object.entries(CASES)) {
-    for (const [owner, own] of Object.entries(OWNERS)) {
+    for (const [owner, own] of Object.entries(owners)) {
       const name = `${newName()}-owner`;
       const who = await whoIsBlamed(() => own(name), await prepare(other));
       if (who.length > 1 || !who[0]?.includes(name)) {
