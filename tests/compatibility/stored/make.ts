@@ -42,7 +42,7 @@ import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { startWithRelease } from "../released/release.ts";
 import { backendsOf, FIXTURES } from "./fixture.ts";
 import { readStreams } from "./nats_streams.ts";
-import { isSince, type Release, RELEASES, versionOf } from "./releases.ts";
+import { isSince, type Release, RELEASES } from "./releases.ts";
 import type { Storage } from "./scene.ts";
 import { TIMES } from "./times.ts";
 
@@ -54,7 +54,7 @@ const { values: flags, positionals: [version = ""] } = parseArgs({
   options: { replace: { type: "boolean" }, help: { type: "boolean" } },
   allowPositionals: true,
 });
-const release = (Object.keys(RELEASES) as Release[]).find((one) => versionOf(one) === version);
+const release = (Object.keys(RELEASES) as Release[]).find((one) => one === version);
 const target = join(FIXTURES, version);
 
 const problem = flags.help || version === "" ? USAGE : whyNot();

@@ -4,12 +4,12 @@
  * @module
  */
 
-/** The commit of each release. `first` and `second` were both numbered 0.1.0. */
+/** The commit of each release. The first two were both numbered 0.1.0. */
 export const RELEASES = {
-  /** It has no jobs, entities, gateway or command line. Tests use it unless they name another. */
-  first: "cf40ad4f40ee314fa161798d07f47d581c353244",
+  /** It has no jobs, entities, gateway or command line. */
+  "0.1.0a": "cf40ad4f40ee314fa161798d07f47d581c353244",
   /** It has no stored collections, workflows, exports or PostgreSQL. */
-  second: "2bfb0f3569183af75958357a71ab9d5a26282044",
+  "0.1.0b": "2bfb0f3569183af75958357a71ab9d5a26282044",
   /** It has no children, limits on runs, `durable` or Python actors. */
   "0.2.0": "a373f3410bfe4a3354229c71f492b9323f5db126",
   /** It has no chats, versions of workflows or paused runs. */
@@ -25,11 +25,6 @@ export const RELEASES = {
 
 /** The name of a release. */
 export type Release = keyof typeof RELEASES;
-
-/** The version by which fixtures and scenes name a release. */
-export function versionOf(release: string): string {
-  return { first: "0.1.0a", second: "0.1.0b" }[release] ?? release;
-}
 
 /** Whether a version is `oldest` or a later one. */
 export function isSince(version: string, oldest: string): boolean {

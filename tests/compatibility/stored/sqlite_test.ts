@@ -5,11 +5,11 @@ import { test } from "../../harness.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { unpack } from "./fixture.ts";
 import { openBackup, openScenes, VERSIONS } from "./opening.ts";
-import { isSince, RELEASES, versionOf } from "./releases.ts";
+import { isSince, RELEASES } from "./releases.ts";
 import { SceneNode } from "./stage.ts";
 
 test("every release has a fixture", () => {
-  const missing = Object.keys(RELEASES).map(versionOf).filter((one) => !VERSIONS.includes(one));
+  const missing = Object.keys(RELEASES).filter((one) => !VERSIONS.includes(one));
   assert.deepEqual(missing, [], 'make it with "deno task fixture"');
 });
 
