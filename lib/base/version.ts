@@ -8,9 +8,8 @@
 export const VERSION = "0.8.0";
 
 /** What to do about nodes whose versions do not go together. */
-export const VERSION_ADVICE: string =
-  "all nodes of a cluster need the same minor version, so stop " +
-  "the old ones before you start the new ones";
+export const VERSION_ADVICE: string = "only equal minor versions link, so use the cluster's " +
+  "version, or stop all its nodes to upgrade it";
 
 /** Whether two versions are known and begin with the same two numbers, as 1.2.0 and 1.2.3 do. */
 export function isSameMinor(version: string | undefined, other: string | undefined): boolean {
