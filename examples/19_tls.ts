@@ -49,7 +49,7 @@ await using three = await pul.actorSystem({
 console.log("the new passphrase:", await greet(three, "three"));
 
 // Nodes with another passphrase, or without one, are refused with a reason.
-for (const passphrase of ["guess", ""]) {
+for (const passphrase of ["a guess that is long enough", ""]) {
   await pul.actorSystem({ ...common, seeds, passphrase, joinTimeoutMs: 2_000 }).catch(
     ({ cause }) => console.log(cause.errors[0].message.replace(/[\d.]+:\d+/, "the seed")),
   );

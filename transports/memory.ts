@@ -198,6 +198,7 @@ export class MemoryNetwork {
 export function memory(network: MemoryNetwork): Transport {
   return {
     name: "memory",
+    isInProcess: true,
     listen: (options) => Promise.resolve(network.listen(options)),
     dial: (address, options) => network.dial(address, options?.signal),
     lookup: (address, options) => network.lookup(address, options?.signal),

@@ -229,7 +229,15 @@ export function formatHostPort({ host, port }: HostPort): string {
 
 /** Whether only the machine itself can reach a host. */
 export function isLoopbackHost(host: string): boolean {
-  return host === "localhost" || host === "::1" || /^127\./.test(host);
+  return host === "localhost" || host === "::1" || /^127(?:\.\d+){1,3}$/.test(host);
+}
+
+/**
+ * Whether a URL names the machine itself. That of a request on loopback does not if it has come
+ * through a proxy, or from a web page whose host name resolves to 127.0.0.1.
+ */
+export function isLoopbackUrl(url: string): boolean {
+  return isLoopbackHost(new URL(url).hostname.replace(/^\[|\]$/g, ""));
 }
 
 /** Whether a host means all network interfaces. Others cannot dial such an address. */

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { demandVariable } from "../base/platform/environment.ts";
 import { isSame } from "../base/platform/secret_comparison.ts";
 import { readSecret } from "./cluster_options.ts";
 import type { Invocation } from "./command.ts";
@@ -16,6 +17,7 @@ export async function apiKeys(
   variable: string,
 ): Promise<readonly string[]> {
   const file = args.text("api-key-file");
+  if (file === undefined) demandVariable(terminal.environment, variable);
   const text = file === undefined
     ? terminal.environment.get(variable) ?? ""
     : await readSecret("API key", file, terminal);

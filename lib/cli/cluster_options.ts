@@ -13,7 +13,7 @@ import type { Discovery } from "../actors/system/options/discovery_options.ts";
 import type { InitOptions } from "../actors/system/options/init_options.ts";
 import { seedsIn, variableOptions } from "../actors/system/options/environment_options.ts";
 import { hasStorageLinks, STORAGE_ADDRESS } from "../actors/system/options/storage_links.ts";
-import { type Environment, settingOf } from "../base/platform/environment.ts";
+import { demandVariable, type Environment, settingOf } from "../base/platform/environment.ts";
 import { consoleLogger } from "../base/platform/logger.ts";
 import { decodeText } from "../base/platform/text_decoding.ts";
 import type { Arguments, Flags } from "./arguments.ts";
@@ -56,10 +56,11 @@ export const COMMON_FLAGS: Flags = {
 /** The options that members and visitors share. */
 export async function clusterOptions(args: Arguments, terminal: Terminal): Promise<InitOptions> {
   const { environment, clock } = terminal;
+  const file = args.text("passphrase-file");
+  if (file === undefined) demandVariable(environment, "PULSING_PASSPHRASE");
   const variables = variableOptions(environment);
   const { seeds, headAddr, discovery } = entranceIn(args, environment);
   const cluster = args.text("cluster");
-  const file = args.text("passphrase-file");
   const storage = hasStorageLinks({ seeds }) ? settingOf(environment, "PULSING_STORAGE") : "";
   const passphrase = file === undefined
     ? variables.passphrase

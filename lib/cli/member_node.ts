@@ -9,7 +9,7 @@ import { formatHostPort, parseHostPort, withListenHost } from "../base/address.t
 import { labelsIn } from "../actors/link/handshake/labels.ts";
 import { looksLikeUrl } from "../actors/wire/node_url.ts";
 import { ActorSystem } from "../actors/system/actor_system.ts";
-import { isLocal } from "../actors/system/options/address_checks.ts";
+import { isLocal } from "../actors/system/options/access_checks.ts";
 import { variableOptions, withVariables } from "../actors/system/options/environment_options.ts";
 import type { InitOptions } from "../actors/system/options/init_options.ts";
 import { defaultTransport } from "../actors/system/options/named_transports.ts";

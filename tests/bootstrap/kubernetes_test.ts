@@ -10,7 +10,7 @@ import { PodDisruptionBudget } from "kubernetes-models/policy/v1/PodDisruptionBu
 import { Service } from "kubernetes-models/v1/Service";
 import { eventually, mixedTest, test } from "../harness.ts";
 import { freePort } from "../transports/loopback.ts";
-import { MANIFEST, read, startPod, writeProgram } from "./kubernetes_pod.ts";
+import { MANIFEST, read, SECRET, startPod, writeProgram } from "./kubernetes_pod.ts";
 
 const MODELS = { ConfigMap, Deployment, PodDisruptionBudget, Service };
 
@@ -94,7 +94,8 @@ test("kubernetes: a pod is not killed before its sleep and its shutdown are over
 });
 
 async function membersAt(port: number): Promise<number> {
-  const response = await fetch(`http://127.0.0.1:${port}/health`);
+  const headers = { authorization: `Bearer ${SECRET}` };
+  const response = await fetch(`http://127.0.0.1:${port}/health`, { headers });
   return (await response.json()).members;
 }
 

@@ -12,6 +12,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { skip, test, type TestOptions } from "../harness.ts";
 import { CACHE_FOLDER } from "../tools/cache_folder.ts";
+import { canIsolate, isolated } from "../tools/network_namespace.ts";
 
 /** On a busy machine, importing torch alone can take a minute. */
 const TIMEOUT_MS = 300_000;
@@ -115,22 +116,7 @@ export function pythonTest(
  * Ray must run there. When it starts, it asks the metadata addresses of three clouds, even with its
  * statistics turned off.
  */
-export function isolated(command: readonly string[]): [string, string[]] {
-  const script = 'PATH="$PATH:/usr/sbin:/sbin" ip link set lo up && exec "$@"';
+export function isolatedRay(command: readonly string[]): [string, string[]] {
   // Ray gives up after 30 s, and on a busy machine its start takes longer.
-  const patient = ["env", "RAY_raylet_start_wait_time_s=180"];
-  return ["unshare", [
-    "--map-root-user",
-    "--net",
-    "sh",
-    "-c",
-    script,
-    "sh",
-    ...patient,
-    ...command,
-  ]];
-}
-
-function canIsolate(): boolean {
-  return spawnSync(...isolated(["true"]), { stdio: "ignore" }).status === 0;
+  return isolated(["env", "RAY_raylet_start_wait_time_s=180", ...command]);
 }

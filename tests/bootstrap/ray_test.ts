@@ -121,7 +121,7 @@ test("a dead seed has one successor among many newcomers", async () => {
 test("a first node that listens on every interface can be found from other machines", async () => {
   await using head = await FakeGcs.start();
   const options = { environment: environmentOf(head), logger: pul.silentLogger };
-  await pul.initInsideRay({ ...options, addr: "0.0.0.0:0" });
+  await pul.initInsideRay({ ...options, addr: "0.0.0.0:0", passphrase: crypto.randomUUID() });
   const { seed } = decodeRecord(1, (await head.state()).keys[FIRST] ?? "");
   assert.match(`${seed?.addr}`, /^127\.0\.0\.1:\d+$/);
   await pul.shutdown();

@@ -52,7 +52,7 @@ function addChecks(runtime: Runtime, passphrase: string): void {
   check("a wrong passphrase is refused, and a file comes before the variable", async (stage) => {
     const { pulsing, folder } = stage;
     const file = join(folder.path, "secret");
-    const wrong = { env: { PULSING_PASSPHRASE: "another" } };
+    const wrong = { env: { PULSING_PASSPHRASE: "another that is long enough" } };
     await pulsing("status", wrong).error(6);
     await writeFile(file, `${passphrase}\n`);
     await pulsing(["status", "--passphrase-file", file], wrong).values(passphrase ? 0 : 2);

@@ -1,7 +1,6 @@
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { warningsFor } from "../../lib/cli/commands/router.ts";
 import { eventually, runtime, test } from "../harness.ts";
 import { outcomeOf } from "../openai/serving.ts";
 import { chunk, DONE, MockServer } from "../openai/upstream/mock_server.ts";
@@ -56,11 +55,12 @@ test("pulsing router and model serve a server's models to the holders of a key, 
 test("pulsing router reports a server that is down before any client has asked", async () => {
   await using server = await MockServer.start();
   server.ids = [];
-  const pulsing = inThisProcess({ PULSING_API_KEY: "key" });
+  const pulsing = inThisProcess({ PULSING_API_KEY: "key", PULSING_METRICS_TOKEN: "token" });
   await using router = pulsing("router --addr 127.0.0.1:0");
   const { addr } = await router.value();
   await using _model = pulsing(`model ${server.url} --seed ${addr}`);
-  const metrics = async () => await (await fetch(`http://${addr}/metrics`)).text();
+  const headers = { authorization: "Bearer token" };
+  const metrics = async () => await (await fetch(`http://${addr}/metrics`, { headers })).text();
   await eventually(async () => /^pulsing_model_server_up\S* 0$/m.test(await metrics()));
 });
 
@@ -92,21 +92,6 @@ test("pulsing model does not send its server's key to the proxy of HTTP_PROXY", 
   const pulsing = await asProcess(runtime, { ...variables, PULSING_UPSTREAM_KEY: "of-the-server" });
   await using model = pulsing(`model ${server.url} --seed ${(await router.value()).addr}`);
   assert.deepEqual([(await model.value()).models, proxy.lists], [["llm"], 0]);
-});
-
-test("pulsing router warns if it listens beyond the loopback without a key or a passphrase", () => {
-  const cases = [
-    ["127.0.0.1:7700", false, false, ""],
-    ["[::1]:7700", false, false, ""],
-    ["0.0.0.0:7700", true, true, ""],
-    ["0.0.0.0:7700", false, true, "--api-key-file"],
-    ["[::]:7700", true, false, "--passphrase-file"],
-    ["10.0.0.1:7700", false, false, "--api-key-file,--passphrase-file"],
-  ] as const;
-  for (const [addr, hasKey, hasPassphrase, flags] of cases) {
-    const warnings = warningsFor(addr, { hasKey, hasPassphrase });
-    assert.equal(warnings.map((text) => /--\S+/.exec(text)).join(), flags, addr);
-  }
 });
 
 test("pulsing router warns that a limit for each user is one for all if there are no keys", async () => {

@@ -197,7 +197,7 @@ class Subject {
 }
 
 test("on sockets: head and workers that listen everywhere call each other's actors", async () => {
-  const common = { addr: "0.0.0.0:0", logger: pul.silentLogger };
+  const common = { addr: "0.0.0.0:0", passphrase: crypto.randomUUID(), logger: pul.silentLogger };
   await using head = await pul.actorSystem({ ...common, ...HEAD });
   const headAddr = `127.0.0.1:${parseHostPort(head.addr ?? "").port}`;
   await using one = await pul.actorSystem({ ...common, headAddr });

@@ -79,6 +79,7 @@ export class Town implements AsyncDisposable {
     const near = hostOf(addr);
     return {
       name: "counted",
+      isInProcess: true,
       listen: (options) => inner.listen(options),
       lookup: (address, options) => inner.lookup!(address, options),
       dial: async (address, options) => {

@@ -122,7 +122,7 @@ test("a visitor waits for a member that starts later, and fails if none does", a
 
 test("a visitor with the wrong passphrase fails without waiting", async () => {
   await using member = await pul.actorSystem({ addr, logger, passphrase });
-  for (const own of [{}, { passphrase: "another text" }]) {
+  for (const own of [{}, { passphrase: "another text that is long" }]) {
     const options = { seeds: [member.addr!], joinTimeoutMs: 600_000, logger, ...own };
     await assert.rejects(pul.actorSystem(options), { kind: "join-failed", retryable: false });
   }

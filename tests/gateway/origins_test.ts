@@ -104,13 +104,14 @@ for (const server of SERVERS) {
 
 for (const http of [undefined, () => new Response(null, { status: 404 })]) {
   test(`a node ${http ? "with" : "without"} an app serves its paths in one spelling`, async () => {
-    const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+    const options = {
+      addr: "127.0.0.1:0",
+      logger: pul.silentLogger,
+      passphrase: crypto.randomUUID(),
+    };
     await using system = await pul.actorSystem(http ? { ...options, http } : options);
-    const paths = [["/health", 200], ["/ready", 200], ["/metrics", 200], [
-      "/pulsing",
-      101,
-    ]] as const;
-    for (const [path, status] of paths) {
+    const paths = { "/health": 200, "/ready": 200, "/metrics": 403, "/pulsing": 101 };
+    for (const [path, status] of Object.entries(paths)) {
       const get = (target: string, ...headers: string[]) =>
         statusOf(system.addr, `GET ${target}`, [
           HOST,

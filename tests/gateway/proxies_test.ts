@@ -8,6 +8,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { connect } from "../../lib/client/mod.ts";
 import { printedBy } from "../../lib/testing/processes/child_process.ts";
+import * as pul from "../../mod.ts";
 import { eventually, skip, test } from "../harness.ts";
 import { ROOT } from "../tools/source_file.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
@@ -21,6 +22,8 @@ interface Proxy {
   readonly program: string;
   /** The language of its block on the page. */
   readonly language: string;
+  /** A block with the fewest settings that forward every path, and WebSockets. */
+  readonly plainBlock: string;
   readonly versionArgs: readonly string[];
   readonly args: readonly string[];
   /** Makes the whole file, which listens on the loopback without TLS. */
@@ -33,6 +36,8 @@ const TEMPORARY_PATHS = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
 const PROXIES: readonly Proxy[] = [{
   program: "nginx",
   language: "nginx",
+  plainBlock: `location / { proxy_pass http://127.0.0.1:7800; proxy_http_version 1.1;
+    proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection upgrade; }`,
   versionArgs: ["-v"],
   args: ["-p", ".", "-c", "settings", "-e", "stderr"],
   complete: (block, port) =>
@@ -41,6 +46,7 @@ const PROXIES: readonly Proxy[] = [{
 }, {
   program: "caddy",
   language: "caddyfile",
+  plainBlock: "example.com {\nreverse_proxy 127.0.0.1:7800\n}",
   versionArgs: ["version"],
   args: ["run", "--config", "settings", "--adapter", "caddyfile"],
   complete: (block, port) =>
@@ -72,6 +78,19 @@ for (const proxy of PROXIES) {
     });
   }
   if (!isInstalled) continue;
+  test(`behind ${proxy.program} that forwards everything, pages work and no stranger links`, async () => {
+    for (const passphrase of ["", false, "a passphrase for the tests of proxies"] as const) {
+      await using site = await startSite({}, "node port", { passphrase });
+      await using front = await startProxy(proxy, site.addr, proxy.plainBlock);
+      await checkClients(front.addr);
+      const visit = { seeds: [`ws://${front.addr}`], logger: pul.silentLogger };
+      await assert.rejects(pul.actorSystem(visit), /passphrase/);
+      if (passphrase) await (await pul.actorSystem({ ...visit, passphrase })).shutdown();
+      for (const host of ["host: example.com", `host: ${site.addr}`]) {
+        assert.equal(await statusOf(front.addr, "GET /metrics", [host]), 403);
+      }
+    }
+  });
   test(`an EventSource behind ${proxy.program} outlasts a restart of the gateway`, async () => {
     await using front = await startProxy(proxy, `127.0.0.1:${await freePort()}`);
     const answer = async (method: string, accept: string) => {
@@ -102,7 +121,14 @@ async function checkAccess(addr: string): Promise<void> {
       await statusOf(addr, `GET ${prefix}/pulsing`, [host, ...UPGRADE]),
       await statusOf(addr, `GET ${prefix}/metrics`, [host]),
     ];
-    assert.match(`${statuses}`, /^40[04],40[04]$/, prefix);
+    assert.match(`${statuses}`, /^40[034],40[034]$/, prefix);
+  }
+}
+
+async function checkClients(addr: string): Promise<void> {
+  for (const transport of ["websocket", "http"] as const) {
+    await using cluster = await connect(`http://${addr}`, { transport });
+    assert.equal(await (await cluster.resolve("desk")).add(1, 2), 3);
   }
 }
 
@@ -111,10 +137,7 @@ async function checkTraffic(
   site: Site,
   urls: ReadonlyMap<string, unknown>,
 ): Promise<void> {
-  for (const transport of ["websocket", "http"] as const) {
-    await using cluster = await connect(`http://${addr}`, { transport });
-    assert.equal(await (await cluster.resolve("desk")).add(1, 2), 3);
-  }
+  await checkClients(addr);
   const headers = { "content-type": "application/octet-stream" };
   const upload = { method: "POST", headers, body: new Uint8Array(3_000_000) };
   assert.equal(
@@ -135,9 +158,15 @@ async function checkTraffic(
   await eventually(() => site.counts.aborted === 1);
 }
 
-async function startProxy(proxy: Proxy, to: string): Promise<AsyncDisposable & { addr: string }> {
-  const [, block = ""] = new RegExp(`^\`\`\`${proxy.language}\n([^]*?)^\`\`\``, "m").exec(page) ??
-    [];
+function blockOnPage({ language }: Proxy): string {
+  return new RegExp(`^\`\`\`${language}\n([^]*?)^\`\`\``, "m").exec(page)?.[1] ?? "";
+}
+
+async function startProxy(
+  proxy: Proxy,
+  to: string,
+  block = blockOnPage(proxy),
+): Promise<AsyncDisposable & { addr: string }> {
   assert.match(block, /127\.0\.0\.1:7800/);
   await using stack = new AsyncDisposableStack();
   const { path } = stack.use(await temporaryFolder());

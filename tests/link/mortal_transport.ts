@@ -6,6 +6,7 @@ import { ConnectionSet } from "./connection_set.ts";
 /** A transport whose node can vanish without a word, as if its process were killed. */
 export class Mortal implements pul.Transport {
   readonly name: string = "mortal";
+  readonly isInProcess: boolean = true; // or on loopback
   readonly #inner: pul.Transport;
   readonly #connections = new ConnectionSet();
   #listener: pul.Listener | undefined = undefined;

@@ -15,7 +15,12 @@ class Subject {
 
 for (const transport of [pul.tcp(), pul.websocket()]) {
   test(`${transport.name}: a wildcard address is corrected on both sides`, async () => {
-    const common = { addr: "0.0.0.0:0", transport, logger: pul.silentLogger };
+    const common = {
+      addr: "0.0.0.0:0",
+      passphrase: crypto.randomUUID(),
+      transport,
+      logger: pul.silentLogger,
+    };
     await using seed = await pul.actorSystem(common);
     const { port } = parseHostPort(seed.addr ?? "");
     assert.ok(isWildcardHost(parseHostPort(seed.addr ?? "").host), "nobody has seen it yet");

@@ -87,7 +87,10 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
     const options = { addr: "127.0.0.1:0", transport: transport(), logger: pul.silentLogger };
     await using one = await pul.actorSystem({ ...options, passphrase: SECRET });
     const joining = { ...options, seeds: [one.addr!] };
-    await assertJoinFails({ ...joining, passphrase: "guess" }, /different passphrases/);
+    await assertJoinFails(
+      { ...joining, passphrase: "a guess that is long enough" },
+      /different passphrases/,
+    );
     await using two = await pul.actorSystem({ ...joining, passphrase: SECRET });
     await Promise.all(
       [one, two].map((system, index) =>
@@ -102,32 +105,12 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
   }, { tier: "timed" });
 }
 
-test(
-  "with a passphrase one line at the start says what it is not, on open addresses only",
-  async () => {
-    const warnings = async (addr: string, passphrase: string) => {
-      const warned: string[] = [];
-      const logger = { ...pul.silentLogger, warn: (text: string) => void warned.push(text) };
-      const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
-      await using _ = await pul.actorSystem({ addr, passphrase, logger, transport });
-      return warned;
-    };
-    const [warning, ...others] = await warnings("host:1", SECRET);
-    assert.match(warning!, /^listening authenticated, not encrypted: /);
-    assert.deepEqual(others, []);
-    assert.deepEqual(await warnings("127.0.0.1:0", SECRET), []);
-    assert.match((await warnings("127.0.0.1:0", "12345")).join(), /^a short passphrase /);
-    assert.match((await warnings("host:1", "")).join(), /^listening without authentication: /);
-  },
-  { tier: "timed" },
-);
-
 test("a passphrase that is no text is a TypeError that does not show it", async () => {
   for (const passphrase of [7, null, ["old secret", "new secret"]]) {
     const options = { passphrase } as unknown as pul.InitOptions;
     await assert.rejects(pul.actorSystem(options), (error) => {
       assert.ok(error instanceof TypeError);
-      assert.equal(error.message, 'Cannot set option "passphrase": expected a text');
+      assert.equal(error.message, 'Cannot set option "passphrase": expected a text or false');
       return true;
     });
   }

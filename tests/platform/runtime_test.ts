@@ -142,7 +142,7 @@ if (runtime === "deno") {
   test("a node that cannot read PULSING_* runs, and names the flag in one line", async () => {
     const warnings = async (...flags: string[]) =>
       warningsIn(await expectEnds(deno("--allow-net", ...flags), { node: /works/, dial: /works/ }));
-    assert.match((await warnings()).join("\n"), /^.*passphrase.* --allow-env.*$/);
+    assert.match((await warnings()).join("\n"), /^.*seeds.* --allow-env.*$/);
     assert.equal((await warnings("--allow-env=PULSING_ADDR")).length, 1);
     assert.deepEqual(await warnings("--allow-env=PULSING_*"), []);
   }, { tier: "slow" });

@@ -21,18 +21,20 @@ test("discovery: nodes that start at the same moment or later form one cluster",
   await using bouncer = await PgBouncerProcess.start(server);
   await using nodes = new Nodes();
   const discovery = storageAt(bouncer.url);
-  const blue = await Promise.all([1, 2, 3].map(() => nodes.start({ discovery })));
-  const green = await nodes.start({ discovery: server.url, addr: "0.0.0.0:0" });
+  const passphrase = crypto.randomUUID();
+  const blue = await Promise.all([1, 2, 3].map(() => nodes.start({ discovery, passphrase })));
+  const green = await nodes.start({ discovery: server.url, addr: "0.0.0.0:0", passphrase });
   assert.ok(sizeOf(green) > 1);
   await eventually(() => [...blue, green].every((system) => sizeOf(system) === 4), PATIENT);
 
   await Promise.all(blue.map((system) => system.shutdown()));
-  const last = await nodes.start({ discovery });
+  const last = await nodes.start({ discovery, passphrase });
   assert.ok(last.members().some(({ nodeId }) => nodeId === green.nodeId));
   const apart = await nodes.start({ discovery, cluster: "staging" });
   assert.equal(sizeOf(apart), 1);
 
-  const shown = await inThisProcess({ PULSING_DISCOVERY: server.url })("status").values();
+  const variables = { PULSING_DISCOVERY: server.url, PULSING_PASSPHRASE: passphrase };
+  const shown = await inThisProcess(variables)("status").values();
   assert.ok(JSON.stringify(shown).includes(last.nodeId));
 });
 
@@ -106,11 +108,14 @@ test("discovery: a wrong password or passphrase fails the start at once", async 
     retryable: false,
     message: /refuses the login/,
   });
-  await nodes.start({ discovery: server.url, passphrase: "right" });
-  await assert.rejects(nodes.start({ discovery: server.url, passphrase: "wrong" }), {
-    kind: "join-failed",
-    retryable: false,
-  });
+  await nodes.start({ discovery: server.url, passphrase: "the right one of the two" });
+  await assert.rejects(
+    nodes.start({ discovery: server.url, passphrase: "the wrong one of the two" }),
+    {
+      kind: "join-failed",
+      retryable: false,
+    },
+  );
 });
 
 test("discovery: a cluster with seeds switches to it node by node", async () => {

@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { ownRuntime, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
-import { isolated, pythonTest } from "../bootstrap/python.ts";
+import { isolatedRay, pythonTest } from "../bootstrap/python.ts";
 import { eventually } from "../harness.ts";
 import { shellLine } from "../tools/shell_line.ts";
 import { isLong } from "../tools/test_length.ts";
@@ -119,7 +119,7 @@ if (isLong && isTurnOf("deno")) {
     "ray",
     "two Ray actors mount themselves, and call each other and TypeScript",
     async (python) => {
-      const command = isolated([python, pathOf("../../examples/ray/mounted.py")]);
+      const command = isolatedRay([python, pathOf("../../examples/ray/mounted.py")]);
       const { stdout } = await run(...command, await withoutNetwork(python));
       const lines = [
         "bob got hello",

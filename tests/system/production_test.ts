@@ -27,30 +27,6 @@ class Cart {
 const naming = (text: string) => (error: unknown) =>
   error instanceof TypeError && error.message.includes(text);
 
-test("production needs a passphrase exactly where other machines can reach the node", () => {
-  const open: pul.InitOptions[] = [
-    { addr: "0.0.0.0:7700" },
-    { addr: "7700" },
-    { addr: "[::]:7700", passphrase: "" },
-    { addr: "10.0.0.1:7700" },
-    { addr: "127.0.0.1:7700", advertise: "wss://example.com/a" },
-    { addr: "127.0.0.1:7700", advertise: "example.com:7700" },
-  ];
-  for (const options of open) {
-    assert.throws(() => resolveOptions({ ...PRODUCTION, ...options }), naming("passphrase"));
-    resolveOptions({ ...PRODUCTION, ...options, passphrase: "secret" });
-    resolveOptions(options);
-  }
-  const closed: pul.InitOptions[] = [
-    {},
-    { seeds: ["10.0.0.1:7700"] },
-    { addr: "127.0.0.1:7700" },
-    { addr: "[::1]:7700", advertise: "localhost:7701" },
-    { addr: "storage", storage: "postgresql://127.0.0.1/app" },
-  ];
-  for (const options of closed) resolveOptions({ ...PRODUCTION, ...options });
-});
-
 test("in production, a declaration without its name or version throws, and is not hosted", async () => {
   await using system = await pul.actorSystem({ ...PRODUCTION, storage: "memory" });
   assert.throws(() => pul.entity(Cart, { system }), naming('name: "Cart"'));
@@ -127,7 +103,6 @@ test("a visitor in production uses the storage of the members for jobs, and need
   for (const storage of ["memory", undefined]) {
     await using cluster = await TestCluster.start(1, {
       production: true,
-      passphrase: "secret",
       configure: (options, index) => index === 0 ? { ...options, storage } : options,
     });
     const { system } = await cluster.add({ isVisitor: true });

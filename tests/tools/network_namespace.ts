@@ -1,7 +1,10 @@
-/** Keeps programs of other makers from reaching anything but this machine. */
+/** Runs programs where they reach no other machine, and no other machine reaches them. */
 
 import { spawnSync } from "node:child_process";
 import process from "node:process";
+
+/** An address of the namespace of {@link isolated} that is not a loopback address. */
+export const OUTER_HOST = "192.0.2.1";
 
 /** Runs a command with only a loopback. Returns its code, or `undefined` if there is no such way. */
 export function inNamespace(command: readonly string[]): number | undefined {
@@ -9,4 +12,18 @@ export function inNamespace(command: readonly string[]): number | undefined {
   const enter = [...user, "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
   if (spawnSync("unshare", [...enter, "true"]).status !== 0) return undefined;
   return spawnSync("unshare", [...enter, ...command], { stdio: "inherit" }).status ?? 1;
+}
+
+/** A command that runs in a network namespace with only the loopback, which has {@link OUTER_HOST}. */
+export function isolated(command: readonly string[]): [string, string[]] {
+  const script = 'PATH="$PATH:/usr/sbin:/sbin"; ip link set lo up && ' +
+    `ip address add ${OUTER_HOST}/32 dev lo && exec "$@"`;
+  const unproxied = ["env", "no_proxy=*", "NO_PROXY=*"];
+  const enter = ["--map-root-user", "--net", "sh", "-c", script, "sh"];
+  return ["unshare", [...enter, ...unproxied, ...command]];
+}
+
+/** Whether {@link isolated} works here. */
+export function canIsolate(): boolean {
+  return spawnSync(...isolated(["true"]), { stdio: "ignore" }).status === 0;
 }

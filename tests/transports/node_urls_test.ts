@@ -62,10 +62,3 @@ test(
   },
   { tier: "timed" },
 );
-
-test("a node on loopback that advertises a URL warns if it has no passphrase", async () => {
-  const warnings: string[] = [];
-  const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
-  await using _ = await pul.actorSystem({ ...COMMON, logger, advertise: "wss://127.0.0.1:1/a" });
-  assert.match(warnings.join(), /^listening without authentication/);
-}, { tier: "timed" });

@@ -55,7 +55,7 @@ async function offer(address: string, request: string, protocol: string): Promis
     `Upgrade: ${protocol}`,
     "HTTP2-Settings: ",
   ];
-  socket.write([`${request} HTTP/1.1`, "Host: node", ...offered, "", ""].join("\r\n"));
+  socket.write([`${request} HTTP/1.1`, "Host: localhost", ...offered, "", ""].join("\r\n"));
   await closed;
   const [head = "", body = ""] = text.split("\r\n\r\n");
   return [head.split("\r\n")[0] ?? "", body];

@@ -3,7 +3,8 @@
  *
  * `web_server.ts` passes the upgrade requests here. The first bytes in a WebSocket must be the
  * magic, the four bytes with which every node begins, or TLS, which a node behind a proxy runs
- * inside the WebSocket. Any other WebSocket is closed, and browsers are refused.
+ * inside the WebSocket. Any other WebSocket is closed, and browsers are refused. A node with an
+ * HTTP application and no passphrase refuses all.
  *
  * @module
  */
@@ -48,6 +49,8 @@ export function acceptUpgrades(
     if (pathOf(request.url) !== WEBSOCKET_PATH) return refuse(socket, "404 Not Found");
     // Only browsers send this header, and they let any page open a WebSocket, even to loopback.
     if (request.headers.origin !== undefined) return refuse(socket, "403 Forbidden");
+    // A proxy in front of the application forwards this path too, even to a node on loopback.
+    if (options.application && !options.credentials) return refuse(socket, "403 Forbidden");
     const remoteAddress = `${request.socket.remoteAddress}:${request.socket.remotePort}`;
     const incoming = known(request.socket);
     const end = { remoteAddress, trust: incoming?.trust };

@@ -32,6 +32,10 @@ function adviceFor(status: number): string | undefined {
   if (status === 400 || status >= 300 && status < 400) {
     return 'check the path, and write "wss://host/path" if the proxy expects TLS';
   }
-  if (status === 401 || status === 403) return "the proxy does not let this node through";
+  if (status === 401) return "the proxy does not let this node through";
+  if (status === 403) {
+    return 'a node with "http" accepts WebSocket links only if it has a passphrase, or else a ' +
+      "proxy does not let this node through";
+  }
   return status >= 502 && status <= 504 ? "the proxy does not reach the node" : undefined;
 }

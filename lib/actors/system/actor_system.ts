@@ -37,6 +37,7 @@ import { checkMountOptions, MountedActors, type MountOptions } from "./mounted_a
 import { NodeLifecycle } from "./node_lifecycle.ts";
 import { holdCode, NodeParts } from "./node_parts.ts";
 import type { InitOptions } from "./options/init_options.ts";
+import { checkAccess } from "./options/access_checks.ts";
 import { resolveOptions } from "./options/init_option_checks.ts";
 import type { SystemOptions } from "./options/system_options.ts";
 import { defaultTransport, namedTransport } from "./options/named_transports.ts";
@@ -171,6 +172,9 @@ export class ActorSystem implements AsyncDisposable {
   ): Promise<ActorSystem> {
     const early: LogEntry[] = [];
     const given = resolveOptions(options, early);
+    const { transport: named = transport() } = given;
+    const chosen = typeof named === "string" ? namedTransport(named) : named;
+    checkAccess(given, chosen);
     // The storage and the network get the log's logger, so that the node reports their warnings.
     const log = new NodeLog(given.logger, given.clock);
     for (const entry of early) log.remember(entry);
@@ -178,8 +182,6 @@ export class ActorSystem implements AsyncDisposable {
     if (options.storage !== undefined) {
       resolved.storage = await (await storageCode.load()).storageOf(options, resolved.logger);
     }
-    const { transport: named = transport() } = resolved;
-    const chosen = typeof named === "string" ? namedTransport(named) : named;
     const network = await chooseNetwork(resolved, chosen);
     const system = new ActorSystem(resolved, network, onShutdown, new Workers(), log);
     const { services } = system.#parts;

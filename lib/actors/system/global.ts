@@ -85,6 +85,7 @@ export function setWorkerSystem(system: ActorSystem): void {
  * @param options How to start it. Absent: any global system that runs already will do.
  * @returns Resolves when the system has started, and has joined the cluster if the options name
  * other nodes.
+ * @throws {TypeError} An option or a variable is wrong, or the node needs a `passphrase`.
  * @throws {PulsingRuntimeError} Kind `"already-initialized"`: it runs with other options. Kind
  *   `"join-failed"`: no seed answered in time, or the node at `headAddr` did not. Kind
  *   `"listen-failed"`: the node cannot listen on its address.

@@ -147,7 +147,10 @@ export interface ListenOptions {
   accept(connection: Connection): void;
   /** Answers plain HTTP requests on the same port. Absent: each request gets 404. */
   readonly http?: (request: Request) => Response | Promise<Response>;
-  /** Answers the requests for its paths instead of `http`. A transport without HTTP ignores it. */
+  /**
+   * Answers the requests for its paths instead of `http`. A transport without HTTP ignores it.
+   * With it and without `credentials`, no node may be accepted through an HTTP request.
+   */
   readonly application?: HttpApplication;
   /** How long a new connection may take to send its magic number, TLS included, in milliseconds. */
   readonly handshakeTimeoutMs: number;
@@ -211,6 +214,8 @@ export interface DialOptions {
 export interface Transport {
   /** A short name for log lines and errors, for example `"tcp"`. */
   readonly name: string;
+  /** Whether only this process can reach its addresses, so that its nodes need no passphrase. */
+  readonly isInProcess?: boolean;
   /**
    * A clock that stands still while the transport itself is out of service, such as one that needs
    * a database. The node measures the silence of other nodes with it, so an outage makes none
@@ -228,7 +233,8 @@ export interface Transport {
   /**
    * Loads the function that makes certificates. Absent in transports that cannot encrypt.
    *
-   * Without it, nodes with a passphrase still prove that they know it, over plain connections.
+   * Without it, nodes with a passphrase still prove that they know it, over plain connections. It is
+   * then up to the transport to keep others from reading and changing the bytes.
    */
   loadCertifier?(): Promise<Certifier>;
   /**

@@ -1,11 +1,11 @@
 /**
- * Reads environment variables, through an interface that tests can replace, and without making Deno
- * ask for a permission.
+ * Reads environment variables, through an interface that tests can replace. Deno asks for the
+ * permission only for a secret that keeps strangers out.
  *
  * @module
  */
 
-import { isGranted } from "./runtime.ts";
+import { askFor, isGranted } from "./runtime.ts";
 
 /**
  * A source of environment variables. A `Map` of texts is one.
@@ -43,6 +43,19 @@ export function settingOf(environment: Environment, name: string): string {
 /** Whether Deno hides a variable, so that it may be set although `get` finds nothing. */
 export function isHidden(environment: Environment, variable: string): boolean {
   return environment === systemEnvironment && !isGranted({ name: "env", variable });
+}
+
+/**
+ * Makes sure that a variable with a secret can be read. If it counted as not set, strangers would
+ * get in.
+ *
+ * @throws {TypeError} Deno hides it.
+ */
+export function demandVariable(environment: Environment, variable: string): void {
+  if (!isHidden(environment, variable) || askFor({ name: "env", variable })) return;
+  throw new TypeError(
+    `Cannot read ${variable}: Deno hides it, run again with --allow-env='PULSING_*'`,
+  );
 }
 
 /**

@@ -56,6 +56,11 @@ export function isGranted(permission: Permission): boolean {
   return isAllowed("querySync", permission);
 }
 
+/** Whether the process has a permission, after Deno has asked for it at a terminal. */
+export function askFor(permission: Permission): boolean {
+  return isAllowed("requestSync", permission);
+}
+
 function isAllowed(how: keyof Permissions, permission: Permission): boolean {
   const { Deno: deno } = globalThis as { readonly Deno?: { readonly permissions: Permissions } };
   try {
@@ -74,7 +79,7 @@ function isAllowed(how: keyof Permissions, permission: Permission): boolean {
  * @throws {Error} The permission is missing. The message is meant to follow "Cannot …: ".
  */
 export function checkPermission(permission: Permission): void {
-  if (isAllowed(permission.name === "env" ? "querySync" : "requestSync", permission)) return;
+  if (permission.name === "env" ? isGranted(permission) : askFor(permission)) return;
   const { name, ...target } = permission;
   const access = `${name} access to "${Object.values(target)}"`;
   throw new Error(`Deno allows no ${access}, run again with --allow-${name}`);

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { withListenHost } from "../../base/address.ts";
+import { isLoopbackUrl, withListenHost } from "../../base/address.ts";
 import { looksLikeUrl } from "../../actors/wire/node_url.ts";
 import type { OpenaiOptions } from "../../openai/mod.ts";
 import { hasStorageLinks } from "../../actors/system/options/storage_links.ts";
@@ -15,7 +15,8 @@ import { type Arguments, misused } from "../arguments.ts";
 import { clusterOptions, DEFAULT_ADDRESS } from "../cluster_options.ts";
 import type { Command } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
-import { isLocal } from "../../actors/system/options/address_checks.ts";
+import { openAddressOf } from "../../actors/system/options/access_checks.ts";
+import type { HttpHandler } from "../../actors/system/options/init_options.ts";
 import { memberOptions, serveUntilSignal, SERVING_FLAGS } from "../member_node.ts";
 import { toned } from "../text/style.ts";
 
@@ -52,6 +53,7 @@ export const router: Command = {
       value: "path",
       help: "The keys of the clients, one on each line; or set PULSING_API_KEY",
     },
+    "no-api-key": { help: "Serve other machines without a key: whoever reaches the port gets in" },
     "max-requests-per-instance": {
       value: "n",
       help: "Limit the open requests per model of a server; replaces the slots and the queue",
@@ -96,14 +98,18 @@ export const router: Command = {
       ...memberOptions(invocation, DEFAULT_ADDRESS),
     };
     if (hasStorageLinks(options)) throw new CommandError("usage", NO_PORT);
+    const isKeyless = args.has("no-api-key");
+    if (isKeyless && keys.length > 0) throw misused("no-api-key", "the router has keys as well");
+    const isLocalOnly = keys.length === 0 && !isKeyless;
+    const open = openAddressOf(options);
+    if (isLocalOnly && open !== undefined) throw new CommandError("usage", needsKey(open));
     const { openai } = await loadOutsideCalls(() => import("../../openai/mod.ts"));
-    const http = openai(appOptions(args, keys)).fetch;
-    const secrets = { hasKey: keys.length > 0, hasPassphrase: options.passphrase !== undefined };
-    for (const warning of warningsFor(options.addr, secrets)) output.note(warning);
+    const app = openai(appOptions(args, keys));
+    const http = isLocalOnly ? forThisMachine(app.fetch) : app.fetch;
     if (keys.length === 0 && args.has("max-requests-per-user")) output.note(ONE_USER);
     await serveUntilSignal(invocation, { ...options, http }, async (system) => {
       // An app learns of its node at its first request, and has no metrics of servers until then.
-      await http(new Request("http://localhost/v1/models", { method: "HEAD" }), { system });
+      await app.fetch(new Request("http://localhost/v1/models", { method: "HEAD" }), { system });
       const { nodeId, addr = "" } = system;
       // The URL of a proxy in `--advertise` leads only to the path for nodes.
       const url = `http://${looksLikeUrl(addr) ? withListenHost(options.addr) : addr}/v1`;
@@ -115,20 +121,19 @@ export const router: Command = {
   },
 };
 
-/** What a router at this address leaves open. A key does not guard the port against nodes. */
-export function warningsFor(
-  addr: string,
-  { hasKey, hasPassphrase }: { readonly hasKey: boolean; readonly hasPassphrase: boolean },
-): readonly string[] {
-  if (isLocal(withListenHost(addr))) return [];
-  const anybody = `Warning: anybody who reaches ${addr} can`;
-  return [
-    ...hasKey ? [] : [`${anybody} use the models. Set --api-key-file or PULSING_API_KEY.`],
-    ...hasPassphrase ? [] : [
-      `${anybody} join the cluster, call its models and offer others, without a key. ` +
-      "Set --passphrase-file or PULSING_PASSPHRASE on all nodes.",
-    ],
-  ];
+function needsKey(address: string): string {
+  return `Cannot serve "${address}" without a key: whoever reaches it could use the models, ` +
+    'make one with "openssl rand -hex 32" and set PULSING_API_KEY or --api-key-file. If you trust ' +
+    "all those clients, add --no-api-key";
+}
+
+/** Refuses the requests that name another host, as those of a proxy or a foreign web page do. */
+function forThisMachine(handler: HttpHandler): HttpHandler {
+  return (request, env) => {
+    if (isLoopbackUrl(request.url)) return handler(request, env);
+    const error = { message: needsKey(new URL(request.url).host), type: "permission_error" };
+    return Response.json({ error }, { status: 403 });
+  };
 }
 
 function appOptions(args: Arguments, keys: readonly string[]): OpenaiOptions<string> {

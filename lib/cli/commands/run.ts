@@ -67,7 +67,7 @@ export const run: Command = {
     "no-spawn": { help: "Only register the classes, for other nodes to place actors here" },
     "no-stacks": { help: "Send errors to callers without their stacks" },
     production: {
-      help: "Refuse to run without a passphrase, storage, version or name where one is needed",
+      help: "Refuse to run without a storage, version or name where one is needed",
     },
     ...PYTHON_FLAGS,
     watch: {

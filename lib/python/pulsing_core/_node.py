@@ -7,7 +7,7 @@ import os
 import sys
 import threading
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, Literal
 
 from ._calls import Process, ServedObject
 from ._child_node import ChildNode, start_node
@@ -29,7 +29,7 @@ async def init(
     addr: str | None = None,
     *,
     seeds: Sequence[str] | None = None,
-    passphrase: str | None = None,
+    passphrase: str | Literal[False] | None = None,
     head_addr: str | None = None,
     is_head_node: bool | None = None,
     labels: Mapping[str, str] | None = None,
@@ -40,7 +40,8 @@ async def init(
     `shutdown`, and when that loop or the program ends. It also reads the variables `PULSING_*`.
 
     Without `addr` the node is a visitor: it calls the actors of the cluster, but no other node
-    finds what it mounts.
+    finds what it mounts. Beyond loopback it needs a `passphrase`, or `False` if you trust every
+    host that reaches it.
 
     Returns the address of the node, or `None` if it does not listen.
     """

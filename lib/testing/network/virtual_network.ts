@@ -129,6 +129,7 @@ export class VirtualNetwork {
   transport(host: VirtualHost): Transport {
     return {
       name: "virtual",
+      isInProcess: true,
       listen: (options) => Promise.resolve().then(() => this.#listen(host, options)),
       dial: (address, options) => this.#dial(host, address, options),
       lookup: (address, options) => this.#lookup(host, address, options),

@@ -1,6 +1,8 @@
 /** Programs that were written for the last release do the same with the sources of today. */
 
 import assert from "node:assert/strict";
+import { readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { runtime } from "../../harness.ts";
 import { ROOT } from "../../tools/source_file.ts";
 import { isLong } from "../../tools/test_length.ts";
@@ -16,10 +18,17 @@ const REMOVED: readonly string[] = [
   "stop",
 ];
 
+/** The changes that the changelog's upgrade steps make in the examples. */
+const UPGRADES = [["19_tls.ts", '"guess"', '"a guess that is long enough"']] as const;
+
 // The short form leaves Bun to `deno task check examples`, which runs today's examples there.
 if (isLong || runtime === "deno") {
   test("the examples of the last release print what they printed", async () => {
     await using programs = await copyPrograms("examples");
+    for (const [name, before, after] of UPGRADES) {
+      const path = join(programs.path, "examples", name);
+      await writeFile(path, (await readFile(path, "utf8")).replace(before, after));
+    }
     const expected = await expectedOutputs(programs);
     // Some allow a peer 300 ms or less, and cannot be changed. A real difference shows in every run.
     const outputs = await runExamples(programs, Object.keys(expected));

@@ -30,7 +30,7 @@ class Watching {
   }
 }
 
-const SECRET = "grün \u2603";
+const SECRET = "grün \u2603, and long enough";
 
 for (const name of ["tcp", "websocket"] as const) {
   const start = async (passphrase = "") => {

@@ -113,7 +113,8 @@ export class Lab implements AsyncDisposable {
   async node(machine: string, settings: string, options: InitOptions = {}): Promise<LabNode> {
     const index = this.#nodes++;
     const { command, args } = await runtimeCommand(this.#runtimes[index % this.#runtimes.length]!);
-    const child = this.spawn(machine, `${settings}\nexec "$@"`, command, ...args, SCRIPT);
+    const lines = `export PULSING_PASSPHRASE=false\n${settings}\nexec "$@"`; // a closed network
+    const child = this.spawn(machine, lines, command, ...args, SCRIPT);
     const node = new LabNode(machine, child);
     await node.do("start", machine, options, index);
     return node;

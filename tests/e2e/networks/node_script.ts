@@ -38,7 +38,7 @@ export class Commands {
       ...pul.silentLogger,
       warn: (message, fields) => {
         if (message === "member is dead") this.#noteDeath(fields?.nodeId);
-        else if (!message.startsWith("listening ")) this.#warnings.push(message);
+        else this.#warnings.push(message);
       },
     };
     const first = [idStart];

@@ -14,7 +14,7 @@ const NEEDS = {
 };
 const SERVER = settings("Proxies", "server");
 const CLIENT = `${settings("Proxies", "client")}export NODE_EXTRA_CA_CERTS=$PWD/ca.pem\n`;
-const PASSPHRASE = settings("With a passphrase", "all");
+const PASSPHRASE = settings("The passphrase", "all");
 
 const UPGRADE = "proxy_http_version 1.1; proxy_set_header Upgrade $http_upgrade; " +
   "proxy_set_header Connection upgrade;";

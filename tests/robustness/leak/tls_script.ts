@@ -25,7 +25,7 @@ const PER_ROUND = 100;
 const logger = pul.silentLogger;
 const node = await pul.actorSystem({
   addr: "127.0.0.1:0",
-  passphrase: "correct horse",
+  passphrase: "correct horse battery",
   logger,
   limits: { handshakeTimeoutMs: 500 }, // some of what failed is kept until then
 });

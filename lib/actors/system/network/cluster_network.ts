@@ -9,8 +9,7 @@
  * @module
  */
 
-import { isLoopbackHost, parseHostPort, SYSTEM_ACTOR_PATH } from "../../../base/address.ts";
-import { isNodeUrl } from "../../wire/node_url.ts";
+import { SYSTEM_ACTOR_PATH } from "../../../base/address.ts";
 import { Cluster } from "../../cluster/cluster.ts";
 import { addInMemory } from "../../cluster/gossip/loads.ts";
 import type { Member } from "../../cluster/membership/member.ts";
@@ -23,6 +22,7 @@ import type { Network, NetworkAccess, NetworkParts, NodeCluster } from "../netwo
 import {
   answerHttp,
   applicationOf,
+  audienceOf,
   type MetricsEndpoint,
   type NodeState,
   type Readiness,
@@ -42,8 +42,8 @@ import type { NodeBasics } from "../../actor/cell/cell_node.ts";
 
 export { createAuthentication } from "../node/authentication.ts";
 
-/** The environment variables that control access to a node and the nodes that it joins. */
-const VARIABLES = ["PASSPHRASE", "METRICS_TOKEN", "ADDR", "ADVERTISE", "SEEDS", "DISCOVERY"];
+/** The environment variables without which a node that listens may not find its cluster. */
+const VARIABLES = ["ADVERTISE", "SEEDS", "DISCOVERY"];
 
 /** Listens, joins, and keeps the node linked to the other members. */
 export class ClusterNetwork implements Network {
@@ -65,8 +65,8 @@ export class ClusterNetwork implements Network {
     this.node = node;
     this.#options = options;
     this.#isThroughStorage = access.isThroughStorage === true;
-    const isPrivate = options.passphrase !== undefined;
-    this.#metrics = { token: options.metricsToken, isPrivate, scrape: parts.scrape };
+    const { metricsToken: token } = options;
+    this.#metrics = { token, audience: audienceOf(options), scrape: parts.scrape };
     this.host = linksHost(parts, access, () => this.cluster);
     this.links = new Links(this.host);
     this.cluster = new Cluster({
@@ -108,13 +108,11 @@ export class ClusterNetwork implements Network {
     this.#listener = listener;
     if (VARIABLES.some((name) => isHidden(environment, `PULSING_${name}`))) {
       logger.warn(
-        "Deno hides PULSING_* variables, so a passphrase or token in them is ignored: " +
+        "Deno hides PULSING_* variables, so seeds and other settings in them are ignored: " +
           "run with --allow-env or --allow-env='PULSING_*'",
       );
     }
     node.address = advertise ?? listener.address;
-    if (!isLoopbackHost(parseHostPort(listener.address).host)) this.#warnIfOpen(listener.address);
-    else if (isNodeUrl(node.address)) this.#warnIfOpen(node.address); // the proxy lets others in
     cluster.start();
   }
 
@@ -138,15 +136,6 @@ export class ClusterNetwork implements Network {
     const linksClosed = this.links.close(timeoutMs);
     await this.#listener?.close();
     await linksClosed;
-  }
-
-  #warnIfOpen(address: string): void {
-    if (this.host.certificates !== undefined || this.#isThroughStorage) return;
-    const { logger, passphrase } = this.#options;
-    const warning = passphrase === undefined
-      ? "listening without authentication: every host that reaches it can call actors"
-      : "listening authenticated, not encrypted: anyone in between can read and change messages";
-    logger.warn(warning, { address });
   }
 
   /** Joins as a visitor: the node learns the cluster from a member, and does not become one. */

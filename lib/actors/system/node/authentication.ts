@@ -23,9 +23,6 @@ export interface Authentication {
   certificatesOf(nodeId: NodeId): NodeCertificates | undefined;
 }
 
-/** A passphrase of fewer characters is logged as a warning, however random it is. */
-const SHORT_LENGTH = 16;
-
 /** Derives the keys of a passphrase, and loads the code that makes certificates meanwhile. */
 export async function createAuthentication(
   passphrase: string,
@@ -34,11 +31,6 @@ export async function createAuthentication(
 ): Promise<Authentication> {
   const accepted = acceptedPassphrase === undefined ? [] : [acceptedPassphrase];
   const passphrases = { passphrase, accepted, cluster };
-  if ([passphrase, ...accepted].some((text) => text.trimEnd().length < SHORT_LENGTH)) {
-    logger.warn(
-      "a short passphrase can be guessed by anyone who reaches the port: use a long random one",
-    );
-  }
   if (transport.loadCertifier === undefined) {
     const { proofs } = await makeSecret(passphrases);
     return { proofs, certificatesOf: () => undefined };

@@ -2,16 +2,18 @@
  * The HTTP endpoints on a node's port: `/health`, `/ready` and `/metrics`. `/pulsing` is kept for
  * links over WebSocket. Other paths go to the user's handler of the option `http`, if there is one.
  *
- * `/health` and `/ready` are open to everybody. `/metrics` needs the bearer token if one is set,
- * and a node with a passphrase but no token refuses it. `cluster_network.ts` installs the handlers.
+ * `/health` and `/ready` tell everybody their status. Their details and `/metrics` need the bearer
+ * token if one is set. Otherwise they go only to those who could link to the node anyway.
+ * `cluster_network.ts` installs the handlers.
  *
  * @module
  */
 
-import type { NodeId } from "../../../base/address.ts";
+import { isLoopbackUrl, type NodeId } from "../../../base/address.ts";
 import type { HttpApplication } from "../../../base/contracts/http_handler.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { inRoom } from "../../../base/platform/logger.ts";
+import { isSame } from "../../../base/platform/secret_comparison.ts";
 
 const NODE_PATHS: ReadonlySet<string> = new Set(["/health", "/ready", "/metrics", "/pulsing"]);
 
@@ -40,9 +42,15 @@ export interface NodeState {
 /** The metrics of a node, and who may read them. */
 export interface MetricsEndpoint {
   readonly token: string | undefined;
-  /** Whether the metrics are refused to everyone if no token is set. */
-  readonly isPrivate: boolean;
+  /** Who may read them if no token is set. */
+  readonly audience: "nobody" | "this machine" | "everybody";
   scrape(): Promise<string>;
+}
+
+/** A node with `http` is likely to have a proxy in front, so its clients may be anybody. */
+export function audienceOf(options: SystemOptions): MetricsEndpoint["audience"] {
+  if (options.passphrase !== undefined || options.http !== undefined) return "nobody";
+  return options.isNetworkTrusted ? "everybody" : "this machine";
 }
 
 /** Serves the option `http` on all paths that the node does not keep for itself. */
@@ -79,35 +87,29 @@ export function answerHttp(
     const headers = { allow: "GET, HEAD" };
     return Response.json({ error: "method not allowed" }, { status: 405, headers });
   }
-  if (pathname === "/metrics") return answerScrape(request, metrics);
-  if (isHealth) return Response.json({ status: "ok", ...state });
-  return Response.json({ status: readiness, ...state }, {
+  const refusal = refusalOf(request, metrics);
+  if (pathname === "/metrics") return refusal ?? answerScrape(metrics);
+  const details = refusal ? {} : state;
+  if (isHealth) return Response.json({ status: "ok", ...details });
+  return Response.json({ status: readiness, ...details }, {
     status: readiness === "ready" ? 200 : 503,
   });
 }
 
-async function answerScrape(
-  request: Request,
-  { token, isPrivate, scrape }: MetricsEndpoint,
-): Promise<Response> {
-  if (token === undefined && isPrivate) {
-    const error = 'a node with a passphrase needs "metricsToken" or PULSING_METRICS_TOKEN';
+function refusalOf(request: Request, { token, audience }: MetricsEndpoint): Response | undefined {
+  if (token === undefined) {
+    if (audience === "everybody") return undefined;
+    if (audience === "this machine" && isLoopbackUrl(request.url)) return undefined;
+    const error = 'set "metricsToken" or PULSING_METRICS_TOKEN, and send it as a bearer token';
     return Response.json({ error }, { status: 403 });
   }
   const [, shown = ""] = /^Bearer +(\S+)$/i.exec(request.headers.get("authorization") ?? "") ?? [];
-  if (token !== undefined && !isToken(shown, token)) {
-    const headers = { "www-authenticate": "Bearer" };
-    return Response.json({ error: "wrong or missing bearer token" }, { status: 401, headers });
-  }
-  const headers = { "content-type": "text/plain; version=0.0.4; charset=utf-8" };
-  return new Response(await scrape(), { headers });
+  if (isSame(token, shown)) return undefined;
+  const headers = { "www-authenticate": "Bearer" };
+  return Response.json({ error: "wrong or missing bearer token" }, { status: 401, headers });
 }
 
-/** Compares tokens in constant time. */
-function isToken(shown: string, token: string): boolean {
-  let difference = shown.length ^ token.length;
-  for (let at = 0; at < shown.length; at++) {
-    difference |= shown.charCodeAt(at) ^ token.charCodeAt(at % token.length);
-  }
-  return difference === 0;
+async function answerScrape({ scrape }: MetricsEndpoint): Promise<Response> {
+  const headers = { "content-type": "text/plain; version=0.0.4; charset=utf-8" };
+  return new Response(await scrape(), { headers });
 }

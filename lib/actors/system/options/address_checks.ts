@@ -9,13 +9,7 @@
  * @module
  */
 
-import {
-  type HostPort,
-  isLoopbackHost,
-  parseHostPort,
-  withListenHost,
-} from "../../../base/address.ts";
-import { type Environment, hintIfHidden } from "../../../base/platform/environment.ts";
+import { type HostPort, parseHostPort, withListenHost } from "../../../base/address.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
 import { isPostgresUrl } from "./discovery_options.ts";
 import type { InitOptions } from "./init_options.ts";
@@ -65,31 +59,6 @@ export function checkAddresses(options: InitOptions): void {
  */
 export function isVisitor({ addr, seeds = [], headAddr, discovery }: InitOptions): boolean {
   return addr === undefined && (seeds.length > 0 || (headAddr ?? discovery) !== undefined);
-}
-
-/** Whether only this machine can reach an address or a URL. */
-export function isLocal(address: string): boolean {
-  if (address === STORAGE_ADDRESS) return true; // it opens no port
-  const host = looksLikeUrl(address) ? new URL(address).hostname : parseHostPort(address).host;
-  return isLoopbackHost(host === "[::1]" ? "::1" : host);
-}
-
-/**
- * Checks the passphrase of a node in production. One on loopback needs it too if it advertises
- * another host, since a proxy or a tunnel then lets others in.
- *
- * @throws {TypeError} Other machines can reach the node, and it has no passphrase.
- */
-export function checkPassphrase(options: InitOptions, environment: Environment): void {
-  const { addr, advertise, passphrase } = options;
-  if (addr === undefined || passphrase) return;
-  const open = [withListenHost(addr), advertise].find((one) => one !== undefined && !isLocal(one));
-  if (open === undefined) return;
-  throw new TypeError(
-    `Cannot run in production: every host that reaches "${open}" could call every actor, set ` +
-      '"passphrase" or PULSING_PASSPHRASE to a long random text, the same on all nodes' +
-      hintIfHidden(environment, "PULSING_PASSPHRASE"),
-  );
 }
 
 /** Parses the address in an option. */

@@ -7,10 +7,14 @@ import { hostPortOf, withListenHost, withoutLogin } from "../../../base/address.
 import { labelsIn } from "../../link/handshake/labels.ts";
 import { faultOfNodeUrl, looksLikeUrl } from "../../wire/node_url.ts";
 import {
+  demandVariable,
   type Environment,
+  isHidden,
   settingOf,
   systemEnvironment,
 } from "../../../base/platform/environment.ts";
+import { propertiesOf } from "../../../base/properties.ts";
+import { isVisitor } from "./address_checks.ts";
 import { isPostgresUrl } from "./discovery_options.ts";
 import type { InitOptions } from "./init_options.ts";
 import { STORAGE_ADDRESS } from "./storage_links.ts";
@@ -43,6 +47,7 @@ export function variableOptions(environment: Environment): VariableOptions {
   const advertise = tidy(text("PULSING_ADVERTISE"));
   const seeds = seedsIn(text("PULSING_SEEDS"));
   const passphrase = environment.get("PULSING_PASSPHRASE") ?? "";
+  const isOff = /^false$/i.test(text("PULSING_PASSPHRASE"));
   const discovery = text("PULSING_DISCOVERY");
   const labels = text("PULSING_LABELS");
   const joinTimeout = text("PULSING_JOIN_TIMEOUT_MS");
@@ -63,7 +68,7 @@ export function variableOptions(environment: Environment): VariableOptions {
     ...(seeds.length > 0 && { seeds }),
     ...(discovery !== "" && { discovery }),
     ...(labels !== "" && { labels: labelsIn(labels, "PULSING_LABELS") }),
-    ...(passphrase !== "" && { passphrase }),
+    ...(passphrase !== "" && { passphrase: !isOff && passphrase }),
     ...(joinTimeout !== "" && { joinTimeoutMs: Number(joinTimeout) }),
     ...(onSignal !== "" && { shutdownOnSignal: /true|1/i.test(onSignal) }),
   };
@@ -77,7 +82,7 @@ export function variableOptions(environment: Environment): VariableOptions {
  * `meetingPoint`.
  *
  * @throws {TypeError} As {@link variableOptions}. Also if `PULSING_ADVERTISE` is set, and nothing
- * sets `addr`.
+ * sets `addr`, or if Deno hides a passphrase that the node would use.
  */
 export function withVariables(options: InitOptions): InitOptions {
   const environment = options.environment ?? systemEnvironment;
@@ -94,6 +99,10 @@ export function withVariables(options: InitOptions): InitOptions {
     ...(discovery !== undefined && !isLed && { discovery }),
     ...Object.fromEntries(given),
   };
+  if (lacksPassphrase(filled) && isHidden(environment, "PULSING_PASSPHRASE")) {
+    demandVariable(environment, "PULSING_PASSPHRASE");
+    return withVariables(options); // the user has just allowed it
+  }
   if (filled.addr !== undefined || variables.advertise === undefined) return filled;
   // The error names the variable, since whoever set it may not know the program's options.
   throw new TypeError(
@@ -106,6 +115,13 @@ export function withVariables(options: InitOptions): InitOptions {
 export function seedsIn(text: string): readonly string[] {
   const listed = jsonListIn(text) ?? text.trim().replace(/^\[(.*)\]$/s, "$1").split(/[\s,;"']+/);
   return listed.map(tidy).filter((seed) => seed !== "");
+}
+
+/** Whether a node has no passphrase yet, and would link to other processes without one. */
+function lacksPassphrase(options: InitOptions): boolean {
+  const { passphrase, addr, transport } = options;
+  if (passphrase !== undefined || propertiesOf(transport)["isInProcess"]) return false;
+  return addr !== undefined || isVisitor(options);
 }
 
 function checkForm(name: string, value: string, form: RegExp, expected: string): void {

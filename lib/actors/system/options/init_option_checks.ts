@@ -44,7 +44,6 @@ import {
   checkDiscovery,
   checkHead,
   checkMeetingPoint,
-  checkPassphrase,
   checkStorageLinks,
   isVisitor,
 } from "./address_checks.ts";
@@ -81,7 +80,7 @@ const INIT_OPTIONS = {
     ),
     "pulsing",
   ),
-  passphrase: secret(text),
+  passphrase: secret(check("a text or false", (value) => isText(value) || value === false)),
   acceptedPassphrase: secret(text),
   joinTimeoutMs: orNull(withDefault(typed(duration), 10_000)),
   callTimeoutMs: orNull(typed(positive)),
@@ -132,7 +131,6 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
   checkHead(options);
   checkMeetingPoint(options);
   checkDiscovery(options);
-  if (read.production) checkPassphrase(options, environment);
   if (acceptedPassphrase && !passphrase) {
     throw new TypeError(
       'Cannot set option "acceptedPassphrase": set "passphrase" as well, which this node proves',
@@ -170,6 +168,7 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
     workers,
     passphrase: passphrase || undefined,
     acceptedPassphrase: acceptedPassphrase || undefined,
+    isNetworkTrusted: passphrase === false,
     callTimeoutMs: callTimeoutMs === Infinity ? undefined : callTimeoutMs,
     // A simulated node does not own the process.
     shutdownOnSignal: read.shutdownOnSignal ?? (read.production && !machineOf(read.clock)),

@@ -26,7 +26,7 @@ export interface InitOptions {
    *
    * With port 0 the operating system chooses a free port; `system.addr` has the result. On
    * `0.0.0.0` the node listens on all network interfaces, and so it does if the host is missing:
-   * `":7700"` and `"7700"` mean `"0.0.0.0:7700"`.
+   * `":7700"` and `"7700"` mean `"0.0.0.0:7700"`. Beyond loopback the node needs a `passphrase`.
    *
    * With `"storage"` the node opens no port. It finds the others through its PostgreSQL `storage`,
    * and its links go through that database. Use it where instances cannot reach each other, as on
@@ -130,14 +130,17 @@ export interface InitOptions {
   /**
    * Secret of the cluster. It encrypts all links, and keeps out nodes that do not know it.
    *
-   * Use a long random string, the same on all nodes. It is never sent. **Without a passphrase every
-   * host that reaches the port can call every actor.**
+   * Use a random text of at least 16 characters, the same on all nodes, such as the output of
+   * `openssl rand -hex 32`. It is never sent.
+   *
+   * A node that listens beyond loopback, or advertises another host, does not start without one.
+   * With `false` it does, and **every host that reaches the port can call every actor.**
    *
    * - Over TCP and WebSocket, nodes speak only TLS 1.3 with each other. Each node creates its own
    *   certificate from the passphrase, and accepts no other certificates. Both sides of a link also
    *   prove inside it that they know the passphrase.
-   * - A transport that cannot encrypt gets the proof alone, and the log says so.
-   * - `GET /health` and `GET /ready` are open to everybody, over HTTP and HTTPS.
+   * - A transport that cannot encrypt gets the proof alone.
+   * - `GET /health` and `GET /ready` tell everybody their status, over HTTP and HTTPS.
    * - Whoever reaches the port can get the certificate, and test passphrases against it on a
    *   machine of their own, at 0.05 s and 16 MiB for each. A long random passphrase withstands
    *   that.
@@ -146,9 +149,9 @@ export interface InitOptions {
    * certificates are valid for a limited time. The passphrase is normalized (Unicode NFC), trailing
    * line breaks are ignored, and `""` means no passphrase.
    *
-   * @default none
+   * @default for `init`, the variable `PULSING_PASSPHRASE`, which may be "false"; else none
    */
-  readonly passphrase?: string;
+  readonly passphrase?: string | false;
   /**
    * A second passphrase to accept from other nodes, for changing the passphrase without downtime.
    *
@@ -203,13 +206,12 @@ export interface InitOptions {
   /**
    * Refuses unsafe defaults, with a `TypeError` that says what to add:
    *
-   * - A node that other machines can reach needs a `passphrase`.
    * - Entities, workflows and jobs need a `storage`, which may be `"memory"`, or a `backend` of
    *   their own.
    * - A workflow or chat needs a `version`, and an entity class a `name`.
    *
    * The start checks all that has been declared before it, and a later declaration throws. The
-   * option also turns on `shutdownOnSignal`, and the dashboard then needs its token for reading.
+   * option also turns on `shutdownOnSignal`.
    *
    * @default false
    */
@@ -218,7 +220,8 @@ export interface InitOptions {
    * How this node dials others: `"tcp"`, `"websocket"`, or a transport of your own.
    *
    * `"websocket"` is for networks that let only HTTP through. Nodes of both kinds can be in one
-   * cluster, since every node accepts both on its port.
+   * cluster, since a node accepts both on its port. One with `http` accepts WebSocket links only if
+   * it has a `passphrase`.
    *
    * @default "tcp"
    */
@@ -342,8 +345,8 @@ export interface InitOptions {
    */
   readonly telemetry?: boolean;
   /**
-   * The bearer token that `GET /metrics` requires. A node with a `passphrase` serves no metrics
-   * without one. Scrapes are not encrypted, so do not use the passphrase for it.
+   * The bearer token that `GET /metrics` requires. A node with a `passphrase` or with `http` serves
+   * no metrics without one. Scrapes are not encrypted, so do not use the passphrase for it.
    *
    * @default the variable `PULSING_METRICS_TOKEN`
    */

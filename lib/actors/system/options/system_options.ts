@@ -44,6 +44,8 @@ export interface SystemOptions {
   readonly cluster: string;
   readonly passphrase: string | undefined;
   readonly acceptedPassphrase: string | undefined;
+  /** Whether the option `passphrase` is `false`. */
+  readonly isNetworkTrusted: boolean;
   readonly joinTimeoutMs: number;
   readonly callTimeoutMs: number | undefined;
   readonly shutdownOnSignal: boolean;

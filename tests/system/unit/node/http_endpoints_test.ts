@@ -6,7 +6,11 @@ const state = { nodeId: "0".repeat(32), addr: "127.0.0.1:7000", actors: 2, membe
 
 async function answer(path: string, readiness: Readiness, method = "GET") {
   const request = new Request(`http://127.0.0.1:7000${path}`, { method });
-  const metrics = { token: undefined, isPrivate: false, scrape: () => Promise.resolve("") };
+  const metrics = {
+    token: undefined,
+    audience: "everybody",
+    scrape: () => Promise.resolve(""),
+  } as const;
   const response = await answerHttp(request, { ...state, readiness }, metrics);
   return [response.status, await response.json()];
 }

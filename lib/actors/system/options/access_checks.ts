@@ -1,0 +1,78 @@
+/**
+ * Refuses the options of `init` with which strangers could call a node's actors. `ActorSystem.start`
+ * calls it before the node opens its port.
+ *
+ * @module
+ */
+
+import {
+  isLoopbackHost,
+  isLoopbackUrl,
+  parseHostPort,
+  withListenHost,
+} from "../../../base/address.ts";
+import type { Transport } from "../../../base/contracts/transport.ts";
+import { looksLikeUrl } from "../../wire/node_url.ts";
+import { STORAGE_ADDRESS } from "./storage_links.ts";
+import type { SystemOptions } from "./system_options.ts";
+
+/** Whoever reaches the port can test guesses offline, so a passphrase needs this many characters. */
+const MIN_LENGTH = 16;
+
+/** What is left of `$(command)` or a variable in a file that no shell reads. Anybody can guess it. */
+const UNEXPANDED = /^["']?\$(?:\(.+\)|\{\w+\}|[A-Z_]+)["']?$/;
+
+const RECIPE = 'make one with "openssl rand -hex 32"';
+
+const ADVICE = `${RECIPE}, and give it to all nodes as PULSING_PASSPHRASE or the option ` +
+  '"passphrase" (actorSystem reads only the option)';
+
+/** @throws {TypeError} The passphrase is weak, or is missing where others can reach the node. */
+export function checkAccess(options: SystemOptions, transport: Transport): void {
+  if (transport.isInProcess) return;
+  const { passphrase, acceptedPassphrase, http, advertise = "", isNetworkTrusted } = options;
+  if (acceptedPassphrase !== undefined) checkStrength('"acceptedPassphrase"', acceptedPassphrase);
+  if (passphrase !== undefined) return checkStrength("the passphrase", passphrase);
+  if (http !== undefined && (transport.name === "websocket" || looksLikeUrl(advertise))) {
+    throw new TypeError(
+      'Cannot link over WebSocket without a passphrase: a proxy in front of "http" would let ' +
+        `strangers link too, ${ADVICE}`,
+    );
+  }
+  const open = openAddressOf(options);
+  if (open === undefined || isNetworkTrusted) return;
+  throw new TypeError(
+    `Cannot listen without a passphrase: every host that reaches "${open}" could call every ` +
+      `actor, ${ADVICE}. If you trust all those hosts, set it to false`,
+  );
+}
+
+/**
+ * The address at which other machines reach a node, if there is one. A node on loopback has one if
+ * it advertises another host, since a proxy or a tunnel then lets others in.
+ */
+export function openAddressOf(
+  { addr, advertise }: Pick<SystemOptions, "addr" | "advertise">,
+): string | undefined {
+  if (addr === undefined) return undefined;
+  return [withListenHost(addr), advertise].find((one) => one !== undefined && !isLocal(one));
+}
+
+/** Whether only this machine can reach an address or a URL. */
+export function isLocal(address: string): boolean {
+  if (address === STORAGE_ADDRESS) return true; // it opens no port
+  if (looksLikeUrl(address)) return isLoopbackUrl(address);
+  return isLoopbackHost(parseHostPort(address).host);
+}
+
+function checkStrength(name: string, passphrase: string): void {
+  if (UNEXPANDED.test(passphrase.trim())) {
+    throw new TypeError(
+      `Cannot use ${name}: no shell has expanded its "$", write the value itself`,
+    );
+  }
+  if (passphrase.trim().length >= MIN_LENGTH) return;
+  throw new TypeError(
+    `Cannot use ${name}: with fewer than ${MIN_LENGTH} characters it can be guessed, ${RECIPE}`,
+  );
+}
