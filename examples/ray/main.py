@@ -5,6 +5,7 @@ python examples/ray/main.py
 """
 
 import os
+import secrets
 import subprocess
 from pathlib import Path
 
@@ -26,6 +27,8 @@ class Node:
         return self.process.stdout.readline().strip()
 
 
+# The processes of this Ray inherit it. In an existing cluster, put it into `runtime_env`.
+os.environ["PULSING_PASSPHRASE"] = secrets.token_hex(32)
 ray.init(num_cpus=2, include_dashboard=False, logging_level="ERROR")
 nodes = [Node.remote(runtime) for runtime in RUN]
 print(*ray.get([node.line.remote() for node in nodes]), sep="\n", flush=True)

@@ -5,6 +5,7 @@ python examples/ray/mounted.py
 """
 
 import os
+import secrets
 import subprocess
 from pathlib import Path
 
@@ -25,6 +26,7 @@ class Worker:
         return await (await pul.resolve(peer, timeout=60)).greet(msg)
 
 
+os.environ["PULSING_PASSPHRASE"] = secrets.token_hex(32)  # the processes of this Ray inherit it
 # Each worker process of Ray starts a node, and joins the others.
 hook = {"worker_process_setup_hook": pul.bootstrap}
 cluster = ray.init(num_cpus=2, runtime_env=hook, include_dashboard=False, logging_level="ERROR")

@@ -103,6 +103,7 @@ export interface Bootstrap {
    * @returns `true` if the system has joined. `false` if it has not joined in time, or if neither
    * Ray nor torchrun has started this process; then it has also stopped trying. `null` without a
    * `waitTimeoutMs`.
+   * @throws {TypeError} A `PULSING_…` variable is wrong, or `PULSING_PASSPHRASE` is missing.
    * @throws The reason of the signal; with a `waitTimeoutMs` also the error of `onReady`.
    */
   (options?: BootstrapOptions): Promise<boolean | null>;
@@ -189,11 +190,11 @@ export class Bootstrapper {
     const { waitTimeoutMs } = options;
     if (waitTimeoutMs === undefined) {
       const background = this.#inBackground(run, options, signal);
-      if (await run.wait(0, signal) !== undefined) await background;
+      if (await waitOrThrow(run, 0, signal) !== undefined) await background;
       else this.#warnOfRetries(run);
       return null;
     }
-    const system = await run.wait(waitTimeoutMs, signal);
+    const system = await waitOrThrow(run, waitTimeoutMs, signal);
     if (system !== undefined) this.#callOnReady(system, options);
     return system !== undefined;
   }
@@ -251,7 +252,9 @@ function writeLog(entry: LogEntry): void {
 /**
  * Joins the cluster of all processes that Ray or torchrun has started.
  *
- * No configuration is needed: it finds out from environment variables what has started the process.
+ * It finds out from environment variables what has started the process. You set only
+ * `PULSING_PASSPHRASE`, the same in all of them.
+ *
  * If there is a global system already, it uses that. Several calls at the same time share one
  * start.
  *
@@ -271,6 +274,18 @@ export const bootstrap: Bootstrap = Object.defineProperty(
   "lastReport",
   { get: () => bootstrapper.lastReport },
 ) as Bootstrap; // `defineProperty` has added `lastReport`
+
+/** Waits for a run. A wrong setting is thrown, since a program may not look at `lastReport`. */
+async function waitOrThrow(
+  run: BootstrapRetries,
+  waitMs: number,
+  signal: AbortSignal,
+): Promise<ActorSystem | undefined> {
+  const system = await run.wait(waitMs, signal);
+  const error = run.failures.at(-1)?.error;
+  if (error instanceof TypeError) throw error;
+  return system;
+}
 
 /** An explicit `true` requests the launcher also if it has not started the process. */
 function choiceOf(option: boolean | undefined): boolean | "requested" {

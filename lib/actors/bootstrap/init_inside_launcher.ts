@@ -13,9 +13,10 @@ import type { RayHeadOptions } from "./ray/head.ts";
 /**
  * Starts the global system, and joins all other nodes inside the same Ray cluster.
  *
- * You need not configure addresses or seeds. The nodes find each other through the head of the Ray
- * cluster, and elect one of them as the first node. The call resolves when this node is linked to
- * another one, or was elected. So there are never two separate clusters by accident.
+ * The nodes need the same `PULSING_PASSPHRASE`, but no addresses or seeds. They find each other
+ * through the head of the Ray cluster, and elect one of them as the first node. The call resolves
+ * when this node is linked to another one, or was elected. So there are never two separate clusters
+ * by accident.
  *
  * When the process gets a SIGTERM, the node leaves the cluster, and the process ends. Ray ends the
  * processes that an actor or a task has started together with it, so start this process from an
@@ -74,7 +75,8 @@ export async function cleanupRay(options: RayHeadOptions = {}): Promise<void> {
  * linked to it. The processes can start in any order, also after torchrun has restarted them.
  *
  * When torchrun ends the process with a SIGTERM, the node leaves the cluster first. The environment
- * variables `PULSING_PASSPHRASE`, `PULSING_ADDR` and `PULSING_ADVERTISE` work as for `init`.
+ * variables `PULSING_PASSPHRASE`, `PULSING_ADDR` and `PULSING_ADVERTISE` work as for `init`. A run on
+ * several machines needs the first.
  *
  * @returns The global system. If this function has started it before, it is the same system.
  * @throws {PulsingRuntimeError} Kind `"unsupported"`: torchrun has not started this process. Kind

@@ -117,7 +117,7 @@ test("bootstrap with a time limit of 0 tries once", async () => {
 });
 
 test("bootstrap tries again after longer and longer pauses, until an error is not retryable", async () => {
-  const errors = [late(), late(), late(), new TypeError("Cannot use PULSING_ADDR")];
+  const errors = [late(), late(), late(), new Error("the head refuses")];
   const setup = new Setup(() => Promise.reject(errors.shift()));
   const called = setup.begin({ waitTimeoutMs: 60_000 });
   for (const [afterMs, tries] of [[0, 1], [99, 1], [1, 2], [199, 2], [1, 3], [399, 3]] as const) {
@@ -128,7 +128,17 @@ test("bootstrap tries again after longer and longer pauses, until an error is no
   assert.equal(outcome, undefined);
   await setup.clock.advance(1);
   assert.equal(called.outcome, false);
-  assert.match(`${setup.bootstrapper.lastReport?.error}`, /PULSING_ADDR/);
+  assert.match(`${setup.bootstrapper.lastReport?.error}`, /the head refuses/);
+});
+
+test("bootstrap throws a wrong setting, whether or not it waits", async () => {
+  const error = new TypeError("Cannot use PULSING_ADDR");
+  for (const options of [{}, { waitTimeoutMs: 60_000 }]) {
+    const setup = new Setup(() => Promise.reject(error));
+    const called = setup.begin(options);
+    await setup.clock.advance(1_000);
+    assert.equal(called.outcome, error);
+  }
 });
 
 test("calls of bootstrap at the same time share one start, each with its own time limit", async () => {

@@ -26,11 +26,18 @@ class Node:
     def __init__(self, command):
         variables = {**os.environ, "STARTED_AT": str(time.time() * 1000)}
         self.process = subprocess.Popen(
-            [*command, SCRIPT, str(SIZE)], stdout=subprocess.PIPE, text=True, env=variables
+            [*command, SCRIPT, str(SIZE)],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.PIPE,
+            text=True,
+            env=variables,
         )
 
     def line(self):
-        return json.loads(self.process.stdout.readline())
+        line = self.process.stdout.readline()
+        if not line:
+            raise RuntimeError(self.process.stderr.read())
+        return json.loads(line)
 
 
 def records():
@@ -62,6 +69,7 @@ with tempfile.TemporaryDirectory(prefix="ray", ignore_cleanup_errors=True) as fo
         logging_level="ERROR",
         object_store_memory=80_000_000,
         _temp_dir=folder,
+        _node_ip_address=sys.argv[4],
     )
     nodes = [Node.remote(COMMANDS[index % len(COMMANDS)]) for index in range(SIZE)]
     report = {"ready": lines(nodes), "met": lines(nodes), "seeds": seeds()}

@@ -17,8 +17,9 @@ import {
 } from "../../../lib/testing/processes/child_process.ts";
 import { FakeGcs } from "../../bootstrap/fake_gcs.ts";
 import { runtime, test } from "../../harness.ts";
+import { OUTER_HOST } from "../../tools/network_namespace.ts";
 import { repetitions } from "../../tools/test_length.ts";
-import { isolated, pythonTest } from "../../bootstrap/python.ts";
+import { isolatedRay, pythonTest } from "../../bootstrap/python.ts";
 
 interface Ready {
   readonly nodeId: string;
@@ -44,6 +45,7 @@ const DRIVER = fileURLToPath(new URL("./ray_driver.py", import.meta.url));
 const SCRIPT = new URL("./ray_node_script.ts", import.meta.url);
 const RACE = new URL("./ray_race_script.ts", import.meta.url);
 const RUNTIMES: readonly Runtime[] = ["deno", "bun"];
+const PULSING_PASSPHRASE = "one that Ray was started with";
 /** Ray starts a Python for each actor: this takes time on few cores. */
 const TIMEOUT_MS = 420_000;
 
@@ -58,8 +60,8 @@ async function drive(
 ): Promise<Report> {
   const commands = await Promise.all(RUNTIMES.map((runtime) => runtimeCommand(runtime)));
   const lines = commands.map(({ command, args }) => [command, ...args]);
-  const args = [DRIVER, fileURLToPath(SCRIPT), String(size), JSON.stringify(lines)];
-  const output = await runPython(python, args, variables);
+  const args = [DRIVER, fileURLToPath(SCRIPT), String(size), JSON.stringify(lines), OUTER_HOST];
+  const output = await runPython(python, args, { PULSING_PASSPHRASE, ...variables });
   return JSON.parse(output.trim().split("\n").at(-1) ?? "");
 }
 
@@ -71,7 +73,7 @@ function runPython(
 ): Promise<string> {
   const options = { env: { ...process.env, ...variables }, timeout: TIMEOUT_MS };
   return new Promise((resolve, reject) => {
-    execFile(...isolated([python, ...args]), options, (error, stdout, stderr) => {
+    execFile(...isolatedRay([python, ...args]), options, (error, stdout, stderr) => {
       if (error === null) resolve(stdout);
       else reject(new Error(`${args[0]} failed: ${stderr}`, { cause: error }));
     });
@@ -108,6 +110,10 @@ onceWithRay(
   },
   { timeoutMs: TIMEOUT_MS },
 );
+
+onceWithRay("ray", "without a passphrase, nodes in Ray say what to set", async (python) => {
+  await assert.rejects(drive(python, 2, { PULSING_PASSPHRASE: "" }), /PULSING_PASSPHRASE/);
+}, { timeoutMs: TIMEOUT_MS });
 
 onceWithRay("ray", "the example prints what it says", async (python) => {
   const folder = await mkdtemp(join(tmpdir(), "bin-"));

@@ -5,9 +5,10 @@ import { spawn } from "node:child_process";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
-import { runtime } from "../../harness.ts";
+import { runtime, skip } from "../../harness.ts";
 import { pythonTest } from "../../bootstrap/python.ts";
 import { freePort } from "../../transports/loopback.ts";
+import { canIsolate, isolated, OUTER_HOST } from "../../tools/network_namespace.ts";
 import { shellLine } from "../../tools/shell_line.ts";
 
 const SCRIPT = fileURLToPath(new URL("../../bootstrap/torchrun_script.ts", import.meta.url));
@@ -24,14 +25,35 @@ interface Agent {
   readonly variables?: Readonly<Record<string, string>>;
 }
 
-/** Runs torchrun to its end; every other rank is on Bun. */
-async function torchrun(python: string, agent: Agent): Promise<{ code: number; output: string }> {
-  const { options, args = [], variables = {} } = agent;
+type Run = { code: number; output: string };
+
+/** The command of an agent; every other rank is on Bun. */
+async function commandOf(python: string, { options, args = [] }: Agent): Promise<string[]> {
   const [deno, bun] = [await runtimeCommand("deno"), await runtimeCommand("bun")]
     .map(({ command, args }) => `exec ${shellLine([command, ...args, SCRIPT])} "$@"`);
   const choice = `if [ $((RANK % 2)) = 0 ]; then ${deno}; else ${bun}; fi`;
   const command = ["-m", "torch.distributed.run", ...options, "--no-python", "sh", "-c", choice];
-  const child = spawn(python, [...command, "rank", ...args], {
+  return [python, ...command, "rank", ...args];
+}
+
+async function torchrun(python: string, agent: Agent): Promise<Run> {
+  const [program = "", ...args] = await commandOf(python, agent);
+  return await runToEnd([program, args], agent.variables);
+}
+
+/** Runs two agents. Their ranks listen on all interfaces, so they get a network namespace. */
+async function twoAgents(python: string, PULSING_PASSPHRASE: string): Promise<Run> {
+  const common = ["--nnodes=2", `--master-addr=${OUTER_HOST}`, "--master-port=29500"];
+  const [first, second] = await Promise.all([2, 1].map(async (ranks, node) => {
+    const options = [...common, `--node-rank=${node}`, `--nproc-per-node=${ranks}`];
+    return shellLine(await commandOf(python, { options }));
+  }));
+  const both = `${first} & ${second}; code=$?; wait $! && exit $code`;
+  return await runToEnd(isolated(["sh", "-c", both]), { PULSING_PASSPHRASE });
+}
+
+async function runToEnd(line: [string, string[]], variables: Agent["variables"]): Promise<Run> {
+  const child = spawn(...line, {
     stdio: ["ignore", "pipe", "pipe"],
     env: { ...process.env, ...variables },
   });
@@ -45,7 +67,7 @@ async function torchrun(python: string, agent: Agent): Promise<{ code: number; o
   return { code, output };
 }
 
-function assertAllCalled(runs: readonly { code: number; output: string }[]): void {
+function assertAllCalled(runs: readonly Run[]): void {
   const output = runs.map((run) => run.output).join("\n");
   assert.deepEqual(runs.map(({ code }) => code), runs.map(() => 0), output);
   assert.equal(output.split("\n").filter((line) => line === ANSWERS).length, 3, output);
@@ -66,16 +88,17 @@ onceWithTorch("torch", "a group that torchrun starts again finds itself", async 
   assertAllCalled([run]);
 });
 
-onceWithTorch("torch", "ranks of two agents of torchrun call each other", async (python) => {
-  const port = await freePort();
-  const options = ["--nnodes=2", "--master-addr=127.0.0.1", `--master-port=${port}`];
-  assertAllCalled(
-    await Promise.all([2, 1].map((ranks, node) => {
-      const own = [`--node-rank=${node}`, `--nproc-per-node=${ranks}`];
-      return torchrun(python, { options: [...options, ...own] });
-    })),
-  );
-});
+if (canIsolate()) {
+  onceWithTorch("torch", "ranks of two agents of torchrun call each other", async (python) => {
+    assertAllCalled([await twoAgents(python, "one that all ranks were started with")]);
+  });
+
+  onceWithTorch("torch", "without a passphrase, two agents say what to set", async (python) => {
+    const { code, output } = await twoAgents(python, "");
+    assert.notEqual(code, 0);
+    assert.match(output, /PULSING_PASSPHRASE/);
+  });
+} else skip("two agents of torchrun", "they need a network namespace: Linux, unshare and ip");
 
 onceWithTorch(
   "torch",
