@@ -19,6 +19,7 @@ import { serveDashboard } from "../lib/dashboard/mod.ts";
 import { ownRuntime } from "../lib/testing/processes/child_process.ts";
 import * as pul from "../mod.ts";
 import { startScript } from "../tests/tools/other_runtime.ts";
+import { fetchPage } from "../tests/dashboard/fetch_page.ts";
 
 const ACTORS = 10_000;
 const HOUR_MS = 3_600_000;
@@ -92,7 +93,7 @@ async function measure(): Promise<void> {
   ) {
     let content = { version: "", html: "" };
     const poll = async () => {
-      const response = await fetch(`${page.url}?view=${view}&known=${content.version}`);
+      const response = await fetchPage(page.url, `view=${view}&known=${content.version}`);
       if (response.status !== 204) content = await response.json();
     };
     const [[before], begunAt] = [await cpuMs(), performance.now()];

@@ -57,7 +57,7 @@ await runTool(async (args) => {
     for (let round = 0; round < ROUNDS; round++) {
       await using server = await serveDashboard({ system, port: 0 }); // has nothing cached
       const began = performance.now();
-      await page.goto(`${server.url}?view=workflows&${query}`);
+      await page.goto(server.url.replace("#", `?view=workflows&${query}#`));
       await page.evaluate(UNTIL_DRAWN);
       times.push(Math.round(performance.now() - began));
       await page.goto("about:blank");

@@ -16,6 +16,7 @@ import { median } from "../../tests/tools/median.ts";
 import { temporaryFolder } from "../../tests/tools/temporary_folder.ts";
 import { readArguments, runTool, UsageError } from "../../tests/tools/command_line.ts";
 import { type BulkStorage, postgresStorage, sqliteStorage } from "./bulk_storage.ts";
+import { fetchPage } from "../../tests/dashboard/fetch_page.ts";
 
 const HELP = `deno task bench runs [--backend sqlite|postgres] [--runs N] [--keep FOLDER]
 
@@ -105,7 +106,7 @@ async function measure(storage: BulkStorage): Promise<void> {
   await using page = await serveDashboard({ system, port: 0 });
   for (const choice of ["", "&state=failed", "&prefix=tenant-3"]) {
     const ms = await timeOf(async () => {
-      const response = await fetch(`${page.url}?view=workflows&name=many${choice}&known=`);
+      const response = await fetchPage(page.url, `view=workflows&name=many${choice}&known=`);
       assert.match((await response.json()).html, /Older/);
     });
     console.log(`  the dashboard${choice.replace("&", ", ")}: ${ms.toFixed(0)} ms`);

@@ -29,7 +29,8 @@ const OPTIONS = { identify: callback, allow: callback, system: APP_OPTIONS.syste
 
 const HEADERS = { "cache-control": "no-store", "x-content-type-options": "nosniff" };
 
-const TOKEN_ADVICE = "open the URL that the program has printed at its last start";
+const NO_TOKEN = "Cannot use the dashboard without its token: " +
+  "open the URL that the program has printed at its last start";
 
 /** @internal */
 type HonoApp = Hono;
@@ -72,7 +73,7 @@ export interface OwnPortPage {
    * looks at a cluster without being a member.
    */
   readonly failure?: (() => Error | undefined) | undefined;
-  /** Recognizes the token that buttons and calls need. In production, reading needs it too. */
+  /** Recognizes the token that all requests need, except that for the empty shell. */
   readonly isToken?: (given: string) => boolean;
   /** Whether the page has its buttons. By default it has them if there is a token. */
   readonly canSteer?: boolean;
@@ -86,15 +87,14 @@ export function pageApp(
   const { allow } = readOptions("the dashboard", options, OPTIONS);
   const app = new HttpApp(options, errorJson);
   const systems = new WeakMap<ActorSystem, ContentCache>();
-  const checkToken = (query: URLSearchParams, action: string) => {
-    if (isToken === undefined || isToken(query.get("token") ?? "")) return;
-    throw new HttpError(403, "forbidden", `Cannot ${action} without the token: ${TOKEN_ADVICE}`);
+  const admit = (request: Request) => {
+    if (isToken?.(request.headers.get("pulsing-token") ?? "") ?? true) return app.identify(request);
+    throw new HttpError(403, "forbidden", NO_TOKEN);
   };
   const show: RouteHandler = async ({ req }, system) => {
     const query = new URL(req.url).searchParams;
-    if (!query.has("known")) return shellResponse(isToken ? "in-url" : "none");
-    await app.identify(req.raw);
-    if (hostOf(system).isProduction) checkToken(query, "show anything");
+    if (!query.has("known")) return shellResponse();
+    await admit(req.raw);
     const contents = systems.get(system) ??
       new ContentCache(system, { canCall: allow !== undefined, canSteer, failure });
     systems.set(system, contents);
@@ -108,9 +108,8 @@ export function pageApp(
     return Response.json({ version, html: await text }, { headers: HEADERS });
   };
   const call: RouteHandler = async ({ req, env }, system) => {
-    const identity = await app.identify(req.raw);
+    const identity = await admit(req.raw);
     const query = new URL(req.url).searchParams;
-    checkToken(query, "change anything");
     keepOpen(req.raw, env);
     if (!canSteer || !query.has("steer")) return await answerCall(req, { system, identity, allow });
     const command = readCommand(await readJson(req, BODY_LIMITS, hostOf(system).clock));
@@ -121,10 +120,10 @@ export function pageApp(
   return app.hono;
 }
 
-function shellResponse(token: "in-url" | "none"): Response {
+function shellResponse(): Response {
   const nonce = randomId(systemRandom);
   const policy = `default-src 'none'; script-src 'nonce-${nonce}'; style-src 'nonce-${nonce}'; ` +
     "connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
   const headers = { "content-type": "text/html; charset=utf-8", "content-security-policy": policy };
-  return new Response(shell(nonce, token), { headers: { ...HEADERS, ...headers } });
+  return new Response(shell(nonce), { headers: { ...HEADERS, ...headers } });
 }

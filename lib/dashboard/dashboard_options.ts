@@ -42,8 +42,8 @@ export interface DashboardOptions<User = unknown> {
 }
 
 /**
- * The options of {@link serveDashboard}. Without `identify`, everybody on the machine is let in,
- * unless the system has the option `production`: then the page needs the token in its `url`.
+ * The options of {@link serveDashboard}. The page always needs the token in the server's `url`. If
+ * `identify` is set, it needs a user too.
  *
  * @typeParam User What `identify` returns.
  */
@@ -56,8 +56,8 @@ export interface ServeDashboardOptions<User = unknown> extends Partial<Dashboard
   readonly port?: number;
   /**
    * Gives the page its buttons, which call actors and control running calls, workflow runs, failed
-   * jobs, and holds (an operator's pauses of work). They need the token in the server's `url`. If
-   * `allow` is set, it still decides about calls of actors.
+   * jobs, and holds (an operator's pauses of work). If `allow` is set, it still decides about
+   * calls of actors.
    *
    * @default false
    */

@@ -2,15 +2,15 @@
  * `serveDashboard`: serves the dashboard on a port of its own, for the browsers of this machine
  * only.
  *
- * The command `pulsing dashboard` and the variable `PULSING_DASHBOARD` use the same server. With
- * `allowCalls`, the URL has a random token, without which a viewer can look but change nothing.
- * A system with the option `production` always has a token, and needs it for looking too.
+ * The command `pulsing dashboard` and the variable `PULSING_DASHBOARD` use the same server. Every
+ * user of the machine can reach its port, so it shows and changes nothing without a random token.
+ * The URL has the token in its fragment, which browsers send neither in a request nor as a
+ * referrer. Deno's telemetry would export a query.
  *
  * @module
  */
 
 import { listenOnSharedPort } from "../../transports/port/listener.ts";
-import { parseHostPort } from "../base/address.ts";
 import { asError } from "../base/errors.ts";
 import { boolean, checkOption, integer } from "../base/options.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
@@ -28,10 +28,7 @@ export const DEFAULT_PORT = 7790;
 
 /** A page that is being served. It closes with its system. */
 export interface DashboardServer extends AsyncDisposable {
-  /**
-   * Where to open it, for example `http://127.0.0.1:7790/`. It has the token with `allowCalls`, and
-   * if the system has the option `production`.
-   */
+  /** Where to open it, with the secret token: `http://127.0.0.1:7790/#token=…`. */
   readonly url: string;
   /** Closes the port and its connections. */
   close(): Promise<void>;
@@ -40,8 +37,8 @@ export interface DashboardServer extends AsyncDisposable {
 /**
  * Serves the dashboard on 127.0.0.1.
  *
- * Requests whose `Host` or `Origin` is not the page's own get 403. So other web sites cannot use it
- * through the browser, even if their name resolves to 127.0.0.1.
+ * The page needs the token in the server's `url`. So other users of the machine cannot use it, and
+ * neither can other web sites through the browser.
  *
  * @example Look into a program while it runs
  * ```ts
@@ -80,11 +77,11 @@ export async function servePage(
   { failure, isBackground = false }: Pick<OwnPortPage, "failure"> & { isBackground?: boolean } = {},
 ): Promise<DashboardServer> {
   const canSteer = checkOption("", "allowCalls", allowCalls ?? false, boolean);
-  const { limits, logger, ended, isProduction } = hostOf(system);
-  const token = (canSteer || isProduction) && randomId(systemRandom);
+  const { limits, logger, ended } = hostOf(system);
+  const token = randomId(systemRandom);
   const app = pageApp(
     { ...options, system, ...canSteer && { allow: options.allow ?? (() => true) } },
-    { failure, canSteer, ...token && { isToken: (given) => isSame(token, given) } },
+    { failure, canSteer, isToken: (given) => isSame(token, given) },
   );
   const listener = await listenOnSharedPort({
     address: `127.0.0.1:${checkOption("", "port", port, integer(0, 65_535))}`,
@@ -94,33 +91,18 @@ export async function servePage(
     maxPending: limits.maxHandshakes,
     application: {
       serves: () => true,
-      fetch: (request) => refusalOf(request, hosts) ?? app.fetch(request),
+      fetch: (request) => app.fetch(request),
       onError: (error) => logger.error("the dashboard failed", { error }),
       maxConnections: limits.maxHttpConnections,
       idleTimeoutMs: limits.httpIdleTimeoutMs,
     },
   });
-  const hosts: readonly string[] = ["127.0.0.1", "localhost"]
-    .map((name) => new URL(`http://${name}:${parseHostPort(listener.address).port}`).host);
   const close = () => {
     ended.removeEventListener("abort", close);
     return listener.close();
   };
   ended.addEventListener("abort", close);
   if (ended.aborted) await close().then(() => ended.throwIfAborted());
-  const url = `http://${listener.address}/${token ? `?token=${token}` : ""}`;
+  const url = `http://${listener.address}/#token=${token}`;
   return { url, close, [Symbol.asyncDispose]: close };
-}
-
-function refusalOf({ headers }: Request, hosts: readonly string[]): Response | undefined {
-  const host = headers.get("host") ?? "";
-  const origin = headers.get("origin");
-  // An image or a script of another site has no `Origin`. A link to the page is fine.
-  const isEmbedded = headers.get("sec-fetch-site")?.endsWith("-site") &&
-    headers.get("sec-fetch-dest") !== "document";
-  if (hosts.includes(host) && [null, `http://${host}`].includes(origin) && !isEmbedded) {
-    return undefined;
-  }
-  const message = `Cannot serve the request: its Host or Origin is not ${hosts.join(" or ")}`;
-  return Response.json({ error: { kind: "forbidden", message } }, { status: 403 });
 }

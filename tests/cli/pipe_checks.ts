@@ -8,6 +8,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { eventually } from "../harness.ts";
 import type { Pulsing } from "./running_command.ts";
+import { fetchPage } from "../dashboard/fetch_page.ts";
 
 type Row = Readonly<Record<string, unknown>>;
 
@@ -138,7 +139,7 @@ export const PIPE_CHECKS: Readonly<
 
   async "dashboard serves the members until SIGTERM"(pulsing, addrs) {
     await using dashboard = pulsing("dashboard --port 0");
-    const { html } = await (await fetch(`${(await dashboard.value()).url}?known`)).json();
+    const { html } = await (await fetchPage((await dashboard.value()).url, "known")).json();
     assert.ok(addrs.every((addr) => html.includes(addr)) && html.includes("2 alive"));
     dashboard.signal("SIGTERM");
     await dashboard.values();

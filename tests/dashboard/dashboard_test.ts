@@ -8,6 +8,7 @@ import { ManualClock, TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { Desk } from "../cli/desk.ts";
 import { eventually, test } from "../harness.ts";
+import { tokenOf } from "./fetch_page.ts";
 
 const identify = ({ headers }: Request) => headers.get("authorization") === "Bearer ann" && "ann";
 const headers = { authorization: "Bearer ann" };
@@ -36,27 +37,23 @@ test("dashboard lists the labels of the members, if any has some", async () => {
   await cluster.until(async () => /Labels .*gpu=a100, zone=&.+;eu&/.test(await view("")));
 });
 
-test("dashboard on its own port refuses other hosts and origins, and closes with its system", async () => {
+test("dashboard on its own port works through a tunnel, refuses other origins, and closes with its system", async () => {
   await using system = await pul.actorSystem();
   await using page = await serveDashboard({ system, port: 0 });
   const { port, origin } = new URL(page.url);
-  const statusWith = (headers: Record<string, string>) =>
+  const statusWith = (given: Record<string, string>) =>
     new Promise((resolve, reject) => {
-      get(`${page.url}?known`, { headers, agent: false }, (response) => {
+      const headers = { ...given, "pulsing-token": tokenOf(page.url) };
+      get(`${origin}/?known`, { headers, agent: false }, (response) => {
         response.resume().on("end", () => resolve(response.statusCode));
       }).on("error", reject);
     });
-  for (const own of [{ origin }, { host: `localhost:${port}` }]) {
+  for (const own of [{ origin }, { host: "localhost:8000", origin: "http://localhost:8000" }]) {
     assert.equal(await statusWith(Object(own)), 200);
   }
-  const foreign: Record<string, string>[] = [
-    { host: `other.test:${port}`, origin: `http://other.test:${port}` },
-    { host: "127.0.0.1" },
-    { origin: "http://127.0.0.1" },
-    { origin: "null" },
-    { "sec-fetch-site": "cross-site", "sec-fetch-dest": "image" },
-  ];
-  for (const headers of foreign) assert.equal(await statusWith(headers), 403);
+  for (const origin of ["http://other.test", "http://127.0.0.1", "null"]) {
+    assert.equal(await statusWith({ origin }), 403);
+  }
   await assert.rejects(serveDashboard({ system, port: Number(port) }), { kind: "listen-failed" });
   await system.shutdown();
   await assert.rejects(statusWith({}));

@@ -10,6 +10,7 @@ import { TestCluster } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { jobCluster } from "../queue/job_cluster.ts";
 import { unescaped, viewerOf } from "./viewer.ts";
+import { fetchPage, tokenOf } from "./fetch_page.ts";
 
 const FAILED = "view=queues&name=q&key=workers";
 
@@ -134,32 +135,32 @@ test("with --allow-calls, only the holder of the token can call actors", async (
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   await using open = pulsing("dashboard -p 0 --allow-calls");
   await using closed = pulsing("dashboard -p 0");
-  const url = new URL((await open.value()).url);
-  const token = url.searchParams.get("token")!;
+  const { url } = await open.value();
+  const token = tokenOf(url);
   const call = post({ actor: "desk", method: "echo", args: [1] });
   const remove = post({ kind: "removeAll", queue: "q", group: "workers" });
-  const answer = async (url: string, init?: RequestInit) => {
-    const response = await fetch(url, init);
+  const answer = async (...args: Parameters<typeof fetchPage>) => {
+    const response = await fetchPage(...args);
     return `${response.status} ${await response.text()}`;
   };
-  for (const wrong of ["", "token=", `token=${token.slice(1)}`, `token=${token}0`]) {
-    assert.match(await answer(`${url.origin}/?${wrong}`, call), /^403 .*has printed/);
-    assert.match(await answer(`${url.origin}/?steer&${wrong}`, remove), /^403 .*has printed/);
+  for (const wrong of [new URL(url).origin, url.slice(0, -1), `${url}0`]) {
+    assert.match(await answer(wrong, "", call), /^403 .*has printed/);
+    assert.match(await answer(wrong, "steer", remove), /^403 .*has printed/);
   }
-  assert.match(await answer(`${(await closed.value()).url}?steer&token=${token}`, remove), /^400/);
-  for (const query of ["", `?known&${FAILED}`]) {
-    const shown = await answer(`${url.origin}/${query}`);
+  assert.match(await answer((await closed.value()).url, "steer", remove), /^400/);
+  for (const query of ["", `known&${FAILED}`]) {
+    const shown = await answer(url, query);
     assert.ok(shown.startsWith("200") && !shown.includes(token));
   }
-  assert.equal(await answer(url.href, call), '200 {"value":[1]}\n');
+  assert.equal(await answer(url, "", call), '200 {"value":[1]}\n');
   const malformed = [
     {},
     { kind: "constructor" },
     { kind: "remove", queue: "q", group: "workers" },
     { kind: "removeAll", queue: "q" },
   ];
-  for (const order of malformed) assert.match(await answer(`${url}&steer`, post(order)), /^400/);
-  assert.equal(await answer(`${url}&steer`, remove), '200 {"done":"Removed 1 job."}');
+  for (const order of malformed) assert.match(await answer(url, "steer", post(order)), /^400/);
+  assert.equal(await answer(url, "steer", remove), '200 {"done":"Removed 1 job."}');
 });
 
 test("a page that a program mounts has no buttons, whatever its allow says", async () => {

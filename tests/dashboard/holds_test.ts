@@ -59,9 +59,10 @@ test("the page changes no hold without its token, whatever allow says", async ()
   await system.hold({ queue: "<b>q" });
   const allowing = pageApp({ system, allow: () => true });
   const guarded = pageApp({ system, allow: () => true }, { isToken: (given) => given === "t" });
-  const init = { method: "POST", body: JSON.stringify({ kind: "resume" }) };
-  assert.equal((await allowing.request("/?steer&token=t", init)).ok, false);
-  assert.equal((await guarded.request("/?steer&token=x", init)).status, 403);
+  const body = JSON.stringify({ kind: "resume" });
+  const resume = (token: string) => ({ method: "POST", body, headers: { "pulsing-token": token } });
+  assert.equal((await allowing.request("/?steer", resume("t"))).ok, false);
+  assert.equal((await guarded.request("/?steer", resume("x"))).status, 403);
   const { html } = await (await allowing.request("/?known&view=overview")).json();
   assert.match(html, /Held: queue .*Held by PULSING_HOLD: this process/s);
   assert.doesNotMatch(html, /data-order|<b>q/);

@@ -13,6 +13,7 @@ import { inThisProcess } from "../cli/running_command.ts";
 import { eventually, runtime, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { freeAddress, freePort } from "../transports/loopback.ts";
+import { fetchPage, tokenOf } from "./fetch_page.ts";
 
 const SLOW = { tier: "slow" } as const;
 const CONFIG = fileURLToPath(new URL("../../deno.json", import.meta.url));
@@ -22,7 +23,7 @@ const variable = (value: string) => ({ environment: new Map([["PULSING_DASHBOARD
 const call = (method: string) => ({ actor: "desk", method, args: [] });
 
 async function post(url: string, body: object): Promise<number> {
-  const response = await fetch(url, { method: "POST", body: JSON.stringify(body) });
+  const response = await fetchPage(url, "", { method: "POST", body: JSON.stringify(body) });
   await response.text();
   return response.status;
 }
@@ -77,12 +78,12 @@ test(
     console.error("ready");`,
     );
     const [link] = await script.links("ready");
-    const { origin, port, searchParams } = new URL(link!);
+    const { origin, port } = new URL(link!);
     const unused = connect(Number(port), "127.0.0.1").on("error", () => {}).resume();
     const closed = new Promise((resolve) => unused.on("close", resolve));
     for (const view of TABS) {
-      const { html } = await (await fetch(`${origin}/?known&view=${view}`)).json();
-      assert.ok(!html.includes(searchParams.get("token")));
+      const { html } = await (await fetchPage(link!, `known&view=${view}`)).json();
+      assert.ok(!html.includes(tokenOf(link!)));
     }
     assert.equal(await post(origin, call("finish")), 403);
     assert.equal(await post(link!, call("finish")), 200);
@@ -144,15 +145,15 @@ test("serveDashboard has buttons only with allowCalls, and allow still decides a
   await Desk.spawn({ name: "desk", system });
   const options = { system, port: 0, allow: ({ method }: { method: string }) => method === "user" };
   const steer = async (url: string) =>
-    await (await fetch(url, { method: "POST", body: JSON.stringify(CANCEL) })).text();
+    await (await fetchPage(url, "steer", { method: "POST", body: JSON.stringify(CANCEL) })).text();
   await using plain = await serveDashboard(options);
   assert.equal(await post(plain.url, call("user")), 200);
-  assert.doesNotMatch(await steer(`${plain.url}?steer`), /expected the texts id/);
+  assert.doesNotMatch(await steer(plain.url), /expected the texts id/);
   await using page = await serveDashboard({ ...options, allowCalls: true });
   assert.equal(await post(page.url, call("user")), 200);
   assert.equal(await post(page.url, call("echo")), 403);
-  assert.match(await steer(`${page.url}&steer`), /expected the texts id/);
-  assert.match(await steer(`${page.url}0&steer`), /without the token/);
+  assert.match(await steer(page.url), /expected the texts id/);
+  assert.match(await steer(`${page.url}0`), /without its token/);
   await assert.rejects(serveDashboard({ ...options, allowCalls: "no" as never }), TypeError);
 });
 

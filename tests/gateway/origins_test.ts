@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { serveDashboard } from "../../lib/dashboard/mod.ts";
 import { test } from "../harness.ts";
 import { ECHOES, startAllApps, statusOf, UPGRADE } from "./all_apps.ts";
 import { SERVERS } from "./servers.ts";
@@ -140,21 +139,4 @@ test("the handler on a node's port gets the host of the header and the whole pat
   }
   const paths = ["//other.test/a", "/a?b", "/", "/..a/b."];
   assert.deepEqual(urls, paths.map((path) => `http://app.test${path}`));
-});
-
-test("the dashboard on its own port trusts neither a path nor a proxy's header for its host", async () => {
-  await using system = await pul.actorSystem();
-  await using page = await serveDashboard({ system, port: 0 });
-  const { host } = new URL(page.url);
-  const cases: [status: number, target: string, ...headers: string[]][] = [
-    [200, "/", `host: ${host}`, `origin: http://${host}`],
-    [403, "//other.test/", `host: ${host}`, FOREIGN],
-    [403, `//${host}/`, "host: other.test"],
-    [403, `http://${host}/`, "host: other.test"],
-    [403, "/", "host: other.test", `x-forwarded-host: ${host}`],
-    [403, "/", `host: ${host}`, "x-forwarded-host: other.test", FOREIGN],
-  ];
-  for (const [status, target, ...headers] of cases) {
-    assert.equal(await statusOf(host, `GET ${target}`, headers), status, `${target} ${headers}`);
-  }
 });

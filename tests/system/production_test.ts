@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { chat } from "../../lib/ai/mod.ts";
-import { serveDashboard } from "../../lib/dashboard/mod.ts";
 import { resolveOptions } from "../../lib/actors/system/options/init_option_checks.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
@@ -109,24 +108,6 @@ test("a visitor in production uses the storage of the members for jobs, and need
     const working = system.queue.work("mails", () => {});
     if (storage === undefined) await assert.rejects(working, naming("PULSING_STORAGE"));
     else await working;
-  }
-});
-
-test("in production, the dashboard shows nothing without its token", async () => {
-  await using system = await pul.actorSystem(PRODUCTION);
-  for (const allowCalls of [false, true]) {
-    await using page = await serveDashboard({ system, port: 0, allowCalls });
-    const { origin, search } = new URL(page.url);
-    const status = async (query: string, init?: RequestInit) => {
-      const response = await fetch(`${origin}/${query}`, init);
-      await response.text();
-      return response.status;
-    };
-    assert.equal(await status("?known"), 403);
-    assert.equal(await status("?token=wrong&known"), 403);
-    assert.equal(await status(`${search}&known`), 200);
-    const hold = { method: "POST", body: JSON.stringify({ kind: "resume" }) };
-    assert.equal(await status(`${search}&steer`, hold) === 200, allowCalls);
   }
 });
 

@@ -10,7 +10,7 @@ export const dashboard: Command = {
   usage: "",
   summary: "Serve the dashboard on 127.0.0.1",
   details:
-    "Every user of this machine can open the page; other machines cannot. The buttons need the token in the printed URL. A program that is started with PULSING_DASHBOARD=7790 serves the page itself, and needs no address.",
+    "The page needs the token in the printed URL, which changes at each start. Other machines cannot reach it. A program that is started with PULSING_DASHBOARD=7790 serves the page itself, and needs no address.",
   flags: {
     port: {
       value: "port",

@@ -18,23 +18,22 @@ const clock = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23
 const calendar = new Intl.DateTimeFormat([], { dateStyle: "short", timeStyle: "short" });
 let version = "", isPaused = false, timer, loading, calling, fading;
 
+/** One token is typed in for "identify". The other comes from the URL of a page on its own port. */
 function headers() {
-  const token = sessionStorage.pulsingToken;
-  return token ? { authorization: "Bearer " + token } : {};
+  const typed = sessionStorage.pulsingToken, linked = localStorage.pulsingPortToken;
+  return { ...typed && { authorization: "Bearer " + typed }, ...linked && { "pulsing-token": linked } };
 }
 
 /** Keeps the token for all tabs, and out of the address bar, from where links are copied. */
 function takeToken() {
-  const place = new URLSearchParams(location.search);
-  if (root.dataset.token !== "in-url" || !place.has("token")) return;
-  localStorage.pulsingChangeToken = place.get("token");
-  place.delete("token");
-  history.replaceState(null, "", "?" + place);
+  const [, token] = /^#token=(\w+)$/.exec(location.hash) ?? [];
+  if (!token) return;
+  localStorage.pulsingPortToken = token;
+  history.replaceState(null, "", location.pathname + location.search);
 }
 
 function urlOf(query) {
-  const token = root.dataset.token === "in-url" && { token: localStorage.pulsingChangeToken ?? "" };
-  return "?" + new URLSearchParams({ ...query, ...token });
+  return "?" + new URLSearchParams(query);
 }
 
 async function post(query, body, signal) {
@@ -134,6 +133,7 @@ function morph(parent, wanted) {
 }
 
 function arrive() {
+  takeToken(); // a link that differs only in its token does not load the page anew
   calling?.abort();
   const place = new URLSearchParams(location.search);
   for (const input of content.querySelectorAll("[type=search]")) input.value = place.get(input.name);

@@ -14,15 +14,10 @@ const LOGO = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 28 28" aria-h
 <path d="M5 14h4.5l3-6.5 3.5 13 2.5-6.5H23" fill="none" stroke="#fff" stroke-width="2"
 stroke-linecap="round" stroke-linejoin="round"/></svg>`;
 
-/**
- * @param nonce Lets the style and the script pass the content security policy.
- * @param token `"in-url"` if the script is to take `?token=` from the URL, as the token that allows
- * changes. With `"none"` it leaves that parameter alone, since it may belong to the program in
- * which the dashboard is mounted.
- */
-export function shell(nonce: string, token: "in-url" | "none"): string {
+/** @param nonce Lets the style and the script pass the content security policy. */
+export function shell(nonce: string): string {
   return `<!doctype html>
-<html lang="en" data-token="${token}">
+<html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>Pulsing</title>

@@ -19,6 +19,7 @@ import { Desk } from "../../cli/desk.ts";
 import { asProcess, type RunningCommand } from "../../cli/running_command.ts";
 import { declareSupport } from "../../dashboard/support_agent.ts";
 import { eventually } from "../../harness.ts";
+import { tokenOf } from "../../dashboard/fetch_page.ts";
 
 /** The page asks once a second, for content that may be a second old, and then draws it. */
 const REFRESH_MS = 2_500;
@@ -245,24 +246,26 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
     }
   },
 
-  async "the page of a node in production shows nothing without its token"({ page }) {
-    const options = { production: true, shutdownOnSignal: false, logger: pul.silentLogger };
-    await using system = await pul.actorSystem(options);
+  async "the page shows nothing without its token, which is in the URL of no request"({ page }) {
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
     await Desk.spawn({ name: "private-desk", system });
     await using server = await serveDashboard({ system, port: 0 });
     const bare = new URL("/?view=actors", server.url).href;
-    for (const refused of [bare, `${bare}&token=old`]) {
+    const requests: string[] = [];
+    const note = (request: { url(): string }) => requests.push(request.url().split("#")[0]!);
+    page.on("request", note);
+    for (const refused of [bare, `${bare}#token=old`]) {
       await page.goto(refused);
-      await shows(page, "#offline", "Cannot show anything without the token");
+      await shows(page, "#offline", "without its token");
       assert.doesNotMatch(await page.content(), /private-desk/);
     }
-    await page.goto(server.url);
-    await page.click("nav >> text=actors");
+    await page.goto(`${bare}#token=${tokenOf(server.url)}`); // this does not load the page anew
     await shows(page, "#content", "private-desk");
     assert.equal(page.url(), bare, "a copied link has no token");
     await page.reload();
     await shows(page, "#content", "private-desk");
-    assert.doesNotMatch(await page.content(), new RegExp(new URL(server.url).search.slice(1)));
+    page.off("request", note);
+    assert.ok(![await page.content(), ...requests].join().includes(tokenOf(server.url)));
     assert.equal(await page.innerText("#offline"), "");
   },
 
@@ -311,8 +314,8 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
     await using stranger = await page.context().browser()!.newPage();
     stranger.setDefaultTimeout(PATIENCE_MS);
     await stranger.goto(place);
-    await job(stranger, "first").getByRole("button", { name: "Retry" }).click();
-    await shows(stranger, "#outcome.bad", "without the token");
+    await shows(stranger, "#offline", "without its token");
+    assert.equal(await job(stranger, "first").count(), 0);
 
     page.once("dialog", (dialog) => dialog.dismiss());
     await page.click("text=Remove all");

@@ -198,9 +198,11 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
     await Counter.spawn({ name: "counter", system });
     await using page = await serveDashboard({ system, port: 0 });
     assert.match(await (await fetch(page.url)).text(), /function morph/);
+    const [address, token = ""] = page.url.split("#token=");
+    const init = { headers: { "pulsing-token": token } };
     // The page does not wait for a slow report.
     for (let tries = 600; tries > 0; tries--) {
-      if (/counter/.test(await (await fetch(`${page.url}?known`)).text())) return;
+      if (/counter/.test(await (await fetch(`${address}?known`, init)).text())) return;
       await new Promise((resolve) => timer(resolve, 100));
     }
     assert.fail("the page does not list the counter");
