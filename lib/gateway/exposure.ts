@@ -161,6 +161,17 @@ export class Exposure {
     }
   }
 
+  /** The first name with an operation in which no method of the app runs that sees the user. */
+  findBuiltIn(): Pick<Target, "kind" | "name"> | undefined {
+    for (const kind of ["workflow", "entity", "topic", "queue"] as const) {
+      const entry = this.#entries[kind].find(({ rules }) =>
+        kind === "entity" ? rules.has(CHANGES) : rules.size > 0
+      );
+      if (entry !== undefined) return { kind, name: entry.key };
+    }
+    return undefined;
+  }
+
   /** Whether any method of an actor is exposed. */
   hasActor(name: string): boolean {
     return this.#entries.actor.some(({ pattern, rules }) =>

@@ -52,7 +52,8 @@ const LIST_PATH = /^([^/]+)\/list$/;
  *
  * @typeParam User What `identify` returns.
  * @param options What is exposed, to whom, and within which limits.
- * @throws {TypeError} An option is unknown, or names something that cannot be exposed.
+ * @throws {TypeError} An option is unknown, or names something that cannot be exposed. Or there is
+ * `identify` but no `allow`, and a workflow, a topic, a queue or `"$changes"` is exposed.
  * @throws {RangeError} A limit is not a positive number.
  *
  * @example Expose one method

@@ -71,7 +71,12 @@ export interface GatewayOptions<User = unknown> extends AppOptions<User> {
    * @default 30_000
    */
   readonly resumeMs?: number;
-  /** Decides on each call. Anything but `true` is answered with 403. It may throw as `identify`. */
+  /**
+   * Decides on each call. Anything but `true` is answered with 403. It may throw as `identify`.
+   *
+   * With `identify`, it is required for workflows, topics, queues and `"$changes"`, since no method
+   * of yours could check the user there. `() => true` says that all users share everything.
+   */
   readonly allow?: (call: GatewayCall<User>) => boolean | Promise<boolean>;
   /**
    * Names the client that the limits count a request for. Set it for anonymous users behind a
@@ -110,9 +115,27 @@ const GATEWAY_OPTIONS = {
   limits: anything,
 } satisfies OptionTable<GatewayOptions>;
 
-/** @throws {TypeError | RangeError} An option is unknown or has a wrong value. */
+/** @throws {TypeError | RangeError} An option is unknown or wrong, or `allow` is missing. */
 export function resolveGatewayOptions(options: GatewayOptions): GatewaySettings {
   const read = readOptions("the gateway", options, GATEWAY_OPTIONS);
   const limits = readLimits(GATEWAY_LIMITS, read.limits);
-  return { ...read, exposure: new Exposure(read), limits };
+  const exposure = new Exposure(read);
+  if (read.identify !== undefined && read.allow === undefined) checkNeedsNoAllow(exposure);
+  return { ...read, exposure, limits };
+}
+
+function checkNeedsNoAllow(exposure: Exposure): void {
+  const { kind, name } = exposure.findBuiltIn() ?? {};
+  if (kind === undefined) return;
+  const what = `${kind === "entity" ? '"$changes" of entity' : kind} "${name}"`;
+  const [own, field, rule] = kind === "entity" || kind === "workflow"
+    ? ["keys that begin with their id", "key", "(Array.isArray(key) && key[0] === user.id)"]
+    : ['names such as "inbox/<their id>"', "actor", "actor === `inbox/${user.id}`"];
+  throw new TypeError(
+    `Cannot expose ${what} with "identify" but without "allow": every user could reach what ` +
+      `belongs to the others. To give users only ${own}, add\n` +
+      `  allow: ({ user, kind, ${field} }) => kind === "actor" || ${rule}\n` +
+      'with user in place of user.id if "identify" returns a string. ' +
+      "If all users share everything, add\n  allow: () => true",
+  );
 }

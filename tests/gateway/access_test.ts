@@ -258,3 +258,43 @@ test("gateway: topics and queues have schemas, allow and the options of the serv
   });
   await Promise.all([site.system.shutdown(), ending]);
 });
+
+test("gateway: identify needs allow where no method sees the user, and the error's example works", async () => {
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
+  pul.workflow("order", () => {}, { system });
+  pul.entity(
+    class {
+      state = {};
+    },
+    { name: "Cart", system },
+  );
+  const cases: [exposed: GatewayOptions, route: string][] = [
+    [{ workflows: { order: ["status"] } }, "GET /workflows/order/ann/1/status"],
+    [{ entities: { Cart: { $changes: true } } }, "GET /entities/Cart/ann/1/$changes"],
+    [{ topics: { "inbox/*": ["read"] } }, "GET /topics/inbox/ann"],
+    [{ topics: { "inbox/*": ["write"] } }, "POST /topics/inbox/ann"],
+    [{ queues: { "inbox/*": ["write"] } }, "POST /queues/inbox/ann"],
+  ];
+  for (const [exposed, route] of cases) {
+    const options = { ...exposed, system, identify: byToken };
+    let examples: string[] = [];
+    assert.throws(() => gateway(options), (error) => {
+      examples = `${error}`.match(/(?<=^ {2}allow: ).*/gm) ?? [];
+      return error instanceof TypeError;
+    });
+    const statuses = [];
+    const [method, path] = route.split(" ") as [string, string];
+    for (const example of examples) {
+      const app = gateway({ ...options, allow: new Function(`return ${example}`)() });
+      for (const user of ["ann", "bob"]) {
+        const body = method === "POST" ? '{"id":1}' : null;
+        const response = await app.request(path, { method, body, ...by(user) });
+        statuses.push(response.status);
+        await response.body?.cancel();
+      }
+    }
+    assert.deepEqual(statuses, [200, 403, 200, 200], route);
+    gateway(exposed);
+  }
+  gateway({ actors: { a: ["b"] }, entities: { Cart: ["add"] }, identify: byToken });
+});

@@ -24,6 +24,7 @@ const EXPOSED = {
   topics: { news: ["read"] },
   resumable: { desk: ["story"], Room: ["$changes"] },
   limits: { reidentifyMs: 10 },
+  allow: () => true,
 } as const;
 const EVENT_SOURCE = { headers: { accept: "text/event-stream" } };
 

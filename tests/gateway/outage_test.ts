@@ -151,7 +151,7 @@ test(
   "client: a token that hangs blocks neither connecting, renewing nor reconnecting",
   async () => {
     const limits = { reidentifyMs: 20, bodyTimeoutMs: Infinity };
-    await using site = await startSite({ ...NEWS, identify: byToken, limits });
+    await using site = await startSite({ ...NEWS, identify: byToken, allow: () => true, limits });
     await assert.rejects(connect(site.url, { token: never, connectTimeoutMs: 10 }), {
       kind: "node-unreachable",
       message: /"token" took longer than "connectTimeoutMs"/,

@@ -15,6 +15,7 @@ const site = await startSite(
     topics: { news: ["read", "write"] },
     cors: { origin },
     limits: { reidentifyMs: 200 },
+    allow: () => true,
     identify(request) {
       if (request.url.endsWith("?guest")) return { id: "guest" }; // an EventSource has no token
       const [id, expiry] = byToken(request)?.id.split(":") ?? [];

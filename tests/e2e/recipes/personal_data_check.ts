@@ -79,6 +79,7 @@ const FILES = {
       entities: { Customer: ["remind"] },
       workflows: { leak: ["start"] },
       identify: ({ url }) => url.includes("leak") ? "clear-run-user" : "clear-timer-user",
+      allow: () => true,
     });
     for (const path of ["entities/Customer/bob/remind", "workflows/leak/clear-run-id/start"]) {
       const request = new Request("http://127.0.0.1/" + path, { method: "POST", body: "[]" });
