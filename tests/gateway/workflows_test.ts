@@ -351,3 +351,28 @@ for (const exposeErrors of [false, true]) {
     }
   });
 }
+
+test("gateway: allow gets no key for an empty prefix, which lists all runs", async () => {
+  await using site = await startEcho({
+    workflows: { echo: ["list"] },
+    allow: ({ key }) => key !== undefined,
+  });
+  for (const prefix of [[], ""]) {
+    assert.equal(await site.call("list", [{ prefix }]), "403 forbidden");
+  }
+  assert.equal(await site.call("list", [{ prefix: [""] }]), "200 []");
+});
+
+test("gateway: a run that was replaced does not tell its client by which run", async () => {
+  await using site = await startSite({ workflows: { sync: ["result"] } });
+  const Sync = pul.workflow("sync", (run) => run.waitFor("go"), {
+    backend: "memory",
+    system: site.system,
+    concurrency: { key: () => "shared", perKey: 1, overlap: "latest" },
+  });
+  for (const id of ["first", "of-ann", "of-bob"]) await Sync.at(id).start();
+  await assert.rejects(Sync.at("of-ann").result(), /of-bob/);
+  const response = await site.post("/workflows/sync/of-ann/result");
+  assert.equal(response.status, 409);
+  assert.doesNotMatch(await response.text(), /of-bob/);
+});

@@ -37,9 +37,13 @@ export function checkedFilter(given: unknown): RunFilter {
   return Object.freeze({ ...filter, prefix: Object.freeze(prefix), limit });
 }
 
-/** What `allow` gets as the `key` of a listing whose filter has been checked. */
+/**
+ * What `allow` gets as the `key` of a listing whose filter has been checked. An empty prefix
+ * selects all runs, so it counts as none.
+ */
 export function listedPrefix(args: readonly unknown[]): EntityKey | undefined {
-  return filterIn(args)?.prefix;
+  const prefix = filterIn(args)?.prefix;
+  return prefix?.length ? prefix : undefined;
 }
 
 /** @param args Their filter has been checked. */
