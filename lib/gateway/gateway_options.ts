@@ -91,7 +91,7 @@ export interface GatewayOptions<User = unknown> extends AppOptions<User> {
 
 /** {@link GatewayOptions} after the check. */
 export interface GatewaySettings
-  extends Pick<GatewayOptions, "allow" | "clientKey" | "exposeErrors" | "queueOptions"> {
+  extends Pick<GatewayOptions, "allow" | "clientKey" | "cors" | "exposeErrors" | "queueOptions"> {
   readonly exposure: Exposure;
   readonly limits: GatewayLimits;
   readonly resumeMs: number;

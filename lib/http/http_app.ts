@@ -33,7 +33,7 @@ import {
   withCauseShown,
   wrongMethod,
 } from "./http_error.ts";
-import { type CorsOptions, foreignOrigin, originTest } from "./origins.ts";
+import { type CorsOptions, foreignOrigin, originTest, withoutForeignCookies } from "./origins.ts";
 
 export type { Context, Hono, HonoRequest };
 
@@ -179,8 +179,7 @@ export class HttpApp {
   async identify(request: Request): Promise<Identity> {
     const { identify, cors } = this.#options;
     if (identify === undefined) return { user: undefined, userJson: undefined, userKey: undefined };
-    const hidesCookies = cors && !cors.credentials && foreignOrigin(request) !== undefined;
-    const user = await decide(() => identify(hidesCookies ? withoutCookies(request) : request));
+    const user = await decide(() => identify(withoutForeignCookies(request, cors)));
     if (!user && user !== 0) {
       const message = "Cannot identify the user: the credentials are missing or not valid";
       throw new HttpError(401, "unauthenticated", message);
@@ -294,12 +293,6 @@ export function wantsWebSocket(request: Request): boolean {
 function checkTarget({ headers, url }: Request): void {
   if (!isAmbiguous(headers.get("host"), url) && URL.canParse(url)) return;
   throw badRequest('its "Host" is malformed, or its path has a backslash, "." or ".."');
-}
-
-function withoutCookies(request: Request): Request {
-  const headers = new Headers(request.headers);
-  headers.delete("cookie");
-  return new Request(request.url, { method: request.method, headers });
 }
 
 /** The JSON of a user's `id` or `sub`; `undefined` if there is none that identifies the user. */

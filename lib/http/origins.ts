@@ -14,7 +14,7 @@ export interface CorsOptions {
   /** `"*"` for all, one or more origins such as `"https://example.com"`, or a test. */
   readonly origin: string | readonly string[] | ((origin: string) => boolean);
   /**
-   * Whether `identify` sees the cookies that such a page sends. Not allowed with `"*"`.
+   * Whether `identify` and `allow` see the cookies that such a page sends. Not allowed with `"*"`.
    *
    * @default false
    */
@@ -54,8 +54,12 @@ export function originTest(cors: CorsOptions = { origin: [] }): (origin: string)
  */
 export function foreignOrigin({ headers, url }: Request): string | undefined {
   const origin = headers.get("origin");
-  if (origin === null) return undefined;
   const site = headers.get("sec-fetch-site");
+  if (origin === null) {
+    // An image or a script does not say which page has it. A link to the app is fine.
+    const isEmbedded = site?.endsWith("-site") && headers.get("sec-fetch-mode") === "no-cors";
+    return isEmbedded ? "null" : undefined;
+  }
   if (site !== null) return site === "same-origin" ? undefined : origin;
   const [, scheme, page] = /^(https?):\/\/(.+)$/.exec(origin) ?? [];
   // A page with HTTPS may have come through a proxy that terminates TLS and does not say so.
@@ -68,6 +72,15 @@ export function foreignOrigin({ headers, url }: Request): string | undefined {
   const isOwn = page !== undefined && !isDowngraded &&
     hosts.some((host) => host === page || host?.replace(/:(?:80|443)$/, "") === page);
   return isOwn ? undefined : origin;
+}
+
+/** The request that `identify` and `allow` get. A foreign page cannot use the user's cookies. */
+export function withoutForeignCookies(request: Request, cors: CorsOptions | undefined): Request {
+  if (!cors || cors.credentials || foreignOrigin(request) === undefined) return request;
+  if (!request.headers.has("cookie")) return request;
+  const headers = new Headers(request.headers);
+  headers.delete("cookie");
+  return new Request(request.url, { method: request.method, headers });
 }
 
 /** What the first proxy on the way has seen. */

@@ -145,7 +145,7 @@ class OpenaiApp {
     const known = this.#routers.get(system);
     if (known !== undefined) return known;
     const host = hostOf(system).inRoom("http");
-    const catalog = new Catalog(system, this.#settings, this.#options.allow);
+    const catalog = new Catalog(system, this.#settings, this.#options);
     const scheduler = new Scheduler(system, () => catalog.all());
     const hasInstance = (model: RoutedModel) => scheduler.instancesOf(model).length > 0;
     host.addFigures(() => ({ downServers: catalog.downServers(hasInstance) }));

@@ -9,6 +9,7 @@
  */
 
 import { decide, HttpError } from "../http/http_error.ts";
+import { withoutForeignCookies } from "../http/origins.ts";
 import { Quota } from "../http/quota.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import type { DownServer } from "../actors/system/node_report.ts";
@@ -32,7 +33,7 @@ export class Catalog {
   readonly #limits: OpenaiLimits;
   readonly #models = new Map<string, RoutedModel>();
   readonly #discovery: Discovery | undefined;
-  readonly #allow: OpenaiOptions["allow"];
+  readonly #access: Pick<OpenaiOptions, "allow" | "cors">;
   /**
    * The requests that wait for an instance (an actor that answers for the model), by model; under
    * `undefined`, for an unknown model.
@@ -41,11 +42,15 @@ export class Catalog {
   /** In Unix seconds. */
   readonly #created: number;
 
-  constructor(system: ActorSystem, settings: Settings, allow: OpenaiOptions["allow"]) {
+  constructor(
+    system: ActorSystem,
+    settings: Settings,
+    access: Pick<OpenaiOptions, "allow" | "cors">,
+  ) {
     this.#system = system;
     this.#host = hostOf(system);
     this.#limits = settings.limits;
-    this.#allow = allow;
+    this.#access = access;
     this.#waiting = Quota.of(settings.limits, "maxWaitingRequests");
     this.#created = Math.floor(this.#host.clock.wallTime() / 1_000);
     for (const { path, ...model } of settings.models) {
@@ -165,7 +170,9 @@ export class Catalog {
   }
 
   async #allows(model: string, { user, request }: RequestContext): Promise<boolean> {
-    const allow = this.#allow;
-    return allow === undefined || await decide(() => allow({ user, model, request })) === true;
+    const { allow, cors } = this.#access;
+    if (allow === undefined) return true;
+    const access = { user, model, request: withoutForeignCookies(request, cors) };
+    return await decide(() => allow(access)) === true;
   }
 }

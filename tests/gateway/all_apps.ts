@@ -42,7 +42,9 @@ export interface AllApps extends AsyncDisposable {
 
 interface Options {
   readonly identify?: () => unknown;
-  readonly allow?: () => boolean;
+  readonly allow?: (call: { request?: Request; user: unknown }) => boolean;
+  /** For the gateway and the OpenAI app. */
+  readonly cors?: GatewayOptions["cors"];
   readonly limits?: GatewayOptions["limits"];
   readonly middleware?: MiddlewareHandler;
 }
@@ -66,9 +68,10 @@ export async function startAllApps(server: ServerKind, options: Options = {}): P
   system.mount(desk, { name: "desk" });
   await system.spawnClass(Parrot, { name: "parrot" });
   const shared = { system, identify, allow };
-  const app = gateway({ ...shared, actors: { desk: METHODS }, limits });
+  const open = { ...shared, ...options.cors && { cors: options.cors } };
+  const app = gateway({ ...open, actors: { desk: METHODS }, limits });
   if (middleware) own.use(middleware);
-  own.route("/", app).route("/", openai({ ...shared, models: { parrot: "parrot" } }));
+  own.route("/", app).route("/", openai({ ...open, models: { parrot: "parrot" } }));
   own.route("/ops", dashboard(shared));
   const native = server === "node port"
     ? undefined

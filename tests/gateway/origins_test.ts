@@ -101,6 +101,37 @@ for (const server of SERVERS) {
   });
 }
 
+test("apps: a foreign page cannot embed a route as an image or a script, but can link to it", async () => {
+  await using apps = await startAllApps("node port");
+  const cases = [
+    [403, "cross-site", "no-cors"],
+    [403, "same-site", "no-cors"],
+    [200, "same-origin", "no-cors"],
+    [200, "cross-site", "navigate"],
+  ] as const;
+  for (const [status, site, mode] of cases) {
+    const headers = [HOST, `sec-fetch-site: ${site}`, `sec-fetch-mode: ${mode}`];
+    for (const path of ["/v1/models", "/ops"]) {
+      assert.equal(await statusOf(apps.addr, `GET ${path}`, headers), status, `${headers}`);
+    }
+  }
+});
+
+test("apps: allow sees the cookies of a foreign page only with credentials", async () => {
+  for (const credentials of [false, true]) {
+    await using apps = await startAllApps("node port", {
+      cors: { origin: "http://other.test", credentials },
+      allow: ({ request }) => request?.headers.get("cookie") === "session=ann",
+    });
+    for (const { path, body } of ECHOES.slice(0, 2)) {
+      const post = (origin: string) =>
+        statusOf(apps.addr, `POST ${path}`, [HOST, origin, "cookie: session=ann"], body("a"));
+      assert.equal(await post("origin: http://app.test"), 200);
+      assert.equal(await post(FOREIGN), credentials ? 200 : 403);
+    }
+  }
+});
+
 for (const http of [undefined, () => new Response(null, { status: 404 })]) {
   test(`a node ${http ? "with" : "without"} an app serves its paths in one spelling`, async () => {
     const options = {

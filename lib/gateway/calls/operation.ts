@@ -13,6 +13,7 @@ import { ReplyStream } from "../../actors/actor/reply_stream.ts";
 import { isPulsingError, PulsingTimeoutError } from "../../base/errors.ts";
 import { ClientCall } from "../../http/client_call.ts";
 import { badRequest, decide, HttpError, notHandled } from "../../http/http_error.ts";
+import { withoutForeignCookies } from "../../http/origins.ts";
 import type { Timer } from "../../base/platform/clock.ts";
 import { isLive } from "../../services/entity/entity.ts";
 import { labelOf } from "../../services/entity/errors.ts";
@@ -286,13 +287,20 @@ export class Operation<T extends Encoded> implements Work {
   }
 
   async #authorizeAs(method: string, args: unknown[], { request, user }: Caller): Promise<void> {
-    const { allow, exposure } = this.#gatewayState.settings;
+    const { allow, cors, exposure } = this.#gatewayState.settings;
     const { target } = this.#request;
     const { kind, name: actor } = target;
     const key = isListing(target) ? listedPrefix(args) : target.key;
     if (method === target.method || exposure.find(kind, actor, method) !== undefined) {
       if (allow === undefined) return;
-      const call = { request, user, kind, actor, method, args };
+      const call = {
+        request: withoutForeignCookies(request, cors),
+        user,
+        kind,
+        actor,
+        method,
+        args,
+      };
       if (await decide(() => allow(key === undefined ? call : { ...call, key })) === true) return;
     }
     throw new HttpError(
