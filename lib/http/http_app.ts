@@ -65,8 +65,8 @@ export interface AppOptions<User = unknown> {
    */
   readonly system?: ActorSystem;
   /**
-   * Returns the user who made a request. `undefined`, `null`, `false` and `""` are answered with
-   * 401.
+   * Returns the user who made a request. `undefined`, `null`, `false`, `""`, a `Response` and an
+   * `Error` are answered with 401.
    *
    * Actors get a JSON copy of the user, of at most 8 192 characters, as `context().user`. The
    * function must not read the body. Without it, everybody is let in and there is no user.
@@ -180,7 +180,7 @@ export class HttpApp {
     const { identify, cors } = this.#options;
     if (identify === undefined) return { user: undefined, userJson: undefined, userKey: undefined };
     const user = await decide(() => identify(withoutForeignCookies(request, cors)));
-    if (!user && user !== 0) {
+    if ((!user && user !== 0) || user instanceof Response || user instanceof Error) {
       const message = "Cannot identify the user: the credentials are missing or not valid";
       throw new HttpError(401, "unauthenticated", message);
     }

@@ -117,3 +117,10 @@ test("gateway: a star matches every segment that a topic or a queue can have", a
     assert.equal(await brief(site.post(path, { id: 1 })), "404 actor-not-found", path);
   }
 });
+
+test("apps: a Response or an Error that identify returns is no user", async () => {
+  for (const refusal of [new Response(null, { status: 401 }), new Error("no such session")]) {
+    await using apps = await startAllApps("node port", { identify: () => refusal });
+    for (const { path, body } of ECHOES) assert.match(await apps.post(path, body("a")), /^401/);
+  }
+});
