@@ -33,6 +33,7 @@ import {
   withCauseShown,
   wrongMethod,
 } from "./http_error.ts";
+import { NO_STORE } from "./long_response_settings.ts";
 import { type CorsOptions, foreignOrigin, originTest, withoutForeignCookies } from "./origins.ts";
 
 export type { Context, Hono, HonoRequest };
@@ -272,7 +273,7 @@ export class HttpApp {
     request: HonoRequest,
     requestId = this.#idOf(request),
   ): Response {
-    const headers = { "content-type": "application/json", ...error.headers };
+    const headers = { ...NO_STORE, "content-type": "application/json", ...error.headers };
     const body = this.#formatError(error, request.path);
     const response = new Response(body, { status: error.status, headers });
     return withId(response, requestId);

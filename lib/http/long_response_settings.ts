@@ -1,11 +1,14 @@
 /**
- * Keeps servers and proxies from buffering or ending a slow or streamed HTTP response. The gateway,
- * the OpenAI API and the dashboard use it.
+ * Keeps servers and proxies from caching a response, and from buffering or ending a slow or
+ * streamed one. The gateway, the OpenAI API and the dashboard use it.
  *
  * @module
  */
 
 import { propertiesOf } from "../base/properties.ts";
+
+/** Different users ask for the same URL, so no cache may keep the answer. */
+export const NO_STORE: Readonly<Record<string, string>> = { "cache-control": "no-store" };
 
 /** Tells proxies neither to keep nor to hold back a streamed response. */
 export const STREAM_HEADERS: Readonly<Record<string, string>> = {

@@ -14,7 +14,7 @@ import {
   type RouteHandler,
 } from "../http/http_app.ts";
 import { type HttpError, toHttpError } from "../http/http_error.ts";
-import { keepOpen } from "../http/long_response_settings.ts";
+import { keepOpen, NO_STORE } from "../http/long_response_settings.ts";
 import { Quota } from "../http/quota.ts";
 import { readJson } from "../http/request_body.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
@@ -133,7 +133,8 @@ class OpenaiApp {
     }
     this.#get("/v1/models", (catalog, context) => catalog.list(context));
     this.#get("/v1/models/:name{.+}", async (catalog, context, { req }) => {
-      return Response.json(catalog.describe(await catalog.find(req.param("name") ?? "", context)));
+      const model = await catalog.find(req.param("name") ?? "", context);
+      return Response.json(catalog.describe(model), { headers: NO_STORE });
     });
   }
 

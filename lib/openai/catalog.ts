@@ -9,6 +9,7 @@
  */
 
 import { decide, HttpError } from "../http/http_error.ts";
+import { NO_STORE } from "../http/long_response_settings.ts";
 import { withoutForeignCookies } from "../http/origins.ts";
 import { Quota } from "../http/quota.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
@@ -109,7 +110,7 @@ export class Catalog {
     );
     const data = models.filter((_, at) => allowed[at]).map((model) => this.describe(model));
     // By this header, `serveUpstream` notices that its URL leads to its own cluster's router.
-    const headers = { ...this.#discovery && { [ROUTER_HEADER]: this.#system.nodeId } };
+    const headers = { ...NO_STORE, ...this.#discovery && { [ROUTER_HEADER]: this.#system.nodeId } };
     return Response.json({ object: "list", data }, { headers });
   }
 

@@ -7,6 +7,7 @@ import { connect } from "../../lib/client/mod.ts";
 import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
 import { bucketActorName } from "../../lib/services/queue/bucket_name.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";
+import { openai } from "../../lib/openai/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { head, RawHttp } from "../transports/raw_http.ts";
 import { Desk, DeskActor } from "./desk.ts";
@@ -297,4 +298,16 @@ test("gateway: identify needs allow where no method sees the user, and the error
     gateway(exposed);
   }
   gateway({ actors: { a: ["b"] }, entities: { Cart: ["add"] }, identify: byToken });
+});
+
+test("apps: no cache may keep what a user has got with GET", async () => {
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
+  await pul.workflow("order", () => "done", { system }).at("1").start();
+  const app = gateway({ system, workflows: { order: ["status", "result"] } })
+    .route("/", openai({ system, models: { llm: "llm" } }));
+  const runs = ["1/status", "1/result", "2/result"].map((path) => `/workflows/order/${path}`);
+  for (const path of [...runs, "/v1/models", "/v1/models/llm", "/v1/models/other"]) {
+    const response = await app.request(path);
+    assert.equal(response.headers.get("cache-control"), "no-store", path);
+  }
 });

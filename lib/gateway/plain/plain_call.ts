@@ -10,6 +10,7 @@ import { isListenedFor } from "../../base/platform/signal_listener.ts";
 import { EndlessRequests } from "../../http/endless_requests.ts";
 import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest, HttpError } from "../../http/http_error.ts";
+import { NO_STORE } from "../../http/long_response_settings.ts";
 import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
@@ -25,7 +26,7 @@ import { uploadOf } from "./upload_body.ts";
  */
 const WATCH_AFTER_MS = 5;
 
-const JSON_RESPONSE = { headers: { "content-type": "application/json" } };
+const JSON_RESPONSE = { headers: { ...NO_STORE, "content-type": "application/json" } };
 
 /** @throws {HttpError} The call was refused, or has failed before its stream was open. */
 export async function answerCall(
