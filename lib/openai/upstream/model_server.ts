@@ -239,7 +239,7 @@ export class ModelServer {
       "content-type": "application/json",
       ...this.#apiKey !== undefined && { authorization: `Bearer ${this.#apiKey}` },
     };
-    return sendDirectly(url, { headers, body: body && JSON.stringify(body), signal })
+    return sendDirectly(url, { headers, body: body && jsonOf(body), signal })
       .catch((error) => Promise.reject(this.#lost(error, signal)));
   }
 
@@ -285,6 +285,15 @@ export class ModelServer {
       isText(inner) ? inner.replaceAll(key, "***") : inner;
     return JSON.parse(JSON.stringify(value), hide);
   }
+}
+
+/**
+ * A server in Go, such as Ollama, ignores the case of field names. A client's `"Model"` would then
+ * replace the model that `allow` has seen.
+ */
+function jsonOf(body: object): string {
+  const fields = Object.entries(body).filter(([key]) => key === "model" || !/^model$/i.test(key));
+  return JSON.stringify(Object.fromEntries(fields));
 }
 
 /** The JSON in a text, or else the text. */

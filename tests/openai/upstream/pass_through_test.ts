@@ -260,3 +260,17 @@ test("forwarding: the access rules apply, and no other route of a server can be 
   );
   assert.equal(server.posts.length, 1);
 });
+
+test("upstream: a server gets no other spelling of the field model, which allow has not seen", async () => {
+  await using fronting = await Fronting.start();
+  const { server } = await fronting.add({ onPost: ({ answer }) => answer(400, "no") });
+  const fields = { model: "llm", Model: "costly", MODEL: "costly", input: "a" };
+  await fronting.ask(fields);
+  for (const route of ["completions", "messages", "embeddings", "responses"]) {
+    await (await fronting.post(route, fields)).text();
+  }
+  assert.equal(server.posts.length, 5);
+  for (const { path, body } of server.posts) {
+    assert.doesNotMatch(JSON.stringify(body), /costly/, path);
+  }
+});
