@@ -140,11 +140,33 @@ test("a bucket reconnects over mutual TLS, with an nkey and a domain", async ({ 
   await expectWhole(storage);
 });
 
+test("certificates and keys with a byte order mark are read", async ({ connect }, server) => {
+  await using folder = await temporaryFolder();
+  const { ca, cert, key } = TEST_CREDENTIALS;
+  const save = async (name: string, text: string, encoding?: "utf8" | "utf16le") => {
+    await writeFile(join(folder.path, name), text, encoding);
+    return join(folder.path, name);
+  };
+  const pem = JSON.stringify(await save("server.pem", `${cert}\n${key}\n`));
+  const authority = JSON.stringify(await save("authority.pem", ca));
+  await server.restart(
+    `tls { cert_file: ${pem}, key_file: ${pem}, ca_file: ${authority}, verify: true, timeout: 30 }`,
+  );
+  for (const encoding of ["utf8", "utf16le"] as const) {
+    const caFile = await save("ca.pem", `\ufeff${ca}`, encoding);
+    const certFile = await save("cert.pem", `\ufeff${cert}`, encoding);
+    const keyFile = await save("key.pem", `\ufeff${key}`, encoding);
+    await connect({ tls: { caFile, certFile, keyFile } });
+  }
+  await connect({ tls: { ca: `\ufeff${ca}`, cert: `\ufeff${cert}`, key: `\ufeff${key}` } });
+});
+
 test("a bucket logs in with the text of a creds file", async ({ open }, server) => {
   const { config, creds } = operatorSetup();
   await server.restart(config);
   await refusal("storage-failed", ["refuses the credentials"], () => open());
   await refusal("storage-failed", ["not to its path"], () => open({ creds: "app.creds" }));
+  await open({ creds: `\ufeff${creds.replaceAll("\n", "\r\n")}` }, { bucketId: 1 }); // as Windows saves it
   const storage = await open({ creds: creds.trim() }); // as from an environment variable
   await storage.append(batchAt(0));
   await expectWhole(storage);

@@ -59,6 +59,9 @@ test("postgres: sslmode means what it means to libpq", async () => {
   await server.sql(`CREATE ROLE plain LOGIN SUPERUSER PASSWORD '${PASSWORD}'`);
   await server.restart({ ssl: "on", unix_socket_directories: server.path });
   const [byAddress, byName] = [server.url, urlOf(`localhost:${server.port}`)];
+  const marked = await server.file("marked.pem", `\ufeff${LOCALHOST.ca}`);
+  const markedCert = await server.file("marked.crt", `\ufeff${LOCALHOST.cert}`);
+  const markedKey = await server.file("marked.key", `\ufeff${LOCALHOST.key}`);
   const cases: [url: string, expected: boolean | RegExp, tls?: object][] = [
     [byAddress, true],
     [`${byAddress}?sslmode=allow`, true],
@@ -71,6 +74,11 @@ test("postgres: sslmode means what it means to libpq", async () => {
     [`${byName}?sslmode=require&sslrootcert=${ca}.gone`, /a file that cannot be read/],
     [`${byName}?sslmode=require`, /not trusted for this host/, { ca: rootCertificates[0] }],
     [byName, true, { ca: LOCALHOST.ca }],
+    [byName, true, { ca: `\ufeff${LOCALHOST.ca}` }],
+    [
+      `${byName}?sslmode=verify-full&sslrootcert=${marked}&sslcert=${markedCert}&sslkey=${markedKey}`,
+      true,
+    ],
     [urlOf(server.address, "plain"), false],
     [`${urlOf("")}?host=${server.path}&port=${server.port}`, false],
   ];

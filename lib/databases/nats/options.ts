@@ -121,9 +121,10 @@ function serversOf(given: unknown): string[] {
 /** Options travel between nodes, so keys are given as text instead of as functions. */
 function authenticatorsOf({ creds, nkey }: { creds?: string; nkey?: string }): Authenticator[] {
   const encoder = new TextEncoder();
-  // The client needs a final line break in `creds`, and refuses one in `nkey`.
+  // The client needs a final line break and no CR in `creds`, and refuses a line break in `nkey`.
+  const lines = creds?.replaceAll("\r\n", "\n");
   return [
-    ...(creds === undefined ? [] : [credsAuthenticator(encoder.encode(`${creds}\n`))]),
+    ...(lines === undefined ? [] : [credsAuthenticator(encoder.encode(`${lines}\n`))]),
     ...(nkey === undefined ? [] : [nkeyAuthenticator(encoder.encode(nkey.trim()))]),
   ];
 }

@@ -23,6 +23,7 @@ import type {
   Transport,
   TransportFactory,
 } from "@nats-io/transport-node";
+import { decodeText } from "../../base/platform/text_decoding.ts";
 import { internals } from "./internals.ts";
 import { ConnectionError } from "./library.ts";
 
@@ -183,8 +184,14 @@ async function tlsSettings(
     rejectUnauthorized: true,
     ...(isIP(name) ? { host: name } : { servername: name }),
     ...options,
-    ...(caFile && { ca: await readFile(caFile) }),
-    ...(certFile && { cert: await readFile(certFile) }),
-    ...(keyFile && { key: await readFile(keyFile) }),
+    ca: await pemOf(caFile, options.ca),
+    cert: await pemOf(certFile, options.cert),
+    key: await pemOf(keyFile, options.key),
   };
+}
+
+/** The runtimes do not find a PEM behind a byte order mark. `trimStart` drops that of a text. */
+async function pemOf(file?: string, given?: string): Promise<string | undefined> {
+  if (file) return decodeText(await readFile(file));
+  return typeof given === "string" ? given.trimStart() : given;
 }

@@ -11,6 +11,7 @@ import { readFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { asError } from "../../base/errors.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
+import { decodeText } from "../../base/platform/text_decoding.ts";
 import { codeOf, Problem } from "./failure.ts";
 import type { Password, Pem, PoolOptions, Server, TlsSettings } from "./options.ts";
 
@@ -220,8 +221,8 @@ async function tlsOptionsOf(settings: TlsSettings): Promise<object> {
  * Returns the text of a PEM. A file is read for each connection, since certificates get renewed.
  */
 async function textOf(pem: Pem | undefined): Promise<string | undefined> {
-  if (pem === undefined || "text" in pem) return pem?.text;
-  return await readFile(pem.path, "utf8").catch((error) => {
+  if (pem === undefined || "text" in pem) return pem?.text.trimStart(); // also a byte order mark
+  return await readFile(pem.path).then(decodeText).catch((error) => {
     throw new Problem("final", `needs a file that cannot be read ("${asError(error).message}")`);
   });
 }
