@@ -131,7 +131,13 @@ function jsonOrWord(text: string, where: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    if (!/^\s*["[{]/.test(text)) return text;
+    if (/^\s*(?:```|~~~)/.test(text)) {
+      const message =
+        `Cannot read the value${where}: it is not valid JSON, remove its Markdown fence`;
+      throw new CommandError("usage", message);
+    }
+    // JSON may come behind comments, or in single quotes, which the shell of Windows passes on.
+    if (!/^\s*(?:"|(?:\/\/.*\n\s*)*['`]?[[{])/.test(text)) return text;
     const advice = where === "" ? "" : ", write each value on one line, as jq -c does";
     throw new CommandError(
       "usage",

@@ -27,12 +27,19 @@ export async function* valuesOf(
   terminal.signal.throwIfAborted();
 }
 
-/** Parses one value for each text. `-` stands for the whole input. */
+/** Parses one value for each text. `-` stands for the whole input, which must not be empty. */
 export async function wholeValuesOf(
   texts: readonly string[],
   terminal: Terminal,
 ): Promise<unknown[]> {
-  const input = texts.includes("-") ? (await Array.fromAsync(linesOf(terminal))).join("\n") : "";
+  if (!texts.includes("-")) return texts.map((text) => parseValue(text));
+  const input = (await Array.fromAsync(linesOf(terminal))).join("\n");
+  if (input.trim() === "") {
+    throw new CommandError(
+      "usage",
+      'Cannot read the input: it is empty, write "" for an empty string',
+    );
+  }
   return texts.map((text) => parseValue(text === "-" ? input : text));
 }
 

@@ -64,6 +64,29 @@ test("pulsing names the line that is not valid text or JSON, and stores none gar
   assert.match(refused.message, /^Cannot read the passphrase from .*: line 1 is not valid UTF-8/);
 });
 
+test("pulsing refuses input that was meant as JSON and is none, and sends plain words", async () => {
+  await using system = await pul.actorSystem(NODE);
+  await Desk.spawn({ name: "desk", system });
+  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
+  const writer = await system.queue.write("people", { numBuckets: 1 });
+  const reader = await system.queue.read("people");
+  const wrapped = ['```json\n{"id":1}\n```\n', '\n~~~\n{"id":1}\n~~~', `'{"id":1}'`, "`[1]`"];
+  for (const words of ["queue people --put -", "topic news --publish -", "call desk echo -"]) {
+    for (const input of wrapped) {
+      assert.match((await pulsing(words, { input }).error(2)).message, /not valid JSON/, input);
+    }
+  }
+  await writer.put({ id: "first" });
+  assert.deepEqual(await reader.get(), [{ id: "first" }]);
+  await pulsing("call desk echo -", { input: '// exported\n{"id":1}' }).error(2);
+  for (const input of ["", " \r\n", "\ufeff"]) {
+    assert.match((await pulsing("call desk echo -", { input }).error(2)).message, /it is empty/);
+  }
+  for (const [input, text] of [['""', ""], ["'tis `a` word\n", "'tis `a` word"]] as const) {
+    assert.deepEqual(await pulsing("call desk echo -", { input }).values(), [[text]]);
+  }
+});
+
 test("pulsing takes seeds as PULSING_SEEDS does, and choices in any letter case", async () => {
   await using system = await pul.actorSystem(NODE);
   const addr = system.addr!;
