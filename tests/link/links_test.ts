@@ -109,6 +109,26 @@ test("a message above maxMessageBytes fails alone and says what to do", async ()
   assert.equal(await both.subject.echo(1), 1);
 });
 
+test("a message above the maxMessageBytes of its receiver names that limit, and keeps the link", async () => {
+  const transport = bytesOnly(pul.memory(new pul.MemoryNetwork(pul.systemClock)));
+  const options = { addr: "127.0.0.1:0", transport };
+  await using small = await pul.actorSystem({ ...options, limits: { maxMessageBytes: 100_000 } });
+  await using large = await pul.actorSystem({ ...options, seeds: [small.addr!] });
+  const bytes = new Uint8Array(200_000);
+  await small.spawnClass(Subject, { name: "subject" });
+  large.mount({ read: () => bytes }, { name: "source" });
+  const subject = (await large.resolve("subject", { timeoutMs: 5_000 })).asType(Subject);
+  const source = await small.resolve("source", { timeoutMs: 5_000 });
+  const stream = await subject.count(5_000);
+  const refusal = {
+    kind: "limit-exceeded",
+    message: /"maxMessageBytes" of the receiving node is 100000/,
+  };
+  await assert.rejects(subject.echo(bytes), refusal);
+  await assert.rejects(source.target.ask("read", []), refusal);
+  assert.equal((await Array.fromAsync(stream)).length, 5_000);
+});
+
 test("a producer is never more than one window ahead of a slow consumer", async () => {
   await using both = await pair({ streamWindowItems: 16 });
   const stream = await both.subject.count(1_000);

@@ -20,6 +20,7 @@ import type { BulkMessage, BulkSender, BulkTransfer } from "./bulk/sender.ts";
 import type { ByteCounters } from "./sent_byte_counters.ts";
 import type { CallHead } from "./calls/call_head.ts";
 import type { Outbox } from "./frames/outbox.ts";
+import type { Introduction } from "./handshake/handshake_messages.ts";
 import type { OutboundStream } from "./streams/outbound_stream.ts";
 import type { StreamTable } from "./streams/stream_table.ts";
 
@@ -44,6 +45,7 @@ export interface BodyWriterParts {
   readonly hooks: CodecHooks;
   readonly limits: Limits;
   readonly counters: ByteCounters;
+  readonly peer: Pick<Introduction, "maxMessageBytes">;
 }
 
 /**
@@ -61,8 +63,10 @@ export class BodyWriter {
   readonly #encoder: Encoder;
   readonly #limits: Limits;
   readonly #counters: ByteCounters;
+  /** The lower `maxMessageBytes` of the two sides. */
+  readonly #maxBytes: number;
 
-  constructor({ outbox, bulk, backlog, streams, hooks, limits, counters }: BodyWriterParts) {
+  constructor({ outbox, bulk, backlog, streams, hooks, limits, counters, peer }: BodyWriterParts) {
     this.#outbox = outbox;
     this.#bulk = bulk;
     this.#backlog = backlog;
@@ -70,6 +74,7 @@ export class BodyWriter {
     this.#hooks = hooks;
     this.#limits = limits;
     this.#counters = counters;
+    this.#maxBytes = Math.min(limits.maxMessageBytes, peer.maxMessageBytes ?? Infinity);
     this.#encoder = new Encoder(limits, hooks);
   }
 
@@ -188,7 +193,7 @@ export class BodyWriter {
   }
 
   #refusal(kind: FrameKind, bytes: number): PulsingRuntimeError | undefined {
-    if (bytes > this.#limits.maxMessageBytes) return this.#tooLarge(bytes);
+    if (bytes > this.#maxBytes) return this.#tooLarge(bytes);
     if (this.#bulk.queuedBytes < this.#limits.maxHeldBytes) return undefined;
     if (kind === FrameKind.reply) return noRoomForAnswer();
     // The backlog bounds calls, and a stream's flow control (`streams/credit.ts`) bounds its items.
@@ -197,9 +202,10 @@ export class BodyWriter {
   }
 
   #tooLarge(bytes: number): PulsingRuntimeError {
+    const whose = this.#maxBytes < this.#limits.maxMessageBytes ? " of the receiving node" : "";
     return new PulsingRuntimeError(
-      `Cannot send message of ${bytes} bytes: the limit "maxMessageBytes" is ` +
-        `${this.#limits.maxMessageBytes}, send it as a stream of parts`,
+      `Cannot send message of ${bytes} bytes: the limit "maxMessageBytes"${whose} is ` +
+        `${this.#maxBytes}, send it as a stream of parts`,
       { kind: "limit-exceeded" },
     );
   }

@@ -100,6 +100,7 @@ function side(overrides: Partial<Limits> = {}, connection = new RecordingConnect
     hooks,
     limits,
     counters,
+    peer: {},
   });
   const take = () => {
     while (outbox.writer.pending > 0) {

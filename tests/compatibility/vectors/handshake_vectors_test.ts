@@ -57,6 +57,7 @@ const INTRODUCTIONS: Readonly<Record<string, Introduction>> = {
   "welcome, all fields": FULL,
   "welcome, to a dialler that is seen": { ...SILENT, seenAs: "10.0.0.2" },
   "hello, of a node on loopback": { ...SILENT, diallerPort: 41_234 },
+  "hello, with the largest message": { ...SILENT, maxMessageBytes: 134_217_728 },
 };
 
 const REJECTIONS: Readonly<Record<string, Rejection>> = {
