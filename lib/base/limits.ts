@@ -106,9 +106,11 @@ export interface Limits {
    */
   readonly turnMessages: number;
   /**
-   * Bytes of one message on the wire, its buffers included. A larger message fails.
+   * Bytes of one message on the wire, its buffers included. A larger message fails. Between two
+   * nodes, the lower of their limits holds.
    *
-   * @default 1_073_741_824 (1 GiB)
+   * @default 1_073_741_824 (1 GiB); on a node with a network, at most a quarter of the process's
+   * memory limit
    */
   readonly maxMessageBytes: number;
   /**
@@ -183,7 +185,12 @@ export interface Limits {
    * Above it a call fails, retryable; a tell becomes a dead letter; a stream fails with its next
    * item; an answer fails, not retryable.
    *
-   * @default 1_073_741_824 (1 GiB)
+   * The bodies of all open requests to the node's gateways, chats and OpenAI API together have a
+   * bound of the same size, but at most a quarter of the process's memory limit. A body counts
+   * twice its bytes, and 128 more for each object. Above the bound a request gets 429.
+   *
+   * @default 1_073_741_824 (1 GiB); on a node with a network, at most a quarter of the process's
+   * memory limit
    */
   readonly maxHeldBytes: number;
   /**

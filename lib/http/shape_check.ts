@@ -1,34 +1,97 @@
 /**
- * Refuses a value from an HTTP client that is small on the wire but costly for any code that walks
- * it, such as a deeply nested one. The gateway and the dashboard check what they get with it.
+ * Refuses input from an HTTP client that is small on the wire but costly to build or to walk, such
+ * as millions of empty objects or a deeply nested value.
  *
  * @module
  */
 
-import { badRequest } from "./http_error.ts";
+import { badRequest, overLimit } from "./http_error.ts";
 
-const MAX_DEPTH = 64;
+/** The part of `BodyLimits` that bounds one value. */
+export interface ShapeLimits {
+  readonly maxBodyObjects: number;
+  readonly maxBodyDepth: number;
+}
+
+/** What a string or a key counts. */
+const STRING = 1 / 2;
+/** What any other value counts. In JSON, each comma stands for one. */
+const ITEM = 1 / 8;
+
+const UNLIMITED: ShapeLimits = { maxBodyObjects: Infinity, maxBodyDepth: Infinity };
 
 /**
- * Checks that a value of a client is a tree of modest depth and size.
+ * Counts the objects of a JSON text without building them. It does not check the syntax.
+ *
+ * @throws {HttpError} 413.
+ */
+export function countInJson(json: string, limits: ShapeLimits): number {
+  let objects = 0;
+  let depth = 0;
+  for (let at = 0; at < json.length; at++) {
+    const char = json[at];
+    if (char === '"') {
+      objects += STRING;
+      at = endOfString(json, at);
+    } else if (char === "{" || char === "[") {
+      objects++;
+      depth++;
+    } else if (char === "}" || char === "]") depth--;
+    else if (char === ",") objects += ITEM;
+    else continue;
+    checkCounts(objects, depth, limits);
+  }
+  return objects;
+}
+
+/**
+ * Counts the objects of a decoded value, and checks that it is a tree of modest size.
  *
  * An object may occur more than once, but counts each time: 50 lists that each hold the next one
- * twice would keep a schema or `JSON.stringify` busy for years.
+ * twice would keep a schema or `JSON.stringify` busy for years. A cycle counts as too deep.
  *
  * @param bytes The size of the value on the wire.
- * @throws {HttpError} 400.
+ * @throws {HttpError} 400 or 413.
  */
-export function checkShape<T>(value: T, bytes: number = Infinity): T {
+export function countInValue(value: unknown, limits: ShapeLimits, bytes: number): number {
   let room = 65_536 + 16 * bytes;
+  let objects = 0;
   const visit = (part: unknown, depth: number): void => {
-    if (depth > MAX_DEPTH) throw badRequest(`it has a cycle or more than ${MAX_DEPTH} levels`);
     room -= sizeOf(part);
     if (room < 0) throw badRequest("it repeats the same objects too often");
-    if (typeof part !== "object" || part === null) return;
-    for (const child of childrenOf(part)) visit(child, depth + 1);
+    const isObject = typeof part === "object" && part !== null;
+    objects += isObject ? 1 : typeof part === "string" ? STRING : ITEM;
+    checkCounts(objects, isObject ? depth : 0, limits);
+    if (isObject) { for (const child of childrenOf(part)) visit(child, depth + 1); }
   };
-  visit(value, 0);
+  visit(value, 1);
+  return objects;
+}
+
+/**
+ * Checks the keys of parsed JSON.
+ *
+ * @throws {HttpError} 400.
+ */
+export function checkShape<T>(value: T): T {
+  countInValue(value, UNLIMITED, Infinity);
   return value;
+}
+
+function checkCounts(objects: number, depth: number, limits: ShapeLimits): void {
+  const { maxBodyObjects, maxBodyDepth } = limits;
+  if (objects > maxBodyObjects) throw overLimit(413, "maxBodyObjects", maxBodyObjects);
+  if (depth > maxBodyDepth) throw overLimit(413, "maxBodyDepth", maxBodyDepth);
+}
+
+/** The index of the closing quote. Most of a large body is text, which `indexOf` passes quickly. */
+function endOfString(json: string, start: number): number {
+  for (let at = json.indexOf('"', start + 1); at >= 0; at = json.indexOf('"', at + 1)) {
+    let backslashes = 0;
+    while (json[at - 1 - backslashes] === "\\") backslashes++;
+    if (backslashes % 2 === 0) return at;
+  }
+  return json.length;
 }
 
 function sizeOf(value: unknown): number {

@@ -5,7 +5,7 @@
  * @module
  */
 
-import { BodyBudget } from "../http/body_budget.ts";
+import { BodyBudget, type BodyShare, HeldBodies } from "../http/body_budget.ts";
 import {
   type Context,
   type Hono,
@@ -115,7 +115,7 @@ class OpenaiApp {
     this.#settings = settingsOf(options);
     this.#options = { ...options };
     const { limits, discover } = this.#settings;
-    this.#bodies = new BodyBudget(limits.maxPendingBodyBytes);
+    this.#bodies = new BodyBudget("maxPendingBodyBytes", limits.maxPendingBodyBytes);
     this.#users = new Quota(limits.maxRequestsPerUser, tooManyOfUser);
     this.http = new HttpApp(options, errorJson, { hasRequestIds: true });
     const items = new ItemCache(limits);
@@ -181,29 +181,38 @@ class OpenaiApp {
   ): void {
     const handler: RouteHandler = async (hono, system, requestId) => {
       const request = hono.req.raw;
+      const held = hostOf(system).service(HeldBodies).open();
       let leave: (() => void) | undefined;
+      const onEnd = () => {
+        leave?.();
+        held[Symbol.dispose]();
+      };
       let body: unknown;
       let served: ServedRequest | undefined;
       try {
         const context = { system, request, requestId, ...await this.#identify(hono, credentials) };
         // A request counts while its body is read, so that one user cannot take all room for bodies.
         leave = this.#users.take(context.userKey);
-        const { clock } = hostOf(system);
-        body = await readJson(hono.req, this.#settings.limits, clock, this.#bodies);
+        body = await this.#read(hono, system, held);
         const { model, answer } = parse(body, context);
-        served = await this.#admit(model, context, leave);
+        served = await this.#admit(model, context, onEnd);
         const response = await answer(served);
         const { nodeId } = served.routed;
         if (nodeId !== undefined) response.headers.set(NODE_HEADER, nodeId);
         return response;
       } catch (error) {
         if (served !== undefined) throw served.fail(error);
-        leave?.();
+        onEnd();
         this.#countRefusal({ system, request }, body, error);
         throw error;
       }
     };
     this.http.route(path, { POST: handler });
+  }
+
+  async #read({ req }: Context, system: ActorSystem, held: BodyShare): Promise<unknown> {
+    using pending = this.#bodies.open();
+    return await readJson(req, this.#settings.limits, hostOf(system).clock, { held, pending });
   }
 
   /**

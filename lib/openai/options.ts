@@ -139,6 +139,20 @@ export interface OpenaiLimits extends BodyLimits {
    */
   readonly maxBodyBytes: number;
   /**
+   * Objects and lists in a body. A string or a key counts as half, and a number as an eighth. A
+   * body with more gets 413.
+   *
+   * @default 262_144
+   */
+  readonly maxBodyObjects: number;
+  /**
+   * Levels of nesting in a body. A deeper one gets 413. Keep it well below the node's
+   * `limits.maxDepth`.
+   *
+   * @default 128
+   */
+  readonly maxBodyDepth: number;
+  /**
    * Milliseconds in which a body must arrive. A slower one gets 408.
    *
    * @default 60_000
@@ -256,6 +270,8 @@ export const DEFAULT_SLOTS = 64;
 /** The defaults of {@link OpenaiLimits}. */
 export const OPENAI_LIMITS: OpenaiLimits = {
   maxBodyBytes: 20_971_520,
+  maxBodyObjects: 262_144,
+  maxBodyDepth: 128,
   bodyTimeoutMs: 60_000,
   maxPendingBodyBytes: 268_435_456,
   maxRequestsPerUser: Infinity,

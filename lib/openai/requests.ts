@@ -31,12 +31,6 @@ export type Rules = Readonly<Record<string, Rule>>;
  */
 const MAX_TEXTS = 2_048;
 
-/**
- * The deepest nesting of a body. It is well below the default of `limits.maxDepth`, which bounds
- * messages between nodes, and far above any schema of a tool.
- */
-const MAX_DEPTH = 128;
-
 /** The rule for `model`. */
 export const MODEL: Rule = { expected: "the name of a model", isRequired: true, fits: isText };
 /** The rule for a switch. */
@@ -133,9 +127,7 @@ export function embeddingRequestOf(body: unknown): EmbeddingRequest {
  */
 export function checked(body: unknown, rules: Rules): Fields {
   if (!isFields(body)) throw invalidField("body", "a JSON object");
-  if (!isSendable(body, MAX_DEPTH)) {
-    throw invalidField("body", `at most ${MAX_DEPTH} levels of nesting, and no key "__proto__"`);
-  }
+  if (!isSendable(body)) throw invalidField("body", 'no key "__proto__"');
   const fields = { ...body };
   for (const [name, { expected, isRequired, fits }] of Object.entries(rules)) {
     if (isAbsent(fields[name]) && !isRequired) delete fields[name];
@@ -145,10 +137,10 @@ export function checked(body: unknown, rules: Rules): Fields {
 }
 
 /** Whether JSON can travel to another node. If not, that is the client's fault and no 500. */
-function isSendable(value: unknown, levels: number): boolean {
+function isSendable(value: unknown): boolean {
   if (typeof value !== "object" || value === null) return true;
-  if (levels === 0 || Object.hasOwn(value, "__proto__")) return false;
-  return Object.values(value).every((inner) => isSendable(inner, levels - 1));
+  if (Array.isArray(value)) return value.every(isSendable); // `Object.values` is costly on Bun
+  return !Object.hasOwn(value, "__proto__") && Object.values(value).every(isSendable);
 }
 
 function numberUpTo(most: number): Rule {

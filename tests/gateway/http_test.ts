@@ -114,7 +114,7 @@ for (const server of SERVERS) {
         [call("echo", "[1,"), / 400 [^]*not valid JSON/],
         [call("echo", "{}"), / 400 [^]*expected a list/],
         [call("echo", `[${"0,".repeat(300)}0]`), / 400 [^]*at most 256/],
-        [call("echo", "[".repeat(900) + "]".repeat(900)), / 400 [^]*64 levels/],
+        [call("echo", "[".repeat(900) + "]".repeat(900)), / 413 [^]*maxBodyDepth/],
         [call("echo", "[]", "pulsing-timeout-ms: soon"), / 400 [^]*pulsing-timeout-ms/],
         [call("%E0%A4%A", "[]"), / 404 /],
         [head("GET /connect"), / 400 [^]*WebSocket/],

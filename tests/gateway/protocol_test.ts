@@ -85,7 +85,7 @@ test("gateway: references, cycles and values that expand fail only their call", 
     [record, record],
   ];
   assert.deepEqual(await connection.statuses(values.map((args) => ["desk", "echo", args])), [
-    400,
+    413,
     400,
     400,
     400,

@@ -28,9 +28,10 @@ test("openai: bad requests get a clear answer and reach no model", async () => {
   });
   const deep = "[".repeat(5_000) + "]".repeat(5_000);
   const nested = `{"model":"llm","messages":[{"role":"user"}],"extra":${deep}}`;
-  for (const body of ["", "{", "null", "[]", nested, nested.replace(deep, '{"__proto__":1}')]) {
+  for (const body of ["", "{", "null", "[]", nested.replace(deep, '{"__proto__":1}')]) {
     assert.equal(await serving.ask([], {}, { body }), "400 invalid-message", body.slice(0, 20));
   }
+  assert.equal(await serving.ask([], {}, { body: nested }), "413 limit-exceeded");
   for (const model of ["actors/llm", "system/core", "constructor", "__proto__"]) {
     assert.equal(await serving.ask([], { model }), "404 model_not_found");
   }

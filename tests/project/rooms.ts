@@ -155,6 +155,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/client/chat/shown_chunks.ts",
     "lib/services/hosting/run_outside_call.ts",
     "lib/actors/system",
+    "lib/http/body_budget.ts",
     "lib/http/endless_requests.ts",
     "lib/http/http_error.ts",
     "lib/http/request_body.ts",

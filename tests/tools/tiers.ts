@@ -194,6 +194,7 @@ export const PUSH_ALSO_ON_BUN: readonly string[] = [
   "tests/gateway/",
   "tests/link/",
   "tests/pool/",
+  "tests/robustness/access/input_limits_test.ts",
   "tests/robustness/leak/",
   "tests/system/",
   "tests/transports/",

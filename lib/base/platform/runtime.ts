@@ -159,9 +159,29 @@ export function whyNotOpened(path: string, count: number): unknown {
  * Deno needs `--allow-all` for that.
  */
 export function openFileLimit(): number | undefined {
+  return ownFigure("limits", "Max open files");
+}
+
+/**
+ * How many bytes of memory the process may have; a huge number or `Infinity` if it has no limit, or
+ * cannot tell. Deno and Bun report the limit of a container, but not that of `ulimit -d`.
+ */
+export function memoryLimit(): number {
+  const mayAsk = isGranted({ name: "sys", kind: "systemMemoryInfo" });
+  const reported = mayAsk ? globalThis.process.constrainedMemory() : 0;
+  const dataBytes = ownFigure("limits", "Max data size");
+  if (dataBytes === undefined) return reported || Infinity;
+  // `ulimit -d` also counts what is mapped and never filled, such as V8's 512 MiB for code.
+  const unfilledKib = (ownFigure("status", "VmData:") ?? 0) -
+    (ownFigure("status", "RssAnon:") ?? 0);
+  return Math.min(reported || Infinity, dataBytes - 1_024 * unfilledKib);
+}
+
+/** The number that follows a label in a file of `/proc/self`. */
+function ownFigure(file: string, label: string): number | undefined {
   const { readFileSync } = globalThis.process.getBuiltinModule("node:fs");
-  const limits = fromProc("self/limits", (path) => readFileSync(path, "utf8")) ?? "";
-  return Number(/^Max open files +(\d+)/m.exec(limits)?.[1]) || undefined;
+  const text = fromProc(`self/${file}`, (path) => readFileSync(path, "utf8")) ?? "";
+  return Number(new RegExp(`^${label}\\s+(\\d+)`, "m").exec(text)?.[1]) || undefined;
 }
 
 let mayReadProc: boolean | undefined;

@@ -6,6 +6,8 @@
  * @module
  */
 
+import { isUtf8 } from "node:buffer";
+
 type Encoding = "utf-8" | "utf-16le" | "utf-16be";
 
 const LINE_FEED = 0x0a;
@@ -14,7 +16,8 @@ const LINE_FEED = 0x0a;
 const HEAD_BYTES = 2;
 
 const STRICT = { fatal: true };
-const UTF_8 = new TextDecoder("utf-8", STRICT);
+/** Not strict: on Deno, that would first make a copy of twice the size. */
+const UTF_8 = new TextDecoder();
 
 /**
  * Decodes a whole text, and drops its byte order mark.
@@ -107,10 +110,11 @@ function lineEnd(bytes: Uint8Array, from: number, encoding: Encoding): number {
 }
 
 function decode(bytes: Uint8Array, encoding: Encoding, line: number): string {
+  if (encoding === "utf-8" && isUtf8(bytes)) return UTF_8.decode(bytes);
   try {
-    const text = (encoding === "utf-8" ? UTF_8 : new TextDecoder(encoding, STRICT)).decode(bytes);
+    const text = new TextDecoder(encoding, STRICT).decode(bytes);
     // UTF-32 and most binary files would pass as UTF-16 with NULs in it.
-    if (encoding === "utf-8" || !text.includes("\0")) return text;
+    if (!text.includes("\0")) return text;
   } catch {
     // The runtimes' errors do not say where.
   }

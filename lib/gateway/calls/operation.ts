@@ -11,6 +11,7 @@
 
 import { ReplyStream } from "../../actors/actor/reply_stream.ts";
 import { isPulsingError, PulsingTimeoutError } from "../../base/errors.ts";
+import { type BodyShare, HeldBodies } from "../../http/body_budget.ts";
 import { ClientCall } from "../../http/client_call.ts";
 import { badRequest, decide, HttpError, notHandled } from "../../http/http_error.ts";
 import { withoutForeignCookies } from "../../http/origins.ts";
@@ -49,8 +50,8 @@ export interface OperationRequest<T extends Encoded> {
   readonly lastItemId: string | undefined;
   /** Encodes the result or an item. */
   readonly encode: (value: unknown) => T;
-  /** Reads the arguments. Not called for a call that is refused before. */
-  readArgs(): unknown;
+  /** Reads the arguments, and counts their memory. Not called for a call that is refused before. */
+  readArgs(held: BodyShare): unknown;
   /** The call is not sent before this resolves. */
   readonly ready?: Promise<unknown>;
   /** The call was sent, or never will be. May be called more than once. */
@@ -80,6 +81,8 @@ export class Operation<T extends Encoded> implements Work {
   readonly #start: number;
   /** The call's span for telemetry, if the system has an observer. */
   readonly #observed: ObservedWork | undefined;
+  /** The memory of the arguments. */
+  readonly #held: BodyShare;
   readonly #outcome = Promise.withResolvers<Outcome<T>>();
   /** The functions that give back what the call has taken of the quotas for streams. */
   readonly #streamReleases: (() => void)[] = [];
@@ -98,6 +101,7 @@ export class Operation<T extends Encoded> implements Work {
     this.#gatewayState = gatewayState;
     this.#request = request;
     this.#start = gatewayState.resources.clock.now();
+    this.#held = gatewayState.resources.service(HeldBodies).open();
     const { caller, target, traceparent } = request;
     this.#observed = gatewayState.resources.observer()?.begin({
       kind: "request",
@@ -190,7 +194,7 @@ export class Operation<T extends Encoded> implements Work {
     const { target, lastItemId } = request;
     this.#admit();
     if (lastItemId !== undefined) return await this.#resume(lastItemId);
-    const given = await request.readArgs();
+    const given = await request.readArgs(this.#held);
     if (!Array.isArray(given) || given.length > MAX_ARGUMENTS) {
       throw badRequest(`expected a list of at most ${MAX_ARGUMENTS} arguments, such as ["a", 1]`);
     }
@@ -400,6 +404,7 @@ export class Operation<T extends Encoded> implements Work {
     this.#observed?.end();
     this.#answered();
     for (const release of this.#streamReleases.splice(0)) release();
+    this.#held[Symbol.dispose]();
     this.#request.onSent?.();
     this.#gatewayState.end(this);
   }

@@ -18,12 +18,13 @@ import {
   WINDOW_BYTES,
 } from "../../client/protocol/item_flow.ts";
 import { encode } from "../../client/protocol/values.ts";
+import { type BodyShare, OBJECT_BYTES } from "../../http/body_budget.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
 import type { AnswerEncoder } from "../calls/answer_encoder.ts";
 import { Operation } from "../calls/operation.ts";
 import { type Rechecks, spreadMs } from "../calls/rechecks.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
-import { checkShape } from "../../http/shape_check.ts";
+import { countInValue, type ShapeLimits } from "../../http/shape_check.ts";
 import { type AttachUpload, decode } from "./restricted_decoder.ts";
 import { CallOrder } from "./call_order.ts";
 import { type Exposure, hasMethods, isClass, type Target } from "../exposure.ts";
@@ -127,8 +128,8 @@ export class ConnectionCalls {
       throw violation("a call is malformed");
     }
     const [kind, name, method, args, timeoutMs, traceparent, lastItemId, tracestate] = body;
-    const { exposure, exposeErrors, limits: { maxCalls, maxStreams } } =
-      this.#gatewayState.settings;
+    const { exposure, exposeErrors, limits } = this.#gatewayState.settings;
+    const { maxCalls, maxStreams } = limits;
     if (kind === "resolve" && exposure.hasActor(name)) return this.#host.send(Frame.reply, id);
     const target = targetOf(exposure, body);
     if (target === undefined) {
@@ -143,7 +144,8 @@ export class ConnectionCalls {
     }
     const { ready, leave: onSent } = this.#order.join();
     const attach: AttachUpload = (uploadId, form) => this.#attach(call, uploadId, form);
-    const readArgs = () => readValue(args, isClass(kind) ? attach : undefined);
+    const readArgs = (held: BodyShare) =>
+      readValue(args, limits, held, isClass(kind) ? attach : undefined);
     const request = {
       caller,
       target,
@@ -199,10 +201,11 @@ export class ConnectionCalls {
     if (this.#uploads.has(id) || call.uploadIds.length >= MAX_UPLOADS) {
       throw badRequest(`expected at most ${MAX_UPLOADS} distinct streams`);
     }
+    const { limits } = this.#gatewayState.settings;
     const items = new ItemReceiver({
       decode(item) {
         try {
-          return readValue(item);
+          return readValue(item, limits);
         } catch (error) {
           throw call.operation.abort(error);
         }
@@ -250,9 +253,17 @@ function targetOf(exposure: Exposure, [kind, name, method]: CallBody): Target | 
   return exposure.findKeyed(kind, className, () => JSON.parse(key), method);
 }
 
-function readValue(bytes: Uint8Array, attach?: AttachUpload): unknown {
+function readValue(
+  bytes: Uint8Array,
+  limits: ShapeLimits,
+  held?: BodyShare,
+  attach?: AttachUpload,
+): unknown {
   try {
-    return checkShape(decode(bytes, attach), bytes.length);
+    const value = decode(bytes, limits.maxBodyObjects, attach);
+    const objects = countInValue(value, limits, bytes.length);
+    held?.take(bytes.length + objects * OBJECT_BYTES);
+    return value;
   } catch (error) {
     throw error instanceof HttpError ? error : badRequest("a value cannot be decoded");
   }

@@ -3,13 +3,13 @@
  * values than nodes, which are trusted.
  *
  * A regular expression, an error or a descriptor of a few hundred bytes can take minutes to build,
- * and iterators, matches and messages hide their content from `checkShape`.
+ * and iterators, matches and messages hide their content from `countInValue`.
  *
  * @module
  */
 
-import { badRequest } from "../../http/http_error.ts";
-import { DEFAULT_LIMITS } from "../../base/limits.ts";
+import { badRequest, overLimit } from "../../http/http_error.ts";
+import { CODEC_LIMITS } from "../../base/codec_limits.ts";
 import { Ext } from "../../actors/wire/codec_hooks.ts";
 import { Decoder } from "../../actors/wire/decoder.ts";
 
@@ -18,6 +18,9 @@ export type AttachUpload = (id: number, form?: string) => unknown;
 
 /** Entries of one map or set. Keys with the same hash take quadratic time to insert. */
 const MAX_ENTRIES = 4_096;
+
+/** Objects in the fields of a frame. The arguments of a call are one buffer there. */
+const MAX_FRAME_OBJECTS = 64;
 
 const ACCEPTED: ReadonlySet<number> = new Set([
   Ext.undefined,
@@ -34,8 +37,10 @@ const ACCEPTED: ReadonlySet<number> = new Set([
 let attach: AttachUpload = refuse;
 /** What the maps and sets of the current value cost at worst. */
 let comparisons = 0;
+/** The limits for the current value. */
+const limits = { ...CODEC_LIMITS };
 
-const decoder = new Decoder(DEFAULT_LIMITS, {
+const decoder = new Decoder(limits, {
   detach: refuse,
   attachRef: refuse,
   attachStream: (id, form) => attach(id, form),
@@ -52,14 +57,21 @@ const decoder = new Decoder(DEFAULT_LIMITS, {
 /**
  * Decodes a value of a client; no bytes are `undefined`.
  *
- * @throws {HttpError} 400: a client may not send it.
+ * @throws {HttpError} 400: a client may not send it. 413: it has too many objects.
  * @throws {PulsingRuntimeError} Kind `"not-decodable"`.
  */
-export function decode(bytes: Uint8Array, attachUpload: AttachUpload = refuse): unknown {
+export function decode(
+  bytes: Uint8Array,
+  maxObjects: number = MAX_FRAME_OBJECTS,
+  attachUpload: AttachUpload = refuse,
+): unknown {
+  limits.maxMessageObjects = maxObjects;
   attach = attachUpload;
   comparisons = 0;
   try {
     return bytes.length === 0 ? undefined : decoder.decode(bytes, 0, bytes.length);
+  } catch (error) {
+    throw decoder.objects < maxObjects ? error : overLimit(413, "maxBodyObjects", maxObjects);
   } finally {
     attach = refuse;
   }

@@ -7,6 +7,7 @@
 
 import { traceContextOf } from "../../actors/actor/calls/trace_chain.ts";
 import { isListenedFor } from "../../base/platform/signal_listener.ts";
+import type { BodyShare } from "../../http/body_budget.ts";
 import { EndlessRequests } from "../../http/endless_requests.ts";
 import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest, HttpError } from "../../http/http_error.ts";
@@ -15,7 +16,7 @@ import { parseJson, readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
 import { followsRun } from "../calls/run_calls.ts";
-import { checkShape } from "../../http/shape_check.ts";
+import { checkShape, type ShapeLimits } from "../../http/shape_check.ts";
 import { hasMethods, isClass, type Target } from "../exposure.ts";
 import { toExposedJson, toJson } from "./json.ts";
 import { EVENTS, keepIdentifying, LINES, streamResponse } from "./stream_response.ts";
@@ -51,7 +52,7 @@ export async function answerCall(
     traceparent: traceContextOf(headers),
     lastItemId: target.kind !== "workflow" && headers.get("last-event-id") || undefined,
     encode: gatewayState.settings.exposeErrors ? toExposedJson : toJson,
-    readArgs: () => readArgs(req, target, gatewayState, operation),
+    readArgs: (held) => readArgs(req, target, gatewayState, operation, held),
   });
   const onLeft = () => operation.detach();
   const { clock } = gatewayState.resources;
@@ -94,13 +95,15 @@ async function readArgs(
   { kind, method }: Target,
   gatewayState: GatewayState,
   operation: Operation<string>,
+  held: BodyShare,
 ): Promise<unknown> {
+  const { settings: { limits }, resources: { clock } } = gatewayState;
   if (kind === "workflow" && method === "output") return [{ from: outputStart(request) }];
   if (request.method === "GET") return [];
   const type = request.header("content-type")?.toLowerCase() ?? "";
   const form = isClass(kind) ? uploadForm(type) : undefined;
   if (form !== undefined) {
-    const others = argsInQuery(request.url);
+    const others = argsInQuery(request.url, limits, held);
     return Array.isArray(others)
       ? [...others, uploadOf(request, form, gatewayState, operation)]
       : others;
@@ -110,9 +113,7 @@ async function readArgs(
       `an upload and "?args" need the type application/octet-stream or ${LINES.contentType}`,
     );
   }
-  const value = checkShape(
-    await readJson(request, gatewayState.settings.limits, gatewayState.resources.clock),
-  );
+  const value = checkShape(await readJson(request, limits, clock, { held }));
   if (hasMethods(kind)) return value === undefined ? [] : value;
   if (value === undefined) throw badRequest("it has no body");
   return [value];
@@ -126,10 +127,10 @@ function outputStart(request: HonoRequest): number {
   throw badRequest(`"${lastId ? "last-event-id" : "from"}" is not the index of an event`);
 }
 
-function argsInQuery(url: string): unknown {
+function argsInQuery(url: string, limits: ShapeLimits, held: BodyShare): unknown {
   const { search, searchParams } = new URL(url);
   if (!hasUtf8Escapes(search)) throw badRequest("the escapes in its query are not valid UTF-8");
-  return checkShape(parseJson(searchParams.get("args") ?? "[]"));
+  return checkShape(parseJson(searchParams.get("args") ?? "[]", limits, held));
 }
 
 /** Whether the escaped bytes in a part of a URL are text. Parsers would garble them otherwise. */

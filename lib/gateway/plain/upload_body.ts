@@ -9,7 +9,7 @@ import { toWebStream } from "../../actors/actor/reply_stream.ts";
 import { openBody } from "../../http/body_stream.ts";
 import type { HonoRequest } from "../../http/http_app.ts";
 import { HttpError, overLimit } from "../../http/http_error.ts";
-import { inTime, parseJson, readText } from "../../http/request_body.ts";
+import { type BodyLimits, inTime, parseJson, readText } from "../../http/request_body.ts";
 import { LineDecoder } from "../../base/platform/text_decoding.ts";
 import type { GatewayState } from "../calls/gateway_state.ts";
 import type { Operation } from "../calls/operation.ts";
@@ -28,7 +28,8 @@ export function uploadOf(
   gatewayState: GatewayState,
   operation: Operation<string>,
 ): ReadableStream<unknown> {
-  const { maxUploadBytes, maxBodyBytes, bodyTimeoutMs } = gatewayState.settings.limits;
+  const { limits } = gatewayState.settings;
+  const { maxUploadBytes, bodyTimeoutMs } = limits;
   const { clock } = gatewayState.resources;
   const { chunks, cancel } = openBody(request, {
     name: "maxUploadBytes",
@@ -38,7 +39,7 @@ export function uploadOf(
   });
   const items: AsyncGenerator<unknown, undefined> = form === "bytes"
     ? chunks
-    : valuesOf(chunks, maxBodyBytes, operation);
+    : valuesOf(chunks, limits, operation);
   const fail = (error: unknown) => {
     void cancel();
     // Clients repeat a 408, but the method has begun.
@@ -50,23 +51,25 @@ export function uploadOf(
 
 async function* valuesOf(
   chunks: AsyncIterable<Uint8Array>,
-  maxBytes: number,
+  limits: BodyLimits,
   operation: Operation<string>,
 ): AsyncGenerator<unknown, undefined> {
+  const maxBytes = limits.maxBodyBytes;
   const decoder = new LineDecoder();
   for await (const chunk of chunks) {
     operation.checkWanted(); // empty lines never reach the actor, so it could not stop them
-    for (const value of valuesIn(decoder.push(chunk), maxBytes)) yield value;
+    for (const value of valuesIn(decoder.push(chunk), limits)) yield value;
     if (decoder.pendingBytes > maxBytes) throw overLimit(413, "maxBodyBytes", maxBytes);
   }
-  yield* valuesIn(decoder.end(), maxBytes);
+  yield* valuesIn(decoder.end(), limits);
 }
 
-function* valuesIn(lines: Iterator<string>, maxBytes: number): Generator<unknown> {
+function* valuesIn(lines: Iterator<string>, limits: BodyLimits): Generator<unknown> {
+  const maxBytes = limits.maxBodyBytes;
   while (true) {
     const line = readText(() => lines.next());
     if (line.done) return;
     if (line.value.length > maxBytes) throw overLimit(413, "maxBodyBytes", maxBytes);
-    if (line.value.trim() !== "") yield checkShape(parseJson(line.value));
+    if (line.value.trim() !== "") yield checkShape(parseJson(line.value, limits));
   }
 }

@@ -64,7 +64,7 @@ test("bad input gets a 4xx that names its cause, and changes nothing", async () 
   const part = (one: unknown) => site.post({ ...question("a"), parts: [one] });
   const raw = (body: string, type = "application/json") =>
     site.fetch("", { method: "POST", body, headers: { "content-type": type } });
-  const deep = `${"[".repeat(20_000)}${"]".repeat(20_000)}`;
+  const deep = `${"[".repeat(200)}${"]".repeat(200)}`;
   const cases: [Promise<Response>, number, RegExp][] = [
     [raw("{}", "text/plain"), 415, /application\/json/],
     [raw("{"), 400, /JSON/],
@@ -77,6 +77,7 @@ test("bad input gets a 4xx that names its cause, and changes nothing", async () 
       400,
       /deep|nest/,
     ],
+    [raw("[".repeat(20_000)), 413, /maxBodyDepth/],
     [
       site.post(question("a", "x".repeat(100_000))),
       413,

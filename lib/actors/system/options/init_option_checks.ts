@@ -37,6 +37,7 @@ import { systemRandom } from "../../../base/platform/random.ts";
 import { checkRuntime } from "../../../base/platform/runtime.ts";
 import type { NodeRole } from "../../link/handshake/handshake_messages.ts";
 import { LABELS, type Labels, miswrittenLabels } from "../../link/handshake/labels.ts";
+import { memoryDefaults } from "./memory_defaults.ts";
 import { VERSION } from "../../../base/version.ts";
 import { MAX_CORES, type NodeTraits } from "../../link/handshake/node_record.ts";
 import {
@@ -173,7 +174,12 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
     // A simulated node does not own the process.
     shutdownOnSignal: read.shutdownOnSignal ?? (read.production && !machineOf(read.clock)),
     logger,
-    limits: resolveLimits({ ...variables.limits, ...overridesOf(read.limits), ...short }),
+    limits: resolveLimits({
+      ...(addr !== undefined || isVisitor(options) ? memoryDefaults(read.clock) : {}),
+      ...variables.limits,
+      ...overridesOf(read.limits),
+      ...short,
+    }),
     zeroCopy: read.zeroCopy ?? variables.mode,
     gossip: resolveClusterSettings(gossip),
     telemetry: read.telemetry ?? (hasDenoTelemetry && !options.clock),

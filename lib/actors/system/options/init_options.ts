@@ -299,7 +299,8 @@ export interface InitOptions {
    * Bounds to change, for example `{ maxMessageBytes: 4_194_304 }`; see {@link Limits}.
    *
    * @default `DEFAULT_LIMITS`, but for `chunkThresholdBytes` and `chunkBytes`: the variables
-   * `PULSING_ZEROCOPY_STREAM_THRESHOLD` and `PULSING_ZEROCOPY_CHUNK_BYTES` set their defaults
+   * `PULSING_ZEROCOPY_STREAM_THRESHOLD` and `PULSING_ZEROCOPY_CHUNK_BYTES` set their defaults.
+   * With a network, `maxMessageBytes` and `maxHeldBytes` are at most a quarter of the memory limit
    */
   readonly limits?: Partial<Limits>;
   /**
