@@ -26,7 +26,18 @@ import hashlib
 import json
 import shutil
 import socket
+import stat
 import tempfile
+
+
+def check_private(path):
+    """Raises if another user could have put code there, as when the home is /tmp."""
+    found = os.lstat(path)
+    is_open = found.st_mode & stat.S_IWOTH and not found.st_mode & stat.S_ISVTX
+    if is_open or found.st_uid not in (0, os.geteuid()):
+        raise PermissionError(path)
+    if path != os.path.dirname(path):
+        check_private(os.path.dirname(path))
 
 
 def install(folder, files):
@@ -60,7 +71,10 @@ setup = json.loads(receive(int.from_bytes(receive(4), "big")))
 digest = hashlib.sha256(json.dumps(setup["files"]).encode()).hexdigest()[:16]
 cache = os.environ.get("XDG_CACHE_HOME") or os.path.expanduser("~/.cache")
 try:
-    install(os.path.join(cache, "pulsing", "python-" + digest), setup["files"])
+    cached = os.path.realpath(os.path.join(cache, "pulsing", "python-" + digest))
+    os.makedirs(cached, 0o700, exist_ok=True)
+    check_private(cached)
+    install(cached, setup["files"])
 except OSError:  # many containers have no home that can be written
     try:
         temporary = tempfile.mkdtemp(prefix="pulsing-")

@@ -7,6 +7,7 @@
 const LACKED_BY = {
   "POSIX signals": ["win32"],
   "deletion of open files": ["win32"],
+  "file modes": ["win32"],
   "sh": ["win32"],
   "symbolic links": ["win32"],
   "script of util-linux": ["win32", "darwin"],

@@ -62,13 +62,16 @@ const PATTERNS: readonly FailurePattern[] = [
       `"${path}" is damaged, restore it or save what is left with "sqlite3 .recover"`,
   },
   {
-    pattern: /readonly|EROFS|EACCES|EPERM/,
+    // SQLite is "unable to open" only files that exist, since `createPrivately` makes the others.
+    pattern: /readonly|unable to open|EROFS|EACCES|EPERM|Permission denied/,
     kind: "storage-failed",
     retryable: false,
-    state: (path) => `"${path}" may not be written, change its permissions or "storagePath"`,
+    state: (path) =>
+      `"${path}" may not be written or read, run as the user who owns it, or change its ` +
+      'permissions or "storagePath"',
   },
   {
-    pattern: /unable to open|ENOTDIR|EEXIST|EISDIR|ENOENT/,
+    pattern: /ENOTDIR|EEXIST|EISDIR|ENOENT/,
     kind: "storage-failed",
     retryable: false,
     state: (path) => `"${path}" cannot be made there, choose another "storagePath" or "storage"`,

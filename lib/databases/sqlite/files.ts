@@ -6,7 +6,7 @@
  * @module
  */
 
-import { mkdirSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { closeSync, mkdirSync, openSync, readdirSync, realpathSync, statSync } from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
@@ -20,6 +20,9 @@ import { isBefore } from "../../base/version.ts";
 /** Windows takes these names for devices, in any folder and with any extension. */
 const DEVICE = /^(?:con|prn|aux|nul|com\d|lpt\d)(?:\.|$)/i;
 
+/** The mode of every new file of a storage: only its owner reads and writes it. */
+export const OWNER_ONLY = 0o600;
+
 /** The part of a file's status that all runtimes report. */
 export interface FileFacts {
   readonly dev: number;
@@ -29,11 +32,28 @@ export interface FileFacts {
 
 let hasWarned = false;
 
-/** Opens a database, and creates it with its folder if there is none. */
+/**
+ * Opens a database, and creates it with its folder if there is none. What is new is closed to other
+ * users, and what exists keeps its mode.
+ */
 export function openDatabase(path: string): DatabaseSync {
   for (const name of ["read", "write"] as const) checkPermission({ name, path });
-  mkdirSync(dirname(path), { recursive: true });
+  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  createPrivately(path);
   return new DatabaseSync(path);
+}
+
+/**
+ * Creates an empty database if there is none, since SQLite would let all users read it. SQLite gives
+ * the "-wal", "-shm" and "-journal" files the mode of their database.
+ */
+export function createPrivately(path: string): void {
+  try {
+    // "x" opens no file that exists. Closing one would drop this process's locks on it.
+    closeSync(openSync(path, "wx", OWNER_ONLY));
+  } catch (error) {
+    if (propertiesOf(error)["code"] !== "EEXIST") throw error;
+  }
 }
 
 /**

@@ -32,6 +32,7 @@ import { type Clock, sleep } from "../../base/platform/clock.ts";
 import { emptyLog } from "./connection.ts";
 import { isBusy, syncFailed } from "./errors.ts";
 import { pathOfOpenFile } from "./file_locks.ts";
+import { OWNER_ONLY } from "./files.ts";
 import { SyncPlace } from "./sync_place.ts";
 
 /** How long a repair waits for other processes, and how often it tries. */
@@ -210,7 +211,7 @@ export class LogSync {
   #fail(error: unknown): never {
     this.#hasFailed = true;
     try {
-      closeSync(openSync(this.#markerPath, "w"));
+      closeSync(openSync(this.#markerPath, "w", OWNER_ONLY));
       this.repair(); // at once, while the kernel still has the pages
     } catch {
       // The next sync tries again.

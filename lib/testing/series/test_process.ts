@@ -33,11 +33,11 @@ export function ownCommand(): string {
   }
 }
 
-/** Writes a file into a folder, or into a new temporary one, and returns its path. */
+/** Writes a file that only this user reads into a folder, or into a new temporary one, and returns its path. */
 export function saveFile(folder: string | undefined, name: string, text: string): string {
-  if (folder !== undefined) mkdirSync(folder, { recursive: true });
+  if (folder !== undefined) mkdirSync(folder, { recursive: true, mode: 0o700 });
   const path = resolve(folder ?? mkdtempSync(join(tmpdir(), "pulsing-")), name);
-  writeFileSync(path, text);
+  writeFileSync(path, text, { mode: 0o600 });
   return path;
 }
 

@@ -35,7 +35,14 @@ import process from "node:process";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { emptyLog, rebuildIfSmall } from "../../../databases/sqlite/connection.ts";
 import { fileGone, isBusy } from "../../../databases/sqlite/errors.ts";
-import { inodeOf, openDatabase, statOf, warnOfWalReset } from "../../../databases/sqlite/files.ts";
+import {
+  createPrivately,
+  inodeOf,
+  openDatabase,
+  OWNER_ONLY,
+  statOf,
+  warnOfWalReset,
+} from "../../../databases/sqlite/files.ts";
 import { canSyncLog, LogSync, markerPathOf } from "../../../databases/sqlite/log_sync.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
@@ -109,7 +116,7 @@ export class SqliteFiles implements Disposable {
     this.database = openDatabase(this.path);
     try {
       this.#inode = inodeOf(statOf(this.path));
-      this.#mark = openSync(this.markPath, constants.O_RDWR | constants.O_CREAT);
+      this.#mark = openSync(this.markPath, constants.O_RDWR | constants.O_CREAT, OWNER_ONLY);
     } catch (error) {
       this.database.close();
       throw error;
@@ -124,6 +131,7 @@ export class SqliteFiles implements Disposable {
    * @returns `false` if another living process has the lock, or has deleted the open files.
    */
   lock(path: string = this.#lockPaths()[0]): boolean {
+    createPrivately(path);
     const lock = new DatabaseSync(path);
     try {
       lock.exec("PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE");

@@ -20,7 +20,7 @@ import {
   statementsOf,
 } from "../../../../databases/sqlite/connection.ts";
 import { kernelId } from "../../../../databases/sqlite/file_locks.ts";
-import { openToRead, storedName } from "../../../../databases/sqlite/files.ts";
+import { openToRead, OWNER_ONLY, storedName } from "../../../../databases/sqlite/files.ts";
 import { openGuarded } from "../../../../databases/sqlite/guarded_connection.ts";
 import { inTransaction } from "../../../../databases/sqlite/transaction.ts";
 import { machineOf } from "../../../../base/platform/clock.ts";
@@ -156,7 +156,7 @@ export function classIn(
  * the last change instead. Opening it for writing makes a container copy it out of its image.
  */
 export function placeOf(path: string): StoragePlace {
-  const marker = openSync(`${realpathSync(path)}-place`, "a");
+  const marker = openSync(`${realpathSync(path)}-place`, "a", OWNER_ONLY);
   try {
     const bornAt = Math.floor(fstatSync(marker).birthtimeMs);
     return { disk: `${statSync(path).ino}-${bornAt}`, machine: kernelId() };
