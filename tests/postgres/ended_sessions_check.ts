@@ -7,7 +7,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { PostgresClient } from "../../lib/databases/postgres/client.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
 import * as pul from "../../mod.ts";
-import { PostgresProcess, urlOf } from "./server.ts";
+import { IN_PUBLIC, PostgresProcess, urlOf } from "./server.ts";
 import { serverTest as test } from "./storages.ts";
 
 /** The message "ReadyForQuery" outside a transaction, with which a login ends. */
@@ -83,7 +83,7 @@ async function clientThrough(
   const url = `${urlOf(`127.0.0.1:${Object(proxy.address()).port}`)}?sslmode=disable`;
   const node = { nodeId: "one", clock: pul.systemClock, logger: pul.silentLogger };
   const options = postgresOptions({ url, retryForMs: 120_000, requestTimeoutMs: 120_000 });
-  const client = new PostgresClient(options, node);
+  const client = new PostgresClient(options, node, IN_PUBLIC);
   return Object.assign(client, {
     async [Symbol.asyncDispose]() {
       await client.close();

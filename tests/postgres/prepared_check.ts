@@ -9,6 +9,7 @@ import * as pul from "../../mod.ts";
 import { skip } from "../harness.ts";
 import { Endpoint } from "./endpoint.ts";
 import {
+  IN_PUBLIC,
   PgBouncerProcess,
   PostgresProcess,
   type Settings,
@@ -32,7 +33,8 @@ const trackingTest: typeof test = (name, body) =>
 function clientOf(url: string, others: object = {}): PostgresClient & AsyncDisposable {
   const given = { url, maxConnections: 1, requestTimeoutMs: 120_000, retryForMs: 0, ...others };
   const node = { nodeId: `node ${nodes++}`, clock: pul.systemClock, logger: pul.silentLogger };
-  const client = new PostgresClient(postgresOptions(given, new Map()), node, PLANNED_ONCE);
+  const settings = { ...PLANNED_ONCE, ...IN_PUBLIC };
+  const client = new PostgresClient(postgresOptions(given, new Map()), node, settings);
   return Object.assign(client, { [Symbol.asyncDispose]: () => client.close() });
 }
 

@@ -23,6 +23,9 @@ import { freePort } from "../transports/loopback.ts";
 /** The password of the superuser "postgres". It has what a URL must encode. */
 export const PASSWORD = "s3cret/@:?#% word";
 
+/** The settings of a client that uses tables of the test without naming their schema. */
+export const IN_PUBLIC = { search_path: "public" } as const;
+
 const DEBIAN = "/usr/lib/postgresql";
 const MAX_LOG_LENGTH = 1_000_000;
 
@@ -111,6 +114,7 @@ abstract class Listener implements AsyncDisposable {
     const client = new PostgresClient(
       postgresOptions({ url: this.url, requestTimeoutMs: 120_000 }, new Map()),
       node,
+      IN_PUBLIC,
     );
     try {
       const all = statements.map((one): Statement => typeof one === "string" ? [one] : one);

@@ -134,7 +134,7 @@ test("a read-only server is one outage, although it answers reads", async ({ ser
   const client = new PostgresClient(postgresOptions({ url: server.url, retryForMs: 0 }), node);
   try {
     const write = (mode: string) =>
-      client.write([[`SET TRANSACTION ${mode}`], ["CREATE TABLE written ()"]]);
+      client.write([[`SET TRANSACTION ${mode}`], ["CREATE TABLE public.written ()"]]);
     for (let count = 0; count < 3; count++) {
       await assert.rejects(write("READ ONLY"), /read-only/);
       await client.read(["SELECT 1"]);

@@ -41,6 +41,12 @@ const COMMIT: Statement = ["COMMIT"];
 const ORIGIN = `${SERVER_ID} AS server, pg_backend_pid() AS process`;
 
 /**
+ * The settings of every request. The default search path has the schema `public`, where before
+ * PostgreSQL 15 any role may create a function that is then called in place of a built-in one.
+ */
+const ALWAYS = { bytea_output: "hex", search_path: "pg_catalog, pg_temp" };
+
+/**
  * Planner settings that make every statement use an index, even with outdated statistics. A
  * statement with parameters is planned each time, for the current size of its tables.
  */
@@ -110,7 +116,7 @@ export class PostgresClient {
     const { requestTimeoutMs } = options.pool;
     const set = (name: string, value: string | number) => `set_config('${name}', '${value}', true)`;
     // The server gives up on a lock before this side gives up on the server.
-    const all = { bytea_output: "hex", lock_timeout: Math.ceil(requestTimeoutMs / 2), ...own };
+    const all = { ...ALWAYS, lock_timeout: Math.ceil(requestTimeoutMs / 2), ...own };
     const settings = Object.entries(all).map(([name, value]) => set(name, value)).join(" || ");
     // The server also ends the transaction of a frozen node before others give up on its locks.
     const idle = set("idle_in_transaction_session_timeout", Math.ceil(requestTimeoutMs / 3));

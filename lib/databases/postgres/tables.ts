@@ -112,6 +112,7 @@ export function tablesScript(parts: readonly Tables[], schemaName: string, role?
   ].map((grant) => `${grant} TO ${quoted(role)}`);
   return [
     "BEGIN",
+    "SET LOCAL search_path = pg_catalog, pg_temp", // for the same reason as in `client.ts`
     `SELECT pg_advisory_xact_lock(${LOCK})`,
     `CREATE SCHEMA IF NOT EXISTS ${schema}`,
     `CREATE TABLE IF NOT EXISTS ${table} ${VERSION_COLUMNS}`,
