@@ -45,6 +45,7 @@ const UNDEFINED_TABLE = "42P01";
  */
 export function databaseMeetingPoint(discovery: Discovery, cluster: string): NodeDirectory {
   const options = optionsOf(discovery);
+  const firstSeen = new Map<string, string>();
   return {
     async join(newcomer) {
       const meeting = new Meeting(options, cluster, newcomer);
@@ -56,19 +57,23 @@ export function databaseMeetingPoint(discovery: Discovery, cluster: string): Nod
         throw error;
       }
     },
-    addresses: (reader) => untilAborted(listedAddresses(options, cluster, reader), reader.signal),
+    async addresses(reader) {
+      const nodes = await untilAborted(listedIn(options, cluster, reader), reader.signal);
+      checkVersions(nodes, firstSeen);
+      return nodes.flatMap(({ addresses }) => addresses);
+    },
   };
 }
 
-async function listedAddresses(
+async function listedIn(
   options: PostgresOptions,
   cluster: string,
   node: PostgresNode,
-): Promise<string[]> {
+): Promise<ListedNode[]> {
   const client = new PostgresClient(options, node);
   try {
     const nodes = await listedNodes(client, node.nodeId);
-    return nodes.filter((one) => one.cluster === cluster).flatMap(({ addresses }) => addresses);
+    return nodes.filter((one) => one.cluster === cluster);
   } catch (error) {
     if (codeOf(error) === UNDEFINED_TABLE) return []; // the first member creates it
     throw postgresError("find the nodes", client.options.address, error);
@@ -138,34 +143,9 @@ class Meeting implements AsyncDisposable {
       await sleep(this.#newcomer.clock, RELISTING_MS, signal);
       listed = await this.#announce();
     }
-    this.#checkVersions(listed);
+    checkVersions(listed.filter(({ cluster }) => cluster === this.#cluster), this.#firstSeen);
     if (listed.some(({ nodeId }) => this.#isMember(nodeId))) return;
     await this.#meetAny(listed);
-  }
-
-  /**
-   * Throws while the cluster lists a node of another minor version. The handshake is not enough:
-   * two new nodes could link to each other, and run beside the old ones. The error is retryable
-   * until such a node has sent another heartbeat, since it may have been killed.
-   *
-   * Only nodes that are older than all of this version count. A younger one is being refused itself.
-   */
-  #checkVersions(listed: readonly ListedNode[]): void {
-    const ofCluster = listed.filter(({ cluster }) => cluster === this.#cluster);
-    const firstOwn = ofCluster.findIndex(({ release }) => isSameMinor(release, VERSION));
-    const others = firstOwn < 0 ? ofCluster : ofCluster.slice(0, firstOwn);
-    for (const { nodeId, seenAt } of others) {
-      if (!this.#firstSeen.has(nodeId)) this.#firstSeen.set(nodeId, seenAt);
-    }
-    const living = others.find(({ nodeId, seenAt }) => this.#firstSeen.get(nodeId) !== seenAt);
-    const other = living ?? others[0];
-    if (other === undefined) return;
-    const { nodeId, release } = other;
-    throw new PulsingRuntimeError(
-      `Cannot link to node ${nodeId}: it has ${nameOfVersion(release)} of Pulsing, ` +
-        `and this node ${nameOfVersion(VERSION)}; ${VERSION_ADVICE}`,
-      { kind: "handshake-failed", retryable: living === undefined, nodeId },
-    );
   }
 
   async #announce(): Promise<ListedNode[]> {
@@ -223,6 +203,32 @@ class Meeting implements AsyncDisposable {
     const { status } = this.#newcomer.members().find((one) => one.nodeId === nodeId) ?? {};
     return status === "alive" || status === "suspect";
   }
+}
+
+/**
+ * Throws while the cluster lists a node of another minor version. The handshake is not enough:
+ * two new nodes could link to each other, and run beside the old ones. The error is retryable
+ * until such a node has sent another heartbeat, since it may have been killed.
+ *
+ * Only nodes that are older than all of this version count. A younger one is being refused itself.
+ *
+ * @param firstSeen Keeps the first heartbeat that was seen of each node of another version.
+ */
+function checkVersions(ofCluster: readonly ListedNode[], firstSeen: Map<string, string>): void {
+  const firstOwn = ofCluster.findIndex(({ release }) => isSameMinor(release, VERSION));
+  const others = firstOwn < 0 ? ofCluster : ofCluster.slice(0, firstOwn);
+  for (const { nodeId, seenAt } of others) {
+    if (!firstSeen.has(nodeId)) firstSeen.set(nodeId, seenAt);
+  }
+  const living = others.find(({ nodeId, seenAt }) => firstSeen.get(nodeId) !== seenAt);
+  const other = living ?? others[0];
+  if (other === undefined) return;
+  const { nodeId, release } = other;
+  throw new PulsingRuntimeError(
+    `Cannot link to node ${nodeId}: it has ${nameOfVersion(release)} of Pulsing, ` +
+      `and this node ${nameOfVersion(VERSION)}; ${VERSION_ADVICE}`,
+    { kind: "handshake-failed", retryable: living === undefined, nodeId },
+  );
 }
 
 function optionsOf(discovery: Discovery): PostgresOptions {

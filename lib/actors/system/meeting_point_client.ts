@@ -6,6 +6,7 @@
  */
 
 import type { NodeId } from "../../base/address.ts";
+import { PeerWithoutPassphraseError } from "../../base/contracts/tls_credentials.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
 import { HandshakeRejected } from "../link/handshake/handshake_messages.ts";
 import type { Links } from "../link/links.ts";
@@ -20,9 +21,9 @@ export async function meetNode(links: Links, nodeId: NodeId, address: string): P
   try {
     await links.probe(nodeId, address);
   } catch (error) {
-    if (error instanceof HandshakeRejected || !isPulsingError(error, "handshake-failed")) {
-      throw error;
-    }
+    const isRefusal = error instanceof HandshakeRejected ||
+      error instanceof PeerWithoutPassphraseError;
+    if (isRefusal || !isPulsingError(error, "handshake-failed")) throw error;
     throw new PulsingRuntimeError(
       `Cannot meet node ${nodeId}: another program now listens at ${address}`,
       { kind: "node-unreachable", retryable: true, nodeId, address, cause: error },
