@@ -66,7 +66,10 @@ export class SocketConnection implements Connection {
     this.remoteAddress = remoteAddress;
     this.trust = trust;
     // Without a listener, an error would end the process. The "close" that follows reports it.
-    socket.on("error", (error) => this.#error = error);
+    socket.on("error", (error) => {
+      this.#error = error;
+      socket.destroy(); // Deno leaves TLS open after bytes that it cannot decrypt
+    });
   }
 
   get bufferedBytes(): number {
