@@ -13,6 +13,9 @@
  * name. Its ports exist only in its memory. A host that is gone answers nothing, like a machine
  * that is switched off.
  *
+ * Nodes with a passphrase run their TLS inside the connection, as they do inside a WebSocket. So
+ * whoever reads or writes the table can delay and end links, but not read or forge their messages.
+ *
  * @module
  */
 
@@ -24,6 +27,7 @@ import type {
   ListenOptions,
   Transport,
 } from "../lib/base/contracts/transport.ts";
+import type { Certifier } from "../lib/base/contracts/tls_credentials.ts";
 import { isPulsingError, PulsingRuntimeError } from "../lib/base/errors.ts";
 import {
   MAX_BYTES,
@@ -36,11 +40,23 @@ import { postgresOptions } from "../lib/databases/postgres/options.ts";
 import type { PostgresNode } from "../lib/databases/postgres/pool.ts";
 import type { Clock } from "../lib/base/platform/clock.ts";
 import { RateLimitedWarnings } from "../lib/base/platform/rate_limited_warnings.ts";
+import { IncomingSockets } from "./port/incoming_sockets.ts";
 import { Exchanges, type Outgoing } from "./postgres/exchanges.ts";
-import { PacketConnection, type PacketHost, portIn } from "./postgres/packet_connection.ts";
+import { openingIn, PacketConnection, type PacketHost } from "./postgres/packet_connection.ts";
+import { loadCertifier } from "./sockets/certifier_loader.ts";
+import { dialTunnel, tunnelOf } from "./sockets/tunnel.ts";
 
 /** A host is also the name of a channel, which has at most 63 bytes. */
 const HOST = /^[\w.-]{1,63}$/;
+
+/** A port on which the host listens. */
+interface Port {
+  readonly options: ListenOptions;
+  /** Takes the connections with TLS. */
+  readonly incoming: IncomingSockets;
+}
+
+export { loadCertifier };
 
 /** Makes the transport of a node, with the `backendOptions` of its storage. */
 export function postgresTransport(
@@ -61,7 +77,7 @@ export class PostgresTransport implements Transport, AsyncDisposable {
   readonly #warnings: RateLimitedWarnings;
   readonly #exchanges: Exchanges;
   readonly #packetHost: PacketHost;
-  readonly #listeners = new Map<number, ListenOptions>();
+  readonly #listeners = new Map<number, Port>();
   readonly #connections = new Map<string, PacketConnection>();
   /** How to fail each dial that the peer has not answered. */
   readonly #dials = new Map<PacketConnection, (reason: unknown) => void>();
@@ -108,6 +124,10 @@ export class PostgresTransport implements Transport, AsyncDisposable {
     return this.#exchanges.catchUp();
   }
 
+  loadCertifier(): Promise<Certifier> {
+    return loadCertifier();
+  }
+
   /** Resolves when the table exists. The first exchange makes it too. */
   prepare(): Promise<void> {
     return this.#exchanges.table.prepare();
@@ -120,17 +140,32 @@ export class PostgresTransport implements Transport, AsyncDisposable {
     const port = asked.port || Math.max(0, ...this.#listeners.keys()) + 1;
     const address = formatHostPort({ host: asked.host, port });
     if (asked.host !== this.#host || this.#listeners.has(port)) throw notFree(address);
-    this.#listeners.set(port, options);
+    const incoming = new IncomingSockets(options);
+    this.#listeners.set(port, { options, incoming });
     this.#exchanges.start();
     const close = () => {
       // After a second close, another listener may have the port.
-      if (this.#listeners.get(port) === options) this.#listeners.delete(port);
+      if (this.#listeners.get(port)?.incoming === incoming) this.#listeners.delete(port);
+      incoming.close();
       return Promise.resolve();
     };
     return { address, close, [Symbol.asyncDispose]: close };
   }
 
-  async dial(address: string, { signal }: DialOptions = {}): Promise<Connection> {
+  dial(address: string, options: DialOptions = {}): Promise<Connection> {
+    const { signal, credentials } = options;
+    const dial = () => this.#dial(address, options);
+    return credentials ? dialTunnel(dial, address, credentials, signal) : dial();
+  }
+
+  /** Aborts the connections that are left, and disconnects from the database. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#listeners.clear();
+    for (const connection of this.#connections.values()) connection.abort();
+    await this.#exchanges.close();
+  }
+
+  async #dial(address: string, { signal, credentials }: DialOptions): Promise<Connection> {
     const { host, port } = parseHostPort(address);
     signal?.throwIfAborted();
     if (!HOST.test(host)) throw nobodyListens(address);
@@ -141,7 +176,7 @@ export class PostgresTransport implements Transport, AsyncDisposable {
     signal?.addEventListener("abort", onAbort);
     this.#dials.set(connection, reject);
     connection.onAccepted = resolve;
-    connection.dial(port);
+    connection.dial({ port, isTls: credentials !== undefined });
     this.#exchanges.start();
     try {
       await promise;
@@ -153,13 +188,6 @@ export class PostgresTransport implements Transport, AsyncDisposable {
       this.#dials.delete(connection);
       signal?.removeEventListener("abort", onAbort);
     }
-  }
-
-  /** Aborts the connections that are left, and disconnects from the database. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#listeners.clear();
-    for (const connection of this.#connections.values()) connection.abort();
-    await this.#exchanges.close();
   }
 
   #add(peer: string, link: number, remoteAddress: string): PacketConnection {
@@ -226,10 +254,12 @@ export class PostgresTransport implements Transport, AsyncDisposable {
   }
 
   #accept(packet: Packet): PacketConnection | undefined {
-    const listener = packet.kind === "open" ? this.#listeners.get(portIn(packet)) : undefined;
+    const { port, isTls } = openingIn(packet);
+    const listener = packet.kind === "open" ? this.#listeners.get(port) : undefined;
     if (listener === undefined) return undefined;
     const connection = this.#add(packet.peer, packet.link, packet.peer);
-    listener.accept(connection);
+    if (isTls) listener.incoming.takeTunnel(tunnelOf(connection), packet.peer);
+    else listener.options.accept(connection);
     return connection;
   }
 

@@ -32,6 +32,8 @@ Three instances with addr: "storage", directly and through PgBouncer, where they
              of graphile-worker; idle: the requests of an idle node. All when absent
   --runtime  only this runtime; both when absent
 
+With PULSING_PASSPHRASE set, the links use TLS.
+
 The bench needs PostgreSQL, PgBouncer and Linux on x64. TMPDIR must be on a disk.`;
 
 const OPTIONS = {

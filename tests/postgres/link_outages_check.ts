@@ -17,6 +17,9 @@ import { serverTest as test } from "./storages.ts";
 const OUTAGE_MS = isLong ? 30_000 : 9_000;
 const KEYS = Array.from({ length: 12 }, (_, index) => `key-${index}`);
 
+/** With it, links run inside TLS, which has to outlast an outage too. */
+const passphrase = "long enough to be a passphrase";
+
 const statusesAt = (system: pul.ActorSystem) => system.members().map(({ status }) => status);
 
 /** Three nodes, each with a running step and a running job. */
@@ -25,7 +28,7 @@ async function busyCluster(nodes: Nodes, urls: readonly string[]) {
   const mayEnd = Promise.withResolvers<void>();
   const work = (id: string) => (starts.push(id), mayEnd.promise);
   const members = await Promise.all(urls.map(async (storage) => {
-    const system = await nodes.start({ addr: "storage", storage, gossip: undefined });
+    const system = await nodes.start({ addr: "storage", storage, passphrase, gossip: undefined });
     const Slow = pul.workflow("slow", (run) => run.step("work", () => work(`${run.id}`)), {
       system,
     });
@@ -149,10 +152,15 @@ if (isLong) {
         const system = await nodes.start({
           addr: "storage",
           storage: server.url,
+          passphrase,
           gossip: undefined,
         });
         const Counters = pul.entity(Counter, { system });
-        const variables = { PULSING_ADDR: "storage", PULSING_STORAGE: server.url };
+        const variables = {
+          PULSING_ADDR: "storage",
+          PULSING_STORAGE: server.url,
+          PULSING_PASSPHRASE: passphrase,
+        };
         const script = new URL("./links_script.ts", import.meta.url);
         await using instance = await startScript(runtime, script, [], variables);
         const request = async () =>

@@ -17,6 +17,8 @@ import { Counter, Nodes, PATIENT, storageAt } from "./nodes.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
 import { serverTest as test } from "./storages.ts";
 
+const PASSPHRASE = "long enough to be a passphrase";
+
 const echo = { receive: (message: unknown) => message };
 
 const sizeOf = (system: pul.ActorSystem) =>
@@ -30,7 +32,7 @@ for (const way of ["directly", "through PgBouncer"]) {
     const options = {
       addr: "storage",
       storage: (bouncer ?? server).url,
-      passphrase: "long enough to be a passphrase",
+      passphrase: PASSPHRASE,
     };
     const systems = await Promise.all([1, 2, 3].map(() => nodes.start(options)));
     const [first, , last] = systems as [pul.ActorSystem, unknown, pul.ActorSystem];
@@ -109,6 +111,41 @@ test("links: visitors and the command reach the cluster, and nodes with a port s
   const withPort = await nodes.start({ discovery: storage });
   const staging = await nodes.start({ addr: "storage", storage, cluster: "staging" });
   assert.deepEqual([member, withPort, staging].map(sizeOf), [1, 1, 1]);
+});
+
+test("links: a wrong or missing passphrase is named at once, to members and visitors", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = server.url;
+  const cases = [
+    [PASSPHRASE, "another passphrase, as long", /different passphrases/],
+    [PASSPHRASE, undefined, /expects TLS, set its passphrase/],
+    [undefined, PASSPHRASE, /wants a passphrase, the listening one has none/],
+  ] as const;
+  for (const [index, [own, passphrase, message]] of cases.entries()) {
+    const cluster = `case-${index}`;
+    await nodes.start({ addr: "storage", storage, cluster, passphrase: own });
+    for (const way of [{ addr: "storage" }, { addr: undefined, seeds: ["storage"] }]) {
+      const starting = nodes.start({ ...way, storage, cluster, passphrase });
+      await assert.rejects(starting, { kind: "join-failed", retryable: false, message });
+    }
+  }
+});
+
+test("links: nodes and the command link while the passphrase is being changed", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const [storage, next] = [server.url, "the next passphrase, as long"];
+  const start = (passphrase: string, acceptedPassphrase: string) =>
+    nodes.start({ addr: "storage", storage, passphrase, acceptedPassphrase });
+  const old = await start(PASSPHRASE, next);
+  await old.spawn(echo, { name: "echo" });
+  const fresh = await start(next, PASSPHRASE);
+  assert.equal(await (await fresh.resolve("echo", PATIENT)).ask("hello"), "hello");
+
+  await old.shutdown();
+  const pulsing = inThisProcess({ PULSING_STORAGE: storage, PULSING_PASSPHRASE: next });
+  assert.ok((await pulsing("status --seed storage --timeout 2m").text()).includes(fresh.nodeId));
 });
 
 test("links: a backup and an export read the database, and know what is stored elsewhere", async () => {

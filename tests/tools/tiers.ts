@@ -68,6 +68,7 @@ export const SLOW: readonly string[] = [
   "tests/queue/contract/postgres_storage_test.ts",
   "tests/queue/processes_test.ts",
   "tests/queue/sqlite_crash_test.ts",
+  "tests/robustness/access/tables_test.ts",
   "tests/robustness/fuzz/fuzz_test.ts",
   "tests/robustness/hostile/floods_test.ts",
   "tests/robustness/hostile/link_fuzz_test.ts",

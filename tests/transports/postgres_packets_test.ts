@@ -11,8 +11,9 @@ import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { randomFraction, randomInteger, seededRandom } from "../../lib/base/platform/random.ts";
 import { PostgresTransport } from "../../transports/postgres.ts";
 import { WINDOW_BYTES } from "../../transports/postgres/packet_connection.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
+import { makeCredentials } from "./contract/secured_transport.ts";
 
 const bytesIn = (packets: readonly Packet[]) =>
   packets.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0);
@@ -231,6 +232,33 @@ test("postgres: after a pause of its exchanges, a transport reports ended connec
   await database.clock.advance(1_000);
   assert.equal(await closesThen, 1);
   assert.equal(dialler.catchUp(), undefined);
+});
+
+test("postgres: after such a pause, it also reports the end of TLS first", async () => {
+  await using database = new Database();
+  const credentials = await makeCredentials();
+  const dialler = database.transport("near");
+  await using _listener = await database.transport("far").listen({
+    address: "far:1",
+    accept: (connection) => new End(connection),
+    handshakeTimeoutMs: 120_000,
+    credentials: () => Promise.resolve(credentials),
+  });
+  // TLS takes real turns of the event loop.
+  const until = <T>(found: () => T) =>
+    eventually(async () => (await database.clock.advance(1), found()));
+  let near: End | undefined;
+  void dialler.dial("far:1", { credentials }).then((connection) => near = new End(connection));
+  await until(() => near);
+  database.isDown = true;
+  await database.clock.advance(5_000);
+  let closesThen: number | undefined;
+  void dialler.catchUp()?.then(() => closesThen = near?.closes);
+  const reset = { peer: "far", link: 1, kind: "reset", seq: 0, ack: 0, bytes: null } as const;
+  database.rows.push({ recipient: "near", packet: reset });
+  database.isDown = false;
+  await until(() => closesThen !== undefined);
+  assert.equal(closesThen, 1);
 });
 
 test("postgres: without notifications, polls are rare when idle and quick while calls flow", async () => {

@@ -27,7 +27,7 @@ export interface HttpSocket {
   onAccepted(): void;
   /**
    * Takes the content of a WebSocket that begins with TLS. A node behind a proxy runs its own TLS
-   * inside the WebSocket; see `websockets/websocket_tunnel.ts`.
+   * inside the WebSocket; see `sockets/tunnel.ts`.
    */
   onTunnel(tunnel: Duplex): void;
 }

@@ -28,7 +28,7 @@ interface IncomingSocket {
   readonly socket: Duplex;
   /**
    * Whether it is a tunnel: the content of a WebSocket, in which a node behind a proxy runs its own
-   * TLS (`websockets/websocket_tunnel.ts`). Only nodes are served there, no HTTP.
+   * TLS (`sockets/tunnel.ts`). Only nodes are served there, no HTTP.
    */
   readonly isTunnel: boolean;
   readonly remoteAddress: string;
@@ -44,10 +44,11 @@ interface IncomingSocket {
 /** Finds out the protocol of each new connection, and passes it to the code that serves it. */
 export class IncomingSockets {
   readonly #options: ListenOptions;
-  readonly #httpSockets: HttpSockets;
+  readonly #httpSockets: HttpSockets | undefined;
   readonly #unidentified = new Set<Duplex>();
 
-  constructor(options: ListenOptions, httpSockets: HttpSockets) {
+  /** @param httpSockets Absent if all connections are tunnels. */
+  constructor(options: ListenOptions, httpSockets?: HttpSockets) {
     this.#options = options;
     this.#httpSockets = httpSockets;
   }
@@ -60,6 +61,11 @@ export class IncomingSockets {
   take(socket: Socket, remoteAddress: string, onAccepted: () => void): void {
     socket.setNoDelay(true);
     this.#identify({ socket, isTunnel: false, remoteAddress, onAccepted });
+  }
+
+  /** Takes a connection of another transport, in which a node runs its own TLS. */
+  takeTunnel(socket: Duplex, remoteAddress: string): void {
+    this.#identify({ socket, isTunnel: true, remoteAddress, onAccepted: () => {} });
   }
 
   /** Closes all connections that are not identified. */
@@ -148,7 +154,7 @@ export class IncomingSockets {
     }
     const onTunnel = (tunnel: Duplex) =>
       this.#identify({ socket: tunnel, isTunnel: true, remoteAddress, onAccepted });
-    this.#httpSockets.take(socket, { trust, onIdentified, onAccepted, onTunnel });
+    this.#httpSockets?.take(socket, { trust, onIdentified, onAccepted, onTunnel });
   }
 }
 

@@ -20,7 +20,7 @@ import { pathOf } from "./request_target.ts";
 import type { SocketEnd } from "../sockets/socket_connection.ts";
 import { keepTlsEnd } from "../sockets/tls_end.ts";
 import { WebSocketConnection } from "../websockets/websocket_connection.ts";
-import { tunnelOf } from "../websockets/websocket_tunnel.ts";
+import { tunnelOf } from "../sockets/tunnel.ts";
 import { makeUpgradeServer, type UpgradeServer, type WebSocketLike } from "../websockets/ws.ts";
 
 /** The WebSockets of nodes. */

@@ -138,7 +138,7 @@ export class Exchanges {
     this.#noteAnswer(now);
     this.#router.onIncoming(delivery.packets);
     if (delivery.hasMore) this.wake();
-    this.#noteCaughtUp(began, now);
+    this.#noteCaughtUp(began, now, delivery.packets);
     if (sent.some(isData) || delivery.packets.some(isData)) this.#pace.noteTraffic(now);
     const pauseMs = delivery.isListening ? LISTENING_MS : this.#pace.pauseMs(now);
     // Only a successful exchange restarts the clock, so one is due when the grace period ends.
@@ -160,10 +160,12 @@ export class Exchanges {
 
   /**
    * Resolves `catchUp`, unless the node may have been suspended during this exchange. Then it may
-   * have missed packets, and needs another exchange.
+   * have missed packets, and needs another exchange. So it does after a `reset`, since TLS passes
+   * the end of its connection on only in a later turn of the event loop.
    */
-  #noteCaughtUp(began: number, now: number): void {
+  #noteCaughtUp(began: number, now: number, taken: readonly Packet[]): void {
     const wasBehind = this.#caughtUpAt < began - BEHIND_MS;
+    if (wasBehind && taken.some(({ kind }) => kind === "reset")) return this.wake();
     this.#caughtUpAt = began;
     if (!wasBehind && now - began >= BEHIND_MS) return this.wake();
     this.#caughtUp?.resolve();

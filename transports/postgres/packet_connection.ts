@@ -43,6 +43,13 @@ const LINGER_MS = 30_000;
 
 type Segment = Pick<Packet, "kind" | "bytes">;
 
+/** What an `open` asks for. */
+export interface Opening {
+  readonly port: number;
+  /** Whether TLS follows. A plain connection needs no stream around it, which saves time. */
+  readonly isTls: boolean;
+}
+
 /** What a connection needs of its transport. */
 export interface PacketHost {
   readonly clock: Clock;
@@ -135,8 +142,8 @@ export class PacketConnection implements Connection {
   }
 
   /** Asks the peer to accept the connection on one of its ports. */
-  dial(port: number): void {
-    this.#keep({ kind: "open", bytes: new Uint8Array([port >> 8, port & 255]) });
+  dial({ port, isTls }: Opening): void {
+    this.#keep({ kind: "open", bytes: new Uint8Array([port >> 8, port & 255, Number(isTls)]) });
     this.#wakeIfSendable();
   }
 
@@ -305,10 +312,10 @@ export class PacketConnection implements Connection {
   }
 }
 
-/** The port that an `open` asks for. */
-export function portIn({ bytes }: Packet): number {
-  const [high = 0, low = 0] = bytes ?? [];
-  return high << 8 | low;
+/** Reads an `open`. */
+export function openingIn({ bytes }: Packet): Opening {
+  const [high = 0, low = 0, tls] = bytes ?? [];
+  return { port: high << 8 | low, isTls: tls === 1 };
 }
 
 function sizeOf({ bytes }: Segment): number {

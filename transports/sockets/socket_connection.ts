@@ -31,8 +31,8 @@ export interface SocketEnd {
   /** How far its certificate is trusted; absent when the socket is not encrypted. */
   readonly trust?: Trust | undefined;
   /**
-   * Set if the socket is TLS inside a WebSocket: the stream on which that TLS runs; see
-   * `websockets/websocket_tunnel.ts`.
+   * Set if the socket is TLS inside another connection: the stream on which that TLS runs; see
+   * `sockets/tunnel.ts`.
    */
   readonly tunnel?: Duplex | undefined;
 }

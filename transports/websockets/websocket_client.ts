@@ -4,22 +4,20 @@
  * The WebSocket transport dials with it, and so does the TCP transport if an address is a URL. With
  * a passphrase there are two ways. To `host:port`, the node's own TLS comes first, and the
  * WebSocket runs inside it. A `ws://` or `wss://` URL leads through a proxy, so there the node's
- * TLS runs inside the WebSocket (`websocket_tunnel.ts`).
+ * TLS runs inside the WebSocket (`sockets/tunnel.ts`).
  *
  * @module
  */
 
 import { parseHostPort } from "../../lib/base/address.ts";
-import type { Credentials } from "../../lib/base/contracts/tls_credentials.ts";
 import { isNodeUrl, upgradeUrlOf } from "../../lib/actors/wire/node_url.ts";
-import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
 import type { Connection, DialOptions } from "../../lib/base/contracts/transport.ts";
 import { type Dialled, dialSocket } from "../sockets/connect.ts";
 import { SocketConnection } from "../sockets/socket_connection.ts";
 import { checkDial } from "../sockets/unreachable.ts";
 import { keepTlsEnd } from "../sockets/tls_end.ts";
 import { upgradeFailure } from "./upgrade_failure.ts";
-import { tunnelOf } from "./websocket_tunnel.ts";
+import { dialTunnel } from "../sockets/tunnel.ts";
 import { WebSocketConnection } from "./websocket_connection.ts";
 import { loadWs, MAX_PAYLOAD_BYTES, type WebSocketLike, type WsLibrary } from "./ws.ts";
 
@@ -31,25 +29,15 @@ export async function dialWebSocket(
   const { signal, credentials } = options;
   const ws = await loadWs();
   if (credentials === undefined) return await upgrade(ws, address, signal);
-  if (isNodeUrl(address)) return await dialTunnel(ws, address, credentials, signal);
+  if (isNodeUrl(address)) {
+    // A proxy ends the TLS around the WebSocket.
+    return await dialTunnel(() => upgrade(ws, address, signal), address, credentials, signal);
+  }
   const dialled = await dialSocket(address, options);
   if (dialled.trust === "trusted") return await upgrade(ws, address, signal, dialled);
   // A side whose certificate is not trusted gets no request. The node sees that in the connection's
   // `trust`, and closes it.
   return new SocketConnection(dialled.socket, { remoteAddress: address, trust: dialled.trust });
-}
-
-/** Speaks TLS inside the WebSocket, because a proxy ends the TLS around it. */
-async function dialTunnel(
-  ws: WsLibrary,
-  address: string,
-  credentials: Credentials,
-  signal: AbortSignal | undefined,
-): Promise<Connection> {
-  const { dialTls } = await loadOutsideCalls(() => import("../sockets/tls.ts"));
-  const tunnel = tunnelOf(await upgrade(ws, address, signal));
-  const { socket, trust } = await dialTls(tunnel, address, credentials, signal);
-  return new SocketConnection(socket, { remoteAddress: address, trust, tunnel });
 }
 
 /** Sends the upgrade request, on the given socket or on a new one. */

@@ -78,6 +78,7 @@ test("the init of the last release fails beside today's node, and names both ver
 const LISTS: Readonly<Record<string, (url: string) => InitOptions>> = {
   "discovery": (url) => ({ discovery: url }),
   'addr: "storage"': (url) => ({ addr: "storage", storage: url }),
+  'addr: "storage" and a passphrase': (url) => ({ addr: "storage", storage: url, passphrase }),
 };
 
 for (const [name, optionsFor] of Object.entries(LISTS)) {

@@ -3,7 +3,7 @@
 import { type Duplex, PassThrough } from "node:stream";
 import type { ConnectionHandler } from "../../../lib/base/contracts/transport.ts";
 import { IncomingSockets } from "../../../transports/port/incoming_sockets.ts";
-import { tunnelOf } from "../../../transports/websockets/websocket_tunnel.ts";
+import { tunnelOf } from "../../../transports/sockets/tunnel.ts";
 import { RecordingConnection } from "../../compatibility/vectors/recording_connection.ts";
 import { eventually, test } from "../../harness.ts";
 

@@ -29,10 +29,10 @@ const HOST_DIGITS = 12;
 export async function storageNetwork(given: SystemOptions): Promise<MakeNetwork> {
   const { passphrase, storage, isVisitor } = given;
   const discovery = databaseOf(storage);
-  const { postgresTransport } = await storageTransportCode.load();
+  const { loadCertifier, postgresTransport } = await storageTransportCode.load();
   const authentication = passphrase === undefined
     ? undefined
-    : await createAuthentication(passphrase, given, {});
+    : await createAuthentication(passphrase, given, { loadCertifier });
   return (parts) => {
     const { nodeId, clock, logger } = parts.node;
     const host = `storage-${nodeId.slice(0, HOST_DIGITS)}`;

@@ -35,9 +35,15 @@ type MakeStorageTransport = (
   host: string,
 ) => StorageTransport;
 
+/** What `transports/postgres.ts` exports. */
+interface StorageTransportCode extends Required<Pick<Transport, "loadCertifier">> {
+  readonly postgresTransport: MakeStorageTransport;
+}
+
 /** The module `transports/postgres.ts`. */
-export const storageTransportCode: HigherModule<{ postgresTransport: MakeStorageTransport }> =
-  new HigherModule("link through the storage");
+export const storageTransportCode: HigherModule<StorageTransportCode> = new HigherModule(
+  "link through the storage",
+);
 
 /** Whether the options make the node link to its cluster through the database. */
 export function hasStorageLinks(

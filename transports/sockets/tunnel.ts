@@ -1,6 +1,7 @@
 /**
- * Wraps a WebSocket as a stream, so that two nodes can run their own TLS inside it. That keeps
- * their link encrypted from end to end, although a proxy ends the outer TLS.
+ * Wraps a connection as a stream, so that two nodes can run their own TLS inside it. That keeps
+ * their link encrypted from end to end, although it leads through a table of PostgreSQL, or through
+ * a WebSocket whose outer TLS a proxy ends.
  *
  * ```text
  * node ══ TLS of the proxy ══► proxy ─── HTTP ───► node
@@ -12,7 +13,23 @@
 
 import { Buffer } from "node:buffer";
 import { Duplex } from "node:stream";
+import type { Credentials } from "../../lib/base/contracts/tls_credentials.ts";
 import type { Connection } from "../../lib/base/contracts/transport.ts";
+import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
+import { SocketConnection } from "./socket_connection.ts";
+
+/** Dials, and begins TLS inside that connection. It throws what `dial` and `dialTls` throw. */
+export async function dialTunnel(
+  dial: () => Promise<Connection>,
+  address: string,
+  credentials: Credentials,
+  signal: AbortSignal | undefined,
+): Promise<Connection> {
+  const { dialTls } = await loadOutsideCalls(() => import("./tls.ts"));
+  const tunnel = tunnelOf(await dial());
+  const { socket, trust } = await dialTls(tunnel, address, credentials, signal);
+  return new SocketConnection(socket, { remoteAddress: address, trust, tunnel });
+}
 
 /**
  * Starts a connection and makes a stream of it, which owns it. Both directions have backpressure.
