@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { chat } from "../../lib/ai/mod.ts";
-import { resolveOptions } from "../../lib/actors/system/options/init_option_checks.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
