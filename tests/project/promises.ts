@@ -1,7 +1,7 @@
 /**
  * Which tests hold which promise of the manual.
  *
- * A promise is a bold name at the start of a list item or a paragraph. `promises.json` has the
+ * A promise is a bold name at the start of a list item, a row or a paragraph. `promises.json` has the
  * tests of each one, by page and name; a test is named by its name, or a part of it. A list item
  * must have tests. A paragraph need not, since it may be a warning or a term. Run this after a
  * change of that file, of a page, or of the name of a test:
@@ -86,13 +86,13 @@ export function faultsOf(pages: Pages, tests: TestsOfPromises, files: TestFiles)
   const faults: Fault[] = [];
   for (const [page, text] of pages) {
     if (OTHERS.has(page)) continue;
-    for (const name of boldNames(text, "- ")) {
+    for (const name of boldNames(text, "[-|] ")) {
       if ((tests[page]?.[name] ?? []).length > 0) continue;
       faults.push({ text: `"${name}" in ${page} names no test: add one to promises.json` });
     }
   }
   for (const [page, promises] of Object.entries(tests)) {
-    const known = boldNames(pages.get(page) ?? "", "(?:- )?");
+    const known = boldNames(pages.get(page) ?? "", "(?:[-|] )?");
     for (const [name, names] of Object.entries(promises)) {
       if (!known.includes(name)) {
         faults.push({ text: `"${name}" is not in ${page}: rename or remove it in promises.json` });

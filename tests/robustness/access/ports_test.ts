@@ -75,10 +75,10 @@ test("a passphrase that is short or was not expanded is refused, and not repeate
   for (const text of ["sixteen letters.", "$2b$12$Kq8Zr1x(Vw)Lm"]) check(LOCAL, text);
 });
 
-const BEYOND = "beyond loopback, no node or command lets a stranger in unless it is told to";
-if (!canIsolate()) skip(BEYOND, "it needs a network namespace: Linux, unshare and ip");
-else {
-  test(BEYOND, async () => {
+if (!canIsolate()) {
+  skip("nodes beyond loopback", "it needs a network namespace: Linux, unshare and ip");
+} else {
+  test("beyond loopback, no node or command lets a stranger in unless it is told to", async () => {
     const { command, args } = await runtimeCommand(runtime);
     const line = isolated([command, ...args, pathOf("./open_ports_script.ts")]);
     const { status, stderr } = spawnSync(...line, { encoding: "utf8", timeout: 150_000 });
