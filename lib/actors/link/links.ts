@@ -328,7 +328,6 @@ export class Links {
       silenceClock: this.silenceClock,
       connection,
       isDialler,
-      isVersionPublic: this.#host.transport.name === "postgres", // the table `nodes` has it
       introduction,
       signal,
       refuseHello: (peer) => this.#admission.refuseHello(peer),

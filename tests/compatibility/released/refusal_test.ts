@@ -100,8 +100,10 @@ for (const [name, optionsFor] of Object.entries(LISTS)) {
     }
     await first.start(options); // the old node was killed, and is still listed
     await using old = await startOld<Host>(PROGRAM);
-    await assert.rejects(old.host.start(options), { ...REFUSED_OLD, retryable: false });
-    await assert.rejects(old.host.visit({ ...visiting, joinTimeoutMs: 1_500 }), REFUSED_OLD);
+    // The last release speaks no TLS through the database, so it is told nothing but that.
+    const refusal = options.passphrase ? { message: /expects TLS/ } : REFUSED_OLD;
+    await assert.rejects(old.host.start(options), { ...refusal, retryable: false });
+    await assert.rejects(old.host.visit({ ...visiting, joinTimeoutMs: 1_500 }), refusal);
     assert.equal(first.memberCount(), 1);
   }, whyNoPostgres);
 }
