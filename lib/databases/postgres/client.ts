@@ -44,7 +44,10 @@ const ORIGIN = `${SERVER_ID} AS server, pg_backend_pid() AS process`;
  * The settings of every request. The default search path has the schema `public`, where before
  * PostgreSQL 15 any role may create a function that is then called in place of a built-in one.
  */
-const ALWAYS = { bytea_output: "hex", search_path: "pg_catalog, pg_temp" };
+export const ALWAYS: Readonly<Record<string, string>> = {
+  bytea_output: "hex",
+  search_path: "pg_catalog, pg_temp",
+};
 
 /**
  * Planner settings that make every statement use an index, even with outdated statistics. A

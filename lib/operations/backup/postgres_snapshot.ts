@@ -18,7 +18,7 @@ import { PageReader } from "../../services/entity/storage/postgres/page_reader.t
 import { ENTITY_TABLES } from "../../services/entity/storage/postgres/tables.ts";
 import type { RecordCodec } from "../../services/entity/storage/record_codec.ts";
 import { classesIn, commitsOf } from "../storage_readers/postgres_reader.ts";
-import { INDEXES_ONLY, PostgresClient } from "../../databases/postgres/client.ts";
+import { ALWAYS, INDEXES_ONLY, PostgresClient } from "../../databases/postgres/client.ts";
 import { postgresError } from "../../databases/postgres/failure.ts";
 import { bytesOfName, nameOfBytes } from "../../databases/postgres/names.ts";
 import { NODE_TABLES, runningIn } from "../../databases/postgres/node_list.ts";
@@ -49,7 +49,7 @@ const READS_AHEAD = 32;
 /** The columns of a request that a backup has. Its `serial` only orders the requests. */
 const REQUEST_COLUMNS = "id, kind, name, target, event, value, requested_at, due_at, error";
 /** The idle timeout is off, since the transaction waits for whoever reads the backup. */
-const SETTINGS = { ...INDEXES_ONLY, bytea_output: "hex", idle_in_transaction_session_timeout: "0" };
+const SETTINGS = { ...ALWAYS, ...INDEXES_ONLY, idle_in_transaction_session_timeout: "0" };
 
 /** The open transaction. Its reads run one at a time. */
 type Transaction = Pick<PostgresClient, "read" | "options">;
@@ -126,7 +126,9 @@ function begin(
   const pool = Pool.join(options, node);
   stack.defer(() => pool.leave());
   const settings = Object.entries(SETTINGS)
-    .map(([name, value]): Statement => [`SET LOCAL ${name} = '${value}'`]);
+    .map((
+      [name, value],
+    ): Statement => [`SELECT pg_catalog.set_config('${name}', '${value}', true)`]);
   // The pool has no other user, so the connection can be kept.
   const opened = pool.use(async (connection) => {
     await connection.send([["BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY"], ...settings]);

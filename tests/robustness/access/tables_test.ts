@@ -121,7 +121,8 @@ test("a role without grants can use no table, sequence or function of a storage"
 test("a node calls no function that another role has put into the schema public", async (server) => {
   await using nodes = new Nodes();
   // PostgreSQL prefers these to its own, which take any array.
-  const planted = ["text", "bytea", "bigint"].map((type) => `public.unnest(${type}[])`);
+  const planted = ["text", "bytea", "bigint"].map((type) => `public.unnest(${type}[])`)
+    .concat("public.convert_from(text, text)", "public.convert_from(bytea, text)");
   for (const name of planted) {
     const body = "RETURNS SETOF text LANGUAGE plpgsql AS $$ BEGIN RAISE 'planted'; END $$";
     assert.equal(await asGuest(server, `CREATE FUNCTION ${name} ${body}`), undefined);
@@ -133,6 +134,9 @@ test("a node calls no function that another role has put into the schema public"
       joinTimeoutMs: 30_000,
     });
     await fill(host);
+    await using folder = await temporaryFolder();
+    const env = { PULSING_STORAGE: JSON.stringify(optionsAt(server, "planted").storage) };
+    await inThisProcess(env)(`backup ${folder.path}/backup --storage env`).text();
     assert.doesNotMatch(server.log, /ERROR: +planted/);
   } finally {
     await server.sql(`DROP FUNCTION ${planted.join()}`);
