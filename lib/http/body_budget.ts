@@ -12,6 +12,9 @@ import { overLimit } from "./http_error.ts";
 /** The memory that an object of a body takes, beyond its bytes on the wire. */
 export const OBJECT_BYTES = 64;
 
+/** A client may hold this many times what is free, so three quarters of what the others leave. */
+const HELD_PER_FREE = 3;
+
 /** The bytes of one body. Disposing it gives them back. */
 export interface BodyShare extends Disposable {
   /** @throws {HttpError} 429: the budget is used up, or the request has ended and must stop reading. */
@@ -23,6 +26,7 @@ export class BodyBudget {
   readonly #name: string;
   readonly #maxBytes: number;
   readonly #weight: number;
+  readonly #ofClients = new Map<string, number>();
   #bytes = 0;
 
   /** @param weight How many times each byte counts. */
@@ -32,22 +36,37 @@ export class BodyBudget {
     this.#maxBytes = maxBytes;
   }
 
-  /** Begins to count a body. */
-  open(): BodyShare {
+  /** Begins to count a body. One `client` cannot take all the room from the others. */
+  open(client?: string): BodyShare {
     let own = 0;
     let isOver = false;
     return {
       take: (bytes) => {
-        const isFull = (this.#bytes + bytes) * this.#weight > this.#maxBytes && this.#bytes > own;
-        if (isFull || isOver) throw overLimit(429, this.#name, this.#maxBytes);
+        if (isOver || (this.#bytes > own && !this.#hasRoom(client, bytes))) {
+          throw overLimit(429, this.#name, this.#maxBytes);
+        }
         own += bytes;
-        this.#bytes += bytes;
+        this.#add(client, bytes);
       },
       [Symbol.dispose]: () => {
-        if (!isOver) this.#bytes -= own;
+        if (!isOver) this.#add(client, -own);
         isOver = true;
       },
     };
+  }
+
+  #hasRoom(client: string | undefined, bytes: number): boolean {
+    const free = this.#maxBytes / this.#weight - this.#bytes - bytes;
+    const held = client === undefined ? 0 : (this.#ofClients.get(client) ?? 0) + bytes;
+    return held <= free * HELD_PER_FREE;
+  }
+
+  #add(client: string | undefined, bytes: number): void {
+    this.#bytes += bytes;
+    if (client === undefined) return;
+    const held = (this.#ofClients.get(client) ?? 0) + bytes;
+    if (held > 0) this.#ofClients.set(client, held);
+    else this.#ofClients.delete(client);
   }
 }
 

@@ -137,9 +137,9 @@ export async function readBytes(
   // The server ends such a body at its length, and reads it faster without a stream.
   if (isPlain && length > 0 && length <= Math.min(maxBodyBytes, wholeBytes)) {
     shares.pending?.take(length);
+    shares.held?.take(length); // now, since the server collects the bytes unseen
     const whole = await inTime(request.raw.arrayBuffer().catch(brokenOff), bodyTimeoutMs, clock);
     if (whole.byteLength > maxBodyBytes) throw overLimit(413, "maxBodyBytes", maxBodyBytes);
-    shares.held?.take(length);
     return new Uint8Array(whole);
   }
   const bounds = { name: "maxBodyBytes", maxBytes: maxBodyBytes, clock };

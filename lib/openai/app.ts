@@ -181,11 +181,11 @@ class OpenaiApp {
   ): void {
     const handler: RouteHandler = async (hono, system, requestId) => {
       const request = hono.req.raw;
-      const held = hostOf(system).service(HeldBodies).open();
+      let held: BodyShare | undefined;
       let leave: (() => void) | undefined;
       const onEnd = () => {
         leave?.();
-        held[Symbol.dispose]();
+        held?.[Symbol.dispose]();
       };
       let body: unknown;
       let served: ServedRequest | undefined;
@@ -193,6 +193,7 @@ class OpenaiApp {
         const context = { system, request, requestId, ...await this.#identify(hono, credentials) };
         // A request counts while its body is read, so that one user cannot take all room for bodies.
         leave = this.#users.take(context.userKey);
+        held = hostOf(system).service(HeldBodies).open(context.userKey);
         body = await this.#read(hono, system, held);
         const { model, answer } = parse(body, context);
         served = await this.#admit(model, context, onEnd);

@@ -83,6 +83,8 @@ export class Operation<T extends Encoded> implements Work {
   readonly #observed: ObservedWork | undefined;
   /** The memory of the arguments. */
   readonly #held: BodyShare;
+  /** Whether the store keeps the arguments, and gives back their memory. */
+  #isStored = false;
   readonly #outcome = Promise.withResolvers<Outcome<T>>();
   /** The functions that give back what the call has taken of the quotas for streams. */
   readonly #streamReleases: (() => void)[] = [];
@@ -101,8 +103,8 @@ export class Operation<T extends Encoded> implements Work {
     this.#gatewayState = gatewayState;
     this.#request = request;
     this.#start = gatewayState.resources.clock.now();
-    this.#held = gatewayState.resources.service(HeldBodies).open();
     const { caller, target, traceparent } = request;
+    this.#held = gatewayState.resources.service(HeldBodies).open(caller.clientKey);
     this.#observed = gatewayState.resources.observer()?.begin({
       kind: "request",
       name: `gateway ${target.method}`,
@@ -337,8 +339,9 @@ export class Operation<T extends Encoded> implements Work {
     const cancel = () => this.#giveUp();
     const source = { pull: () => this.#pull(stream), cancel, detach: cancel };
     const stored = target.rule.isResumable
-      ? store.add(source, { userKey, target, encode }, args)
+      ? store.add(source, { userKey, target, encode }, args, this.#held)
       : undefined;
+    this.#isStored = stored !== undefined;
     this.#items = stored?.stream.attach(0) ?? source;
     const items = this.#items;
     const streamId = stored?.id;
@@ -404,7 +407,7 @@ export class Operation<T extends Encoded> implements Work {
     this.#observed?.end();
     this.#answered();
     for (const release of this.#streamReleases.splice(0)) release();
-    this.#held[Symbol.dispose]();
+    if (!this.#isStored) this.#held[Symbol.dispose]();
     this.#request.onSent?.();
     this.#gatewayState.end(this);
   }

@@ -36,11 +36,16 @@ export class StreamStore {
     this.#resources = resources;
   }
 
-  /** Adds a stream. A full store drops a complete one; a quota bounds those that are running. */
+  /**
+   * Adds a stream. A full store drops a complete one; a quota bounds those that are running.
+   *
+   * @param held Counts the memory of `args`. It is disposed when the stream is gone.
+   */
   add<T extends Encoded>(
     source: Items<T>,
     origin: StreamOrigin<T>,
     args: unknown[],
+    held: Disposable,
   ): StoredStream<T> {
     const { resumeMs, limits: { resumeBytes, maxResumableStreams } } = this.#settings;
     const { clock, random } = this.#resources;
@@ -48,6 +53,7 @@ export class StreamStore {
     const id = randomId(random);
     const onGone = () => {
       this.#streams.delete(id);
+      held[Symbol.dispose]();
     };
     const stream = new ResumableStream(source, { clock, resumeMs, resumeBytes, onGone });
     const stored = { ...origin, id, args, stream };
