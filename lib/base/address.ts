@@ -232,12 +232,17 @@ export function isLoopbackHost(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127(?:\.\d+){1,3}$/.test(host);
 }
 
-/**
- * Whether a URL names the machine itself. That of a request on loopback does not if it has come
- * through a proxy, or from a web page whose host name resolves to 127.0.0.1.
- */
+/** Whether a URL names the machine itself. */
 export function isLoopbackUrl(url: string): boolean {
   return isLoopbackHost(new URL(url).hostname.replace(/^\[|\]$/g, ""));
+}
+
+/**
+ * Whether a request on loopback comes from a program of this machine. A web page whose host name
+ * resolves to 127.0.0.1 does not pass, and neither does a proxy that shows itself.
+ */
+export function isLocalRequest({ url, headers }: Request): boolean {
+  return isLoopbackUrl(url) && !headers.has("x-forwarded-for") && !headers.has("forwarded");
 }
 
 /** Whether a host means all network interfaces. Others cannot dial such an address. */

@@ -102,6 +102,9 @@ plainPythonTest("a Python program learns why its node does not start", async () 
   assert.match(await attempt(init, { PULSING_COMMAND: "false" }), /exited with code 1/);
   assert.match(await attempt('asyncio.run(pul.init("nonsense"))'), /PulsingError: .*"nonsense"/);
   assert.match(await attempt("print(pul.bootstrap())"), /^False\n.*neither Ray nor torchrun/);
+  const rank = { RANK: "0", WORLD_SIZE: "1", MASTER_ADDR: "localhost", MASTER_PORT: "1" };
+  const weak = { ...rank, TORCHELASTIC_RUN_ID: "a", PULSING_PASSPHRASE: "short" };
+  assert.match(await attempt("pul.bootstrap()", weak), /PulsingError: .*passphrase/);
 });
 
 /** Variables with which the runtime has the packages of the node, and Deno is on the path. */

@@ -22,7 +22,7 @@ export interface KeeperAccess {
   /** The transport to other nodes; absent if links go through the database of `storage`. */
   readonly transport?: "tcp" | "websocket";
   readonly storage?: StorageOptions;
-  readonly passphrase: string;
+  readonly passphrase: string | false;
   readonly acceptedPassphrase: string;
   readonly seeds?: readonly string[];
   readonly headAddr?: string;

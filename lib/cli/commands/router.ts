@@ -5,7 +5,7 @@
  * @module
  */
 
-import { isLoopbackUrl, withListenHost } from "../../base/address.ts";
+import { isLocalRequest, withListenHost } from "../../base/address.ts";
 import { looksLikeUrl } from "../../actors/wire/node_url.ts";
 import type { OpenaiOptions } from "../../openai/mod.ts";
 import { hasStorageLinks } from "../../actors/system/options/storage_links.ts";
@@ -127,10 +127,9 @@ function needsKey(address: string): string {
     "all those clients, add --no-api-key";
 }
 
-/** Refuses the requests that name another host, as those of a proxy or a foreign web page do. */
 function forThisMachine(handler: HttpHandler): HttpHandler {
   return (request, env) => {
-    if (isLoopbackUrl(request.url)) return handler(request, env);
+    if (isLocalRequest(request)) return handler(request, env);
     const error = { message: needsKey(new URL(request.url).host), type: "permission_error" };
     return Response.json({ error }, { status: 403 });
   };

@@ -77,7 +77,8 @@ def bootstrap(
     Blocks for up to `wait_timeout` seconds, by default ten minutes. Mounted methods then run on one
     background thread. `ray=False` or `torchrun=False` rules a launcher out.
 
-    Returns whether the process has a node now. If not, the reason is logged.
+    Returns whether the process has a node now. If not, the reason is logged. Raises if a variable
+    is wrong, or if `PULSING_PASSPHRASE` is missing.
     """
     seconds = _BOOTSTRAP_TIMEOUT if wait_timeout is None else wait_timeout
     given = {"ray": ray, "torchrun": torchrun, "waitTimeoutMs": seconds * 1_000}
@@ -91,7 +92,7 @@ def bootstrap(
         try:
             child = start_node({"bootstrap": options}, variables)
         except PulsingError as error:
-            if error.kind == "spawn-failed":
+            if error.kind in ("spawn-failed", "system"):  # "system": a setting is wrong
                 raise
             logging.getLogger("pulsing").warning("no other process was joined: %s", error)
             return False

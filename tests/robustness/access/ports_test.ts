@@ -35,6 +35,8 @@ test("a node needs a passphrase exactly where other machines can reach it", () =
       .map((addr) => ({ addr })),
     { addr: "127.0.0.1:7700", advertise: "wss://example.com/a" },
     { addr: "127.0.0.1:7700", advertise: "example.com:7700" },
+    { seeds: ["wss://example.com/a"] },
+    { addr: "127.0.0.1:7700", headAddr: "ws://example.com" },
   ];
   const refusal = naming(/openssl rand -hex 32.*PULSING_PASSPHRASE/);
   for (const options of open) {
@@ -144,6 +146,8 @@ test("a router without a key serves only requests for this machine", async () =>
     const { addr } = await router.value();
     assert.equal(await statusOf(addr, "GET /v1/models", ["host: localhost:7700"]), 200);
     assert.equal(await statusOf(addr, "GET /v1/models", ["host: rebound.example"]), status);
+    const proxied = ["host: localhost", "x-forwarded-for: 192.0.2.1"];
+    assert.equal(await statusOf(addr, "GET /v1/models", proxied), status);
   }
 });
 

@@ -9,7 +9,7 @@
  * @module
  */
 
-import { isLoopbackUrl, type NodeId } from "../../../base/address.ts";
+import { isLocalRequest, type NodeId } from "../../../base/address.ts";
 import type { HttpApplication } from "../../../base/contracts/http_handler.ts";
 import type { SystemOptions } from "../options/system_options.ts";
 import { inRoom } from "../../../base/platform/logger.ts";
@@ -99,7 +99,7 @@ export function answerHttp(
 function refusalOf(request: Request, { token, audience }: MetricsEndpoint): Response | undefined {
   if (token === undefined) {
     if (audience === "everybody") return undefined;
-    if (audience === "this machine" && isLoopbackUrl(request.url)) return undefined;
+    if (audience === "this machine" && isLocalRequest(request)) return undefined;
     const error = 'set "metricsToken" or PULSING_METRICS_TOKEN, and send it as a bearer token';
     return Response.json({ error }, { status: 403 });
   }

@@ -24,13 +24,16 @@ const UNEXPANDED = /^["']?\$(?:\(.+\)|\{\w+\}|[A-Z_]+)["']?$/;
 
 const RECIPE = 'make one with "openssl rand -hex 32"';
 
-const ADVICE = `${RECIPE}, and give it to all nodes as PULSING_PASSPHRASE or the option ` +
-  '"passphrase" (actorSystem reads only the option)';
+const ADVICE = `${RECIPE}, and set PULSING_PASSPHRASE to it on all nodes, or pass it to ` +
+  'actorSystem as "passphrase"';
+
+const OR_TRUST = "If you trust every host of the network, use false as the passphrase";
 
 /** @throws {TypeError} The passphrase is weak, or is missing where others can reach the node. */
 export function checkAccess(options: SystemOptions, transport: Transport): void {
   if (transport.isInProcess) return;
-  const { passphrase, acceptedPassphrase, http, advertise = "", isNetworkTrusted } = options;
+  const { passphrase, acceptedPassphrase, http, isNetworkTrusted } = options;
+  const { advertise = "", seeds, headAddr = "" } = options;
   if (acceptedPassphrase !== undefined) checkStrength('"acceptedPassphrase"', acceptedPassphrase);
   if (passphrase !== undefined) return checkStrength("the passphrase", passphrase);
   if (http !== undefined && (transport.name === "websocket" || looksLikeUrl(advertise))) {
@@ -39,12 +42,21 @@ export function checkAccess(options: SystemOptions, transport: Transport): void 
         `strangers link too, ${ADVICE}`,
     );
   }
+  if (isNetworkTrusted) return;
   const open = openAddressOf(options);
-  if (open === undefined || isNetworkTrusted) return;
-  throw new TypeError(
-    `Cannot listen without a passphrase: every host that reaches "${open}" could call every ` +
-      `actor, ${ADVICE}. If you trust all those hosts, set it to false`,
-  );
+  if (open !== undefined) {
+    throw new TypeError(
+      `Cannot listen without a passphrase: every host that reaches "${open}" could call every ` +
+        `actor, ${ADVICE}. ${OR_TRUST}`,
+    );
+  }
+  // A node on loopback cannot see that a proxy forwards links to it, but its own clients can.
+  if ([...seeds, headAddr].some((one) => looksLikeUrl(one) && !isLocal(one))) {
+    throw new TypeError(
+      "Cannot link through a proxy without a passphrase: whoever reaches its URL could call every " +
+        `actor, ${ADVICE}. ${OR_TRUST}`,
+    );
+  }
 }
 
 /**

@@ -132,7 +132,7 @@ class LeaseKeeper {
   #access(): KeeperAccess | undefined {
     const {
       cluster,
-      passphrase = "",
+      passphrase = false as const, // the node has passed the checks already
       acceptedPassphrase = "",
       role,
       headAddr,
