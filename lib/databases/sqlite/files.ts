@@ -6,7 +6,15 @@
  * @module
  */
 
-import { closeSync, mkdirSync, openSync, readdirSync, realpathSync, statSync } from "node:fs";
+import {
+  closeSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  realpathSync,
+  statSync,
+} from "node:fs";
 import { dirname } from "node:path";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
@@ -48,9 +56,11 @@ export function openDatabase(path: string): DatabaseSync {
  * the "-wal", "-shm" and "-journal" files the mode of their database.
  */
 export function createPrivately(path: string): void {
+  // Closing a file that exists would drop this process's locks on it, so "x" opens none. It does
+  // not follow a symbolic link either, whose target may be missing.
+  const isLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink();
   try {
-    // "x" opens no file that exists. Closing one would drop this process's locks on it.
-    closeSync(openSync(path, "wx", OWNER_ONLY));
+    closeSync(openSync(path, isLink && !statOf(path) ? "a" : "wx", OWNER_ONLY));
   } catch (error) {
     if (propertiesOf(error)["code"] !== "EEXIST") throw error;
   }

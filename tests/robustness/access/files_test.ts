@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { chmodSync, mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { chmodSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { createPrivately } from "../../../lib/databases/sqlite/files.ts";
@@ -67,6 +67,13 @@ test("other users cannot read a new SQLite storage, even in a folder that is ope
     assert.ok(namesIn(folder.path).some((name) => name.endsWith(ending)), ending);
   }
   assert.deepEqual(openIn(folder.path), []);
+}, MODES);
+
+test("other users cannot read a new database behind a symbolic link", async () => {
+  await using folder = await openFolder();
+  symlinkSync("elsewhere", `${folder.path}/link`);
+  createPrivately(`${folder.path}/link`);
+  assert.equal(statSync(`${folder.path}/elsewhere`).mode & 0o777, 0o600);
 }, MODES);
 
 test("a file or folder that exists keeps its mode", async () => {
