@@ -27,7 +27,6 @@ import type {
   ListenOptions,
   Transport,
 } from "../lib/base/contracts/transport.ts";
-import type { Certifier } from "../lib/base/contracts/tls_credentials.ts";
 import { isPulsingError, PulsingRuntimeError } from "../lib/base/errors.ts";
 import {
   MAX_BYTES,
@@ -43,7 +42,6 @@ import { RateLimitedWarnings } from "../lib/base/platform/rate_limited_warnings.
 import { IncomingSockets } from "./port/incoming_sockets.ts";
 import { Exchanges, type Outgoing } from "./postgres/exchanges.ts";
 import { openingIn, PacketConnection, type PacketHost } from "./postgres/packet_connection.ts";
-import { loadCertifier } from "./sockets/certifier_loader.ts";
 import { dialTunnel, tunnelOf } from "./sockets/tunnel.ts";
 
 /** A host is also the name of a channel, which has at most 63 bytes. */
@@ -56,7 +54,7 @@ interface Port {
   readonly incoming: IncomingSockets;
 }
 
-export { loadCertifier };
+export { loadCertifier } from "./sockets/certifier_loader.ts";
 
 /** Makes the transport of a node, with the `backendOptions` of its storage. */
 export function postgresTransport(
@@ -122,10 +120,6 @@ export class PostgresTransport implements Transport, AsyncDisposable {
 
   catchUp(): Promise<void> | undefined {
     return this.#exchanges.catchUp();
-  }
-
-  loadCertifier(): Promise<Certifier> {
-    return loadCertifier();
   }
 
   /** Resolves when the table exists. The first exchange makes it too. */
