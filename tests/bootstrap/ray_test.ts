@@ -12,6 +12,7 @@ import { FakeGcs, type GcsState } from "./fake_gcs.ts";
 import { eventually, test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
 import { freeAddress } from "../transports/loopback.ts";
+import { isolatedTest } from "../tools/open_port.ts";
 
 const ADDRESS = "127.0.0.1:0";
 const FIRST = "seed/pulsing/0000000000000001";
@@ -118,14 +119,18 @@ test("a dead seed has one successor among many newcomers", async () => {
   await Promise.all(systems.map((system) => system.shutdown()));
 });
 
-test("a first node that listens on every interface can be found from other machines", async () => {
-  await using head = await FakeGcs.start();
-  const options = { environment: environmentOf(head), logger: pul.silentLogger };
-  await pul.initInsideRay({ ...options, addr: "0.0.0.0:0", passphrase: crypto.randomUUID() });
-  const { seed } = decodeRecord(1, (await head.state()).keys[FIRST] ?? "");
-  assert.match(`${seed?.addr}`, /^127\.0\.0\.1:\d+$/);
-  await pul.shutdown();
-});
+isolatedTest(
+  "a first node that listens on every interface can be found from other machines",
+  import.meta.url,
+  async () => {
+    await using head = await FakeGcs.start();
+    const options = { environment: environmentOf(head), logger: pul.silentLogger };
+    await pul.initInsideRay({ ...options, addr: "0.0.0.0:0", passphrase: crypto.randomUUID() });
+    const { seed } = decodeRecord(1, (await head.state()).keys[FIRST] ?? "");
+    assert.match(`${seed?.addr}`, /^127\.0\.0\.1:\d+$/);
+    await pul.shutdown();
+  },
+);
 
 test("20 nodes that race have exactly one seed, round after round", async () => {
   await using head = await FakeGcs.start();

@@ -9,6 +9,7 @@ import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { freeAddress, freePort } from "../transports/loopback.ts";
 import { type FakeStoreOptions, FakeTcpStore } from "./fake_tcp_store.ts";
+import { isolatedTest } from "../tools/open_port.ts";
 
 const KEY = "/pulsing-ts/a-run/seed";
 const GONE = recordOf(await freeAddress());
@@ -130,14 +131,21 @@ test("a rank does not join another node that has the port of the old seed by now
   });
 });
 
-test("rank 0 that listens on every interface is told of as the host that all ranks know", async () => {
-  await using store = await FakeTcpStore.start();
-  const everywhere = { addr: "0.0.0.0:0", passphrase: "long enough for a moment" };
-  await together([0, 1].map((rank) => start(rank, store.port, everywhere)), async (systems) => {
-    assert.match(store.values.get(KEY) ?? "", /^1 {"seed":{"nodeId":"\w+","addr":"127.0.0.1:\d+"}/);
-    await assertOneCluster(systems);
-  });
-});
+isolatedTest(
+  "rank 0 that listens on every interface is told of as the host that all ranks know",
+  import.meta.url,
+  async () => {
+    await using store = await FakeTcpStore.start();
+    const everywhere = { addr: "0.0.0.0:0", passphrase: "long enough for a moment" };
+    await together([0, 1].map((rank) => start(rank, store.port, everywhere)), async (systems) => {
+      assert.match(
+        store.values.get(KEY) ?? "",
+        /^1 {"seed":{"nodeId":"\w+","addr":"127.0.0.1:\d+"}/,
+      );
+      await assertOneCluster(systems);
+    });
+  },
+);
 
 test("a rank overlooks what is no address in the store", async () => {
   await using store = await FakeTcpStore.start();

@@ -6,6 +6,7 @@ import { isWildcardHost, parseHostPort } from "../../lib/base/address.ts";
 import { eventually, test } from "../harness.ts";
 import { freeAddress } from "../transports/loopback.ts";
 import { assertJoined, membersOf, systemOf, Town } from "./town.ts";
+import { isolatedTest } from "../tools/open_port.ts";
 
 const HEAD = { isHeadNode: true };
 const { reconnectMinMs, reconnectMaxMs } = pul.DEFAULT_LIMITS;
@@ -196,28 +197,32 @@ class Subject {
   }
 }
 
-test("on sockets: head and workers that listen everywhere call each other's actors", async () => {
-  const common = { addr: "0.0.0.0:0", passphrase: crypto.randomUUID(), logger: pul.silentLogger };
-  await using head = await pul.actorSystem({ ...common, ...HEAD });
-  const headAddr = `127.0.0.1:${parseHostPort(head.addr ?? "").port}`;
-  await using one = await pul.actorSystem({ ...common, headAddr });
-  await using two = await pul.actorSystem({ ...common, headAddr });
-  const systems = [head, one, two];
-  await eventually(() => systems.every((system) => system.members().length === 3));
-  for (const [index, system] of systems.entries()) {
-    await system.spawnClass(Subject, { name: `subject-${index}` });
-  }
-  for (const system of systems) {
-    for (const index of systems.keys()) {
-      const subject = await system.resolve(`subject-${index}`, { timeoutMs: 5_000 });
-      assert.equal(await subject.asType(Subject).echo(index), index);
+isolatedTest(
+  "on sockets: head and workers that listen everywhere call each other's actors",
+  import.meta.url,
+  async () => {
+    const common = { addr: "0.0.0.0:0", passphrase: crypto.randomUUID(), logger: pul.silentLogger };
+    await using head = await pul.actorSystem({ ...common, ...HEAD });
+    const headAddr = `127.0.0.1:${parseHostPort(head.addr ?? "").port}`;
+    await using one = await pul.actorSystem({ ...common, headAddr });
+    await using two = await pul.actorSystem({ ...common, headAddr });
+    const systems = [head, one, two];
+    await eventually(() => systems.every((system) => system.members().length === 3));
+    for (const [index, system] of systems.entries()) {
+      await system.spawnClass(Subject, { name: `subject-${index}` });
     }
-  }
-  for (const system of [one, two]) {
-    const hosts = system.members().map(({ addr }) => parseHostPort(addr).host);
-    assert.ok(hosts.every((host) => !isWildcardHost(host)), hosts.join());
-  }
-});
+    for (const system of systems) {
+      for (const index of systems.keys()) {
+        const subject = await system.resolve(`subject-${index}`, { timeoutMs: 5_000 });
+        assert.equal(await subject.asType(Subject).echo(index), index);
+      }
+    }
+    for (const system of [one, two]) {
+      const hosts = system.members().map(({ addr }) => parseHostPort(addr).host);
+      assert.ok(hosts.every((host) => !isWildcardHost(host)), hosts.join());
+    }
+  },
+);
 
 test("on sockets: a head that is replaced is found, and knows what its workers have", async () => {
   const common = { logger: pul.silentLogger, gossip: "local" } as const;

@@ -37,7 +37,7 @@ test("a body counts before its last byte has arrived", async () => {
 
 test("the arguments of a resumable stream count for as long as it is kept", async () => {
   await using site = await startSite({ resumeMs: 600_000 }, "node port", LIMITS);
-  const response = await site.post("story", [1, textOf(700_000)]);
+  const response = await site.post("story", [1, 0, textOf(700_000)]);
   await response.text();
   assert.equal(await statusOf(site, "ann", 400_000), 429);
   const url = `${site.url}/streams/${response.headers.get("pulsing-stream")}`;

@@ -6,6 +6,7 @@ import { isWildcardHost, parseHostPort } from "../../lib/base/address.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
 import { eventually, test } from "../harness.ts";
 import { BareNode } from "../robustness/leak/bare_node.ts";
+import { isolatedTest } from "../tools/open_port.ts";
 
 class Subject {
   echo(value: unknown): unknown {
@@ -14,29 +15,33 @@ class Subject {
 }
 
 for (const transport of [pul.tcp(), pul.websocket()]) {
-  test(`${transport.name}: a wildcard address is corrected on both sides`, async () => {
-    const common = {
-      addr: "0.0.0.0:0",
-      passphrase: crypto.randomUUID(),
-      transport,
-      logger: pul.silentLogger,
-    };
-    await using seed = await pul.actorSystem(common);
-    const { port } = parseHostPort(seed.addr ?? "");
-    assert.ok(isWildcardHost(parseHostPort(seed.addr ?? "").host), "nobody has seen it yet");
-    const seeds = [`127.0.0.1:${port}`];
-    await using other = await pul.actorSystem({ ...common, seeds });
-    const own = parseHostPort(other.addr ?? "");
-    assert.equal(own.host, "127.0.0.1", "the seed has told how it sees it");
-    const at = (system: pul.ActorSystem, { nodeId }: pul.ActorSystem) =>
-      system.members().find((member) => member.nodeId === nodeId)?.addr;
-    await eventually(() => at(seed, other) === other.addr, { what: "the address at the seed" });
-    assert.equal(at(other, other), other.addr);
-    assert.equal(at(other, seed), seeds[0]);
-    await other.spawnClass(Subject, { name: "subject" });
-    const subject = await seed.resolve("subject", { timeoutMs: 5_000 });
-    assert.equal(await subject.asType(Subject).echo(1), 1);
-  });
+  isolatedTest(
+    `${transport.name}: a wildcard address is corrected on both sides`,
+    import.meta.url,
+    async () => {
+      const common = {
+        addr: "0.0.0.0:0",
+        passphrase: crypto.randomUUID(),
+        transport,
+        logger: pul.silentLogger,
+      };
+      await using seed = await pul.actorSystem(common);
+      const { port } = parseHostPort(seed.addr ?? "");
+      assert.ok(isWildcardHost(parseHostPort(seed.addr ?? "").host), "nobody has seen it yet");
+      const seeds = [`127.0.0.1:${port}`];
+      await using other = await pul.actorSystem({ ...common, seeds });
+      const own = parseHostPort(other.addr ?? "");
+      assert.equal(own.host, "127.0.0.1", "the seed has told how it sees it");
+      const at = (system: pul.ActorSystem, { nodeId }: pul.ActorSystem) =>
+        system.members().find((member) => member.nodeId === nodeId)?.addr;
+      await eventually(() => at(seed, other) === other.addr, { what: "the address at the seed" });
+      assert.equal(at(other, other), other.addr);
+      assert.equal(at(other, seed), seeds[0]);
+      await other.spawnClass(Subject, { name: "subject" });
+      const subject = await seed.resolve("subject", { timeoutMs: 5_000 });
+      assert.equal(await subject.asType(Subject).echo(1), 1);
+    },
+  );
 }
 
 test("a node keeps the first host by which it is seen, but not its own machine's", async () => {

@@ -100,6 +100,12 @@ test("GET /health is answered over HTTP and HTTPS, whoever asks, and calls are n
   assert.match(await getOverTls(one.addr, "/pulsing"), /^HTTP\/1.1 426/);
 });
 
+test("a transport by its short name is the one that listens and dials", async () => {
+  await using one = await startNode({ transport: "websocket" });
+  await using two = await startNode({ transport: "tcp", seeds: [one.addr] });
+  assert.equal(two.system.members().length, 2);
+});
+
 test("a transport that nobody knows by that name is a TypeError", async () => {
   const options = { transport: "udp" } as unknown as pul.InitOptions;
   await assert.rejects(pul.actorSystem(options), {

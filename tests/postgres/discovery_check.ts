@@ -6,6 +6,7 @@ import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { eventually } from "../harness.ts";
+import { isolatedTest } from "../tools/open_port.ts";
 import { freeAddress } from "../transports/loopback.ts";
 import { Counter, Nodes, PATIENT, storageAt } from "./nodes.ts";
 import { PgBouncerProcess, PostgresProcess, urlOf } from "./server.ts";
@@ -16,27 +17,32 @@ const ANOTHER = /another cluster uses the same storage.*"discovery"/;
 const sizeOf = (system: pul.ActorSystem) =>
   system.members().filter(({ status }) => status === "alive").length;
 
-test("discovery: nodes that start at the same moment or later form one cluster", async () => {
-  await using server = await PostgresProcess.start();
-  await using bouncer = await PgBouncerProcess.start(server);
-  await using nodes = new Nodes();
-  const discovery = storageAt(bouncer.url);
-  const passphrase = crypto.randomUUID();
-  const blue = await Promise.all([1, 2, 3].map(() => nodes.start({ discovery, passphrase })));
-  const green = await nodes.start({ discovery: server.url, addr: "0.0.0.0:0", passphrase });
-  assert.ok(sizeOf(green) > 1);
-  await eventually(() => [...blue, green].every((system) => sizeOf(system) === 4), PATIENT);
+isolatedTest(
+  "discovery: nodes that start at the same moment or later form one cluster",
+  import.meta.url,
+  async () => {
+    await using server = await PostgresProcess.start();
+    await using bouncer = await PgBouncerProcess.start(server);
+    await using nodes = new Nodes();
+    const discovery = storageAt(bouncer.url);
+    const passphrase = crypto.randomUUID();
+    const blue = await Promise.all([1, 2, 3].map(() => nodes.start({ discovery, passphrase })));
+    const green = await nodes.start({ discovery: server.url, addr: "0.0.0.0:0", passphrase });
+    assert.ok(sizeOf(green) > 1);
+    await eventually(() => [...blue, green].every((system) => sizeOf(system) === 4), PATIENT);
 
-  await Promise.all(blue.map((system) => system.shutdown()));
-  const last = await nodes.start({ discovery, passphrase });
-  assert.ok(last.members().some(({ nodeId }) => nodeId === green.nodeId));
-  const apart = await nodes.start({ discovery, cluster: "staging" });
-  assert.equal(sizeOf(apart), 1);
+    await Promise.all(blue.map((system) => system.shutdown()));
+    const last = await nodes.start({ discovery, passphrase });
+    assert.ok(last.members().some(({ nodeId }) => nodeId === green.nodeId));
+    const apart = await nodes.start({ discovery, cluster: "staging" });
+    assert.equal(sizeOf(apart), 1);
 
-  const variables = { PULSING_DISCOVERY: server.url, PULSING_PASSPHRASE: passphrase };
-  const shown = await inThisProcess(variables)("status").values();
-  assert.ok(JSON.stringify(shown).includes(last.nodeId));
-});
+    const variables = { PULSING_DISCOVERY: server.url, PULSING_PASSPHRASE: passphrase };
+    const shown = await inThisProcess(variables)("status").values();
+    assert.ok(JSON.stringify(shown).includes(last.nodeId));
+  },
+  test,
+);
 
 test("discovery: a visitor finds the members, also new ones, and is not listed", async () => {
   await using server = await PostgresProcess.start();

@@ -71,7 +71,7 @@ export function findTests(): TestFiles {
   for (const { path, code, literals } of sourceFiles("tests")) {
     const beforeName = path.endsWith("_cases.ts")
       ? /^ {4}name:\s*/gm
-      : /(?<![.\w$])(?:(?:test|longTest|mixedTest|simulatorTest|plainPythonTest)\(|pythonTest\([^,]*,)\s*/g;
+      : /(?<![.\w$])(?:(?:test|isolatedTest|longTest|mixedTest|simulatorTest|plainPythonTest)\(|pythonTest\([^,]*,)\s*/g;
     for (const call of code.matchAll(beforeName)) {
       const name = literals.get(call.index + call[0].length)?.value;
       const known = name === undefined ? undefined : files.get(name) ?? [];

@@ -2,12 +2,11 @@
 
 import assert from "node:assert/strict";
 import { writeFile } from "node:fs/promises";
-import { fileURLToPath } from "node:url";
 import { chat } from "../../lib/ai/mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { ChildProcess, runtimeCommand } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
-import { inThisProcess } from "../cli/running_command.ts";
+import { asProcess, inThisProcess } from "../cli/running_command.ts";
 import { runtime, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { QueueMaker } from "./storage_program.ts";
@@ -111,9 +110,14 @@ test("a visitor in production uses the storage of the members for jobs, and need
 });
 
 test("pulsing run --production makes the checks", async () => {
-  const module = fileURLToPath(new URL("../cli/desk.ts", import.meta.url));
-  const command = inThisProcess()(["run", module, "--production", "--addr", "0.0.0.0:0"]);
-  assert.match((await command.error(2)).message, /PULSING_PASSPHRASE/);
+  await using folder = await temporaryFolder();
+  const module = `${folder.path}/main.ts`;
+  const mod = new URL("../../mod.ts", import.meta.url);
+  await writeFile(module, `import { workflow } from "${mod}"; workflow("unversioned", () => {});`);
+  const pulsing = await asProcess(runtime);
+  await using command = pulsing(["run", module, "--production", "--addr", "127.0.0.1:0"]);
+  assert.notEqual(await command.code, 0);
+  assert.match(command.stderr, /Cannot run in production.*version: 1/);
 });
 
 test("pulsing run names its flag to a module that calls init with options", async () => {

@@ -8,10 +8,8 @@ export const OUTER_HOST = "192.0.2.1";
 
 /** Runs a command with only a loopback. Returns its code, or `undefined` if there is no such way. */
 export function inNamespace(command: readonly string[]): number | undefined {
-  const user = process.getuid?.() === 0 ? [] : ["--map-current-user", "--keep-caps"];
-  const enter = [...user, "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
-  if (spawnSync("unshare", [...enter, "true"]).status !== 0) return undefined;
-  return spawnSync("unshare", [...enter, ...command], { stdio: "inherit" }).status ?? 1;
+  if (!canIsolate()) return undefined;
+  return spawnSync(...isolated(command), { stdio: "inherit" }).status ?? 1;
 }
 
 /** A command that runs in a network namespace with only the loopback, which has {@link OUTER_HOST}. */
@@ -19,7 +17,8 @@ export function isolated(command: readonly string[]): [string, string[]] {
   const script = 'PATH="$PATH:/usr/sbin:/sbin"; ip link set lo up && ' +
     `ip address add ${OUTER_HOST}/32 dev lo && exec "$@"`;
   const unproxied = ["env", "no_proxy=*", "NO_PROXY=*"];
-  const enter = ["--map-root-user", "--net", "sh", "-c", script, "sh"];
+  const user = process.getuid?.() === 0 ? [] : ["--map-current-user", "--keep-caps"];
+  const enter = [...user, "--net", "sh", "-c", script, "sh"];
   return ["unshare", [...enter, ...unproxied, ...command]];
 }
 
