@@ -5,7 +5,7 @@
  * @module
  */
 
-import { demandVariable } from "../base/platform/environment.ts";
+import { checkExpanded, demandVariable } from "../base/platform/environment.ts";
 import { isSame } from "../base/platform/secret_comparison.ts";
 import { readSecret } from "./cluster_options.ts";
 import type { Invocation } from "./command.ts";
@@ -22,6 +22,7 @@ export async function apiKeys(
     ? terminal.environment.get(variable) ?? ""
     : await readSecret("API key", file, terminal);
   const keys = text.split("\n").map((line) => line.trim()).filter((line) => line !== "");
+  for (const key of keys) checkExpanded(`the API key in "${file ?? variable}"`, key);
   if (keys.every((key) => /^[!-~]+$/.test(key))) return keys;
   const why = "a key must be visible ASCII characters, without spaces";
   throw new CommandError("usage", `Cannot read the API key from "${file ?? variable}": ${why}`);

@@ -40,6 +40,22 @@ export function settingOf(environment: Environment, name: string): string {
   return environment.get(name)?.trim().replace(/^(["'])([^"']*)\1$/, "$2").trim() ?? "";
 }
 
+/**
+ * Refuses what is left of `$(command)`, a variable or a `<placeholder>` in a file that no shell
+ * reads. Anybody can guess such a secret. Loaders of env files may drop the `$` or the backticks.
+ *
+ * @throws {TypeError} The message does not repeat the secret.
+ */
+export function checkExpanded(name: string, secret: string): void {
+  if (!/^["']?(?:\$?\(.+\)|\$\{.+\}|\$[A-Z_]+|<.+>|`.+`|openssl .+)["']?$/.test(secret.trim())) {
+    return;
+  }
+  throw new TypeError(
+    `Cannot use ${name}: it is a command or a placeholder that nothing has replaced, write the ` +
+      "secret itself",
+  );
+}
+
 /** Whether Deno hides a variable, so that it may be set although `get` finds nothing. */
 export function isHidden(environment: Environment, variable: string): boolean {
   return environment === systemEnvironment && !isGranted({ name: "env", variable });
@@ -54,7 +70,7 @@ export function isHidden(environment: Environment, variable: string): boolean {
 export function demandVariable(environment: Environment, variable: string): void {
   if (!isHidden(environment, variable) || askFor({ name: "env", variable })) return;
   throw new TypeError(
-    `Cannot read ${variable}: Deno hides it, run again with --allow-env='PULSING_*'`,
+    `Cannot read ${variable}: Deno hides it, run again with --allow-env`,
   );
 }
 

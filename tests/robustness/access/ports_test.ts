@@ -67,8 +67,12 @@ test("a passphrase that is short or was not expanded is refused, and not repeate
     '"$(cat passphrase.txt)"',
     "${PULSING_PASSPHRASE}",
     "$PULSING_PASSPHRASE",
+    "${PULSING_PASSPHRASE:-}",
+    "(openssl rand -hex 32)", // from Deno's --env-file
+    "openssl rand -hex 32",
+    "<your-passphrase-here>",
   ];
-  const refusal = naming(/^Cannot use \S* ?\S*assphrase(?!.*hunter2)/);
+  const refusal = naming(/^Cannot use "\w*assphrase"(?!.*hunter2)/);
   for (const text of weak) {
     assert.throws(() => check(LOCAL, text), refusal, text);
     assert.throws(() => check({ seeds: ["127.0.0.1:1"], passphrase: text }), refusal);
@@ -87,6 +91,12 @@ if (!canIsolate()) {
     assert.equal(status, 0, stderr);
   });
 }
+
+test("a token or key that was not expanded is refused", async () => {
+  assert.throws(() => check({ metricsToken: "${TOKEN}" }), naming(/placeholder/));
+  const router = inThisProcess({ PULSING_API_KEY: "${KEY}" })("router --addr 127.0.0.1:0");
+  assert.match((await router.error(2)).message, /PULSING_API_KEY.*placeholder/);
+});
 
 test("a node with http accepts WebSocket links only if it has a passphrase", async () => {
   for (const passphrase of ["", false, SECRET] as const) {
@@ -165,7 +175,7 @@ mixedTest("a secret that Deno hides fails the start, and does not count as missi
     ["--allow-env=PULSING_PASSPHRASE", cli, "router", "--addr", "127.0.0.1:0"],
     ["--allow-env=PULSING_API_KEY", cli, "router", "--addr", "127.0.0.1:0"],
   ];
-  for (const args of refused) assert.match(run(...args).stderr, /Cannot read.*--allow-env='PULS/);
+  for (const args of refused) assert.match(run(...args).stderr, /Cannot read.*--allow-env/);
   const started = [
     [script, "{}"],
     [script, '{ "addr": "127.0.0.1:0", "passphrase": false }'],

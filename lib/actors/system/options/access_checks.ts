@@ -12,15 +12,13 @@ import {
   withListenHost,
 } from "../../../base/address.ts";
 import type { Transport } from "../../../base/contracts/transport.ts";
+import { checkExpanded } from "../../../base/platform/environment.ts";
 import { looksLikeUrl } from "../../wire/node_url.ts";
 import { STORAGE_ADDRESS } from "./storage_links.ts";
 import type { SystemOptions } from "./system_options.ts";
 
 /** Whoever reaches the port can test guesses offline, so a passphrase needs this many characters. */
 const MIN_LENGTH = 16;
-
-/** What is left of `$(command)` or a variable in a file that no shell reads. Anybody can guess it. */
-const UNEXPANDED = /^["']?\$(?:\(.+\)|\{\w+\}|[A-Z_]+)["']?$/;
 
 const RECIPE = 'make one with "openssl rand -hex 32"';
 
@@ -35,7 +33,9 @@ export function checkAccess(options: SystemOptions, transport: Transport): void 
   const { passphrase, acceptedPassphrase, http, isNetworkTrusted } = options;
   const { advertise = "", seeds, headAddr = "" } = options;
   if (acceptedPassphrase !== undefined) checkStrength('"acceptedPassphrase"', acceptedPassphrase);
-  if (passphrase !== undefined) return checkStrength("the passphrase", passphrase);
+  if (passphrase !== undefined) {
+    return checkStrength('"passphrase" or PULSING_PASSPHRASE', passphrase);
+  }
   if (http !== undefined && (transport.name === "websocket" || looksLikeUrl(advertise))) {
     throw new TypeError(
       'Cannot link over WebSocket without a passphrase: a proxy in front of "http" would let ' +
@@ -78,11 +78,7 @@ export function isLocal(address: string): boolean {
 }
 
 function checkStrength(name: string, passphrase: string): void {
-  if (UNEXPANDED.test(passphrase.trim())) {
-    throw new TypeError(
-      `Cannot use ${name}: no shell has expanded its "$", write the value itself`,
-    );
-  }
+  checkExpanded(name, passphrase);
   if (passphrase.trim().length >= MIN_LENGTH) return;
   throw new TypeError(
     `Cannot use ${name}: with fewer than ${MIN_LENGTH} characters it can be guessed, ${RECIPE}`,

@@ -9,6 +9,7 @@ import { type Clock, machineOf, systemClock } from "../../../base/platform/clock
 import { warnOnConsole } from "../../../base/platform/console_warning.ts";
 import { resolveClusterSettings } from "../../cluster/settings.ts";
 import {
+  checkExpanded,
   type Environment,
   settingOf,
   systemEnvironment,
@@ -246,10 +247,10 @@ function hasLoopbackDefaults({ addr, advertise, gossip }: InitOptions): boolean 
 
 function checkToken(token: unknown): string | undefined {
   if (token === undefined || token === "") return undefined;
+  const name = '"metricsToken" or PULSING_METRICS_TOKEN';
+  checkExpanded(name, String(token));
   if (typeof token === "string" && /^[!-~]+$/.test(token)) return token;
-  throw new TypeError(
-    'Cannot use "metricsToken" or PULSING_METRICS_TOKEN: expected ASCII text without spaces',
-  );
+  throw new TypeError(`Cannot use ${name}: expected ASCII text without spaces`);
 }
 
 /**
