@@ -51,6 +51,8 @@ export function acceptUpgrades(
     if (request.headers.origin !== undefined) return refuse(socket, "403 Forbidden");
     // A proxy in front of the application forwards this path too, even to a node on loopback.
     if (options.application && !options.credentials) return refuse(socket, "403 Forbidden");
+    const isForwarded = "x-forwarded-for" in request.headers || "forwarded" in request.headers;
+    if (options.isLocalOnly && isForwarded) return refuse(socket, "403 Forbidden");
     const remoteAddress = `${request.socket.remoteAddress}:${request.socket.remotePort}`;
     const incoming = known(request.socket);
     const end = { remoteAddress, trust: incoming?.trust };

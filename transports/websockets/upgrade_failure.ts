@@ -34,8 +34,8 @@ function adviceFor(status: number): string | undefined {
   }
   if (status === 401) return "the proxy does not let this node through";
   if (status === 403) {
-    return 'a node with "http" accepts WebSocket links only if it has a passphrase, or else a ' +
-      "proxy does not let this node through";
+    return 'a node with "http" or a proxy accepts WebSocket links only if it has a passphrase, or ' +
+      "else the proxy does not let this node through";
   }
   return status >= 502 && status <= 504 ? "the proxy does not reach the node" : undefined;
 }

@@ -152,6 +152,8 @@ export interface ListenOptions {
    * With it and without `credentials`, no node may be accepted through an HTTP request.
    */
   readonly application?: HttpApplication;
+  /** Whether only this machine is meant to link, so that what a proxy has forwarded is refused. */
+  readonly isLocalOnly?: boolean;
   /** How long a new connection may take to send its magic number, TLS included, in milliseconds. */
   readonly handshakeTimeoutMs: number;
   /**

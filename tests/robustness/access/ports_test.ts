@@ -124,6 +124,14 @@ test("a web page cannot link to a node on loopback", async () => {
   assert.equal(await statusOf(node.addr!, "GET /pulsing", [...headers, "origin: null"]), 403);
 });
 
+test("a node on loopback refuses links that a proxy has marked, unless it trusts the network", async () => {
+  for (const [passphrase, status] of [["", 403], [false, 101], [SECRET, 101]] as const) {
+    await using node = await pul.actorSystem({ ...LOCAL, passphrase });
+    const headers = [`host: ${node.addr}`, "x-forwarded-for: 192.0.2.1", ...UPGRADE];
+    assert.equal(await statusOf(node.addr!, "GET /pulsing", headers), status);
+  }
+});
+
 test("metrics and the details of /health need the token, unless the client could link anyway", async () => {
   const metricsToken = "token";
   const cases: [pul.InitOptions, host: string, token: string, status: number][] = [

@@ -97,6 +97,7 @@ export class ClusterNetwork implements Network {
       http: (request) =>
         answerHttp(request, { ...this.#state(), readiness: readiness() }, this.#metrics),
       ...(http && { application: applicationOf(http, node.system, this.#options) }),
+      isLocalOnly: this.#metrics.audience === "this machine",
       handshakeTimeoutMs: limits.handshakeTimeoutMs,
       onUntrusted: (remoteAddress, fault) => links.refused(remoteAddress, fault),
       onUnserved: (error) => links.unserved(error),
