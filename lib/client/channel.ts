@@ -84,7 +84,7 @@ export const fetchChannel: OpenChannel = (url, host, init) => {
     const response = await fetch(url, { ...init, method: "POST", headers, body, signal });
     if (response.ok) return response;
     throw new Error(
-      `Cannot post to ${url}: ${response.status} ${(await response.text()).slice(0, 200)}`,
+      `Cannot post to ${url}: ${response.status} ${(await response.text()).slice(0, 500)}`,
     );
   };
   const receive = async () => {

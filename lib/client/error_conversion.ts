@@ -36,7 +36,7 @@ export function retryableError(kind: ErrorKind, message: string, cause?: unknown
 /** The error for arguments, or an item of an upload, that the gateway would not accept. */
 export function tooLarge(bytes: number, limit: number): PulsingError {
   return new PulsingRuntimeError(
-    `Cannot send ${bytes} bytes at once: the gateway's "maxBodyBytes" is ${limit}, send a stream of smaller parts`,
+    `Cannot send ${bytes} bytes at once: the gateway's "maxBodyBytes" is ${limit}, send smaller parts, in several calls or as a stream`,
     { kind: "limit-exceeded" },
   );
 }

@@ -7,7 +7,7 @@
 
 import { memoryShare } from "../actors/system/options/memory_defaults.ts";
 import type { ServiceHost } from "../actors/system/services/service_host.ts";
-import { overLimit } from "./http_error.ts";
+import { HttpError } from "./http_error.ts";
 
 /** The memory that an object of a body takes, beyond its bytes on the wire. */
 export const OBJECT_BYTES = 64;
@@ -43,7 +43,10 @@ export class BodyBudget {
     return {
       take: (bytes) => {
         if (isOver || (this.#bytes > own && !this.#hasRoom(client, bytes))) {
-          throw overLimit(429, this.#name, this.#maxBytes);
+          const message =
+            `Cannot accept the request: the open ones use up the limit "${this.#name}" ` +
+            `of ${this.#maxBytes} bytes, try again when some have ended`;
+          throw new HttpError(429, "limit-exceeded", message);
         }
         own += bytes;
         this.#add(client, bytes);
