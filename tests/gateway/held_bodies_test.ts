@@ -31,8 +31,10 @@ test("the streams of one user leave room for the calls of others", async () => {
 test("a body counts before its last byte has arrived", async () => {
   await using site = await startSite({}, "node port", LIMITS);
   const lines = ["content-type: application/json", "content-length: 700000"];
-  await using _slow = new RawHttp(site.addr, `${head("POST /actors/desk/add", ...lines)}[`);
-  await eventually(async () => await statusOf(site, "ann", 400_000) === 429);
+  const unfinished = `${head("POST /actors/desk/add", ...lines)}[`;
+  await using one = new RawHttp(site.addr, unfinished);
+  await using two = new RawHttp(site.addr, unfinished);
+  await eventually(() => / 429 /.test(one.text + two.text));
 });
 
 test("the arguments of a resumable stream count for as long as it is kept", async () => {
