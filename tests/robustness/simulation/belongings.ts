@@ -52,6 +52,7 @@ export class Belongings {
     const { lookup } = transport;
     return {
       name: transport.name,
+      isInProcess: true,
       ...(lookup !== undefined && { lookup: (...args) => lookup.apply(transport, args) }),
       dial: async (address, options) => {
         this.dials++;
