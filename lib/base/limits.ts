@@ -109,8 +109,8 @@ export interface Limits {
    * Bytes of one message on the wire, its buffers included. A larger message fails. Between two
    * nodes, the lower of their limits holds.
    *
-   * @default 1_073_741_824 (1 GiB); on a node with a network, at most a quarter of the process's
-   * memory limit
+   * @default 1_073_741_824 (1 GiB), and on a node with a network at most a quarter of the
+   * process's memory limit
    */
   readonly maxMessageBytes: number;
   /**
@@ -189,8 +189,8 @@ export interface Limits {
    * bound of the same size, but at most a quarter of the process's memory limit. A body counts
    * twice its bytes, and 128 more for each object. Above the bound a request gets 429.
    *
-   * @default 1_073_741_824 (1 GiB); on a node with a network, at most a quarter of the process's
-   * memory limit
+   * @default 1_073_741_824 (1 GiB), and on a node with a network at most a quarter of the
+   * process's memory limit
    */
   readonly maxHeldBytes: number;
   /**
