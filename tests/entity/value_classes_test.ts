@@ -281,7 +281,7 @@ test("entity: a timer whose arguments cannot be decoded is logged, and runs once
   await rig.run(ledger.later(new Box(1)));
   control.fromDataThrows = true;
   await rig.cluster.advance(30_000);
-  assert.ok(said.length > 0 && said.length < 10, said.join("\n"));
+  assert.deepEqual(said, ["a timer waits until its arguments can be read"]);
   assert.equal((await rig.run(ledger.read()))[0], undefined);
   control.fromDataThrows = false;
   await rig.cluster.advance(120_000);

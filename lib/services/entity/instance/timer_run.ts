@@ -48,12 +48,21 @@ export class TimerCall extends LocalAsk {
   }
 
   /** Fills in method, arguments and user, so that interceptors see a timer as they see a call. */
-  prepare({ node, host: { codec, isHeld } }: EntityCell, { timers }: WorkingState): void {
+  prepare({ node, host, label: actor }: EntityCell, { timers }: WorkingState): void {
     const timer = earliest(timers);
-    if (isHeld || timer === undefined || timer.dueAt > node.clock.wallTime()) return;
+    if (host.isHeld || timer === undefined || timer.dueAt > node.clock.wallTime()) return;
     this.timer = timer;
     this.method = timer.method;
-    this.payload = codec.decode(timer.args);
+    try {
+      this.payload = host.codec.decode(timer.args);
+    } catch (error) {
+      host.warn("a timer waits until its arguments can be read", {
+        actor,
+        timer: timer.name,
+        error,
+      });
+      throw error;
+    }
     if (timer.user !== undefined) this.chain = new TraceChain(this.chain.origin, timer.user);
   }
 }
