@@ -79,7 +79,7 @@ for (const name of ["tcp", "websocket"] as const) {
     async () => {
       await using child = await startScript(otherRuntime, script, [name, SECRET]);
       const options = { addr: "127.0.0.1:0", seeds: [child.line], transport: name };
-      for (const passphrase of ["Grün \u2603", ""]) {
+      for (const passphrase of ["Grün \u2603, and long enough", ""]) {
         await assertJoinFails({ ...options, passphrase }, /different passphrases|expects TLS/);
       }
       await using system = await pul.actorSystem({ ...options, passphrase: SECRET });
