@@ -32,16 +32,15 @@ import { commandOf, filesOf, replaced, SHOP } from "./page.ts";
 import type { Server } from "./server.ts";
 import { addStreams, assertEndsStreams, SUPPORT } from "./streams.ts";
 
-const AI = { "ai": "7.1.24" };
+const BASE = { "ai": "7.1.24", "@types/node": "26.6.12" };
 const FRAMEWORKS = {
-  ...AI,
+  ...BASE,
   "@ai-sdk/openai-compatible": "3.0.105",
   "@ai-sdk/react": "4.0.192",
   "@hono/node-server": "2.2.0",
   "@sveltejs/adapter-node": "6.0.6",
   "@sveltejs/kit": "3.7.0",
   "@sveltejs/vite-plugin-svelte": "7.4.0",
-  "@types/node": "26.6.12",
   "@types/react": "19.3.4",
   "express": "5.3.0",
   "next": "16.5.3",
@@ -103,7 +102,7 @@ const check = groupWith({ name: "apps" }, async (stack) => {
     PATH: dirname(NODE) + delimiter + process.env.PATH,
   };
   const sources = stack.use(new Sources(folder.path, env));
-  return await sources.installed("npm", "tarball", isLong ? FRAMEWORKS : AI);
+  return await sources.installed("npm", "tarball", isLong ? FRAMEWORKS : BASE);
 });
 
 checkRecipe(DENO_SERVE, "Deno");
