@@ -67,7 +67,7 @@ const PATTERNS: readonly FailurePattern[] = [
     kind: "storage-failed",
     retryable: false,
     state: (path) =>
-      `"${path}" is no file that may be written and read, run as the user who owns it, or change its ` +
+      `"${path}" may not be written or read, run as the user who owns it, or change its ` +
       'permissions or "storagePath"',
   },
   {
