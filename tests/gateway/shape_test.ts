@@ -35,7 +35,7 @@ test("gateway: the open calls of all clients share maxHeldBytes, and give it bac
   system.mount(desk, { name: "desk" });
   const app = gateway({ system, actors: { desk: ["take", "hold"] } });
   using connection = await RawConnection.open(app);
-  const args = [Array.from({ length: 500 }, () => ({}))];
+  const args = [Array.from({ length: 450 }, () => ({}))];
   const post = async (method: string, body = JSON.stringify(args)) =>
     (await app.request(`/actors/desk/${method}`, { method: "POST", body })).status;
   const take =
