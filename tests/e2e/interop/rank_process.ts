@@ -44,10 +44,11 @@ export class RankProcess implements AsyncDisposable {
 
   /** Waits for a line that begins with a word; returns the rest of it. */
   async says(word: string): Promise<string> {
-    const line = await eventually(
-      () => this.lines.find((line) => line.startsWith(word)),
-      { timeoutMs: 90_000, what: `"${word}" among\n${this.lines.join("\n")}` },
-    );
+    const line = await eventually(() => {
+      const found = this.lines.find((line) => line.startsWith(word));
+      if (found === undefined) throw new Error(`it has printed:\n${this.lines.join("\n")}`);
+      return found;
+    }, { timeoutMs: 90_000, what: `"${word}"` });
     return `${line}`.slice(word.length + 1);
   }
 

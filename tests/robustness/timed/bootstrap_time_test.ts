@@ -18,11 +18,11 @@ for (const runtime of RUNTIMES) {
   mixedTest(
     `on ${runtime} a rank is ready within 1.5 s of its process, rank 0 and others`,
     async () => {
-      await using store = await FakeTcpStore.start();
       for (const rank of [0, 1]) {
         const times: number[] = [];
         // The machine may be busy with other things for one of them, and not for all.
         while (times.length < 5 && !times.some((ms) => ms <= 1_500)) {
+          await using store = await FakeTcpStore.start(); // without the records of killed ranks
           await using first = await startRank(0, runtime, { worldSize: 2, port: store.port });
           const started = rank === 0
             ? first
