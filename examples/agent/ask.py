@@ -56,7 +56,7 @@ def chunks_for(message):
                     return
                 if line.startswith(b"data: ") and line.endswith(b"\n"):
                     yield json.loads(line[6:])
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             pass
         time.sleep(1)
         response = fetch(f"/{urllib.parse.quote(flags.chat, safe='')}/stream")

@@ -1,6 +1,6 @@
 """Starts a Deno and a Bun node inside Ray actors, then a program that calls them.
 
-pip install ray==2.58.0
+pip install ray==2.61.0
 python examples/ray/main.py
 """
 

@@ -1,6 +1,6 @@
 """Two Ray actors mount themselves, and call each other and an actor in TypeScript.
 
-pip install ray==2.58.0 .
+pip install ray==2.61.0 .
 python examples/ray/mounted.py
 """
 

@@ -18,7 +18,7 @@ NO_WRITABLE_FOLDER = 73
 
 version = sys.version.split()[0]
 os.write(LINK, (" ".join([str(os.getpid()), version, sys.executable]) + "\n").encode("utf-8"))
-if sys.version_info < (3, 10):
+if sys.version_info < (3, 14):
     sys.exit(1)
 
 import atexit

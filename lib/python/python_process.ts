@@ -32,7 +32,7 @@ import { limitsForPython } from "./python_link.ts";
 import { BOOT, PACKAGE } from "./python_sources.ts";
 import { readLine } from "./socket_line.ts";
 
-const OLDEST_PYTHON = "3.10";
+const OLDEST_PYTHON = "3.14";
 
 /** The script is in a variable, so that `ps` shows a short command with the file and the class. */
 const RUN_BOOT = "import os; exec(os.environ.pop('PULSING_BOOT'))";

@@ -31,14 +31,14 @@ export type PythonPackage =
 
 /** The versions that are installed. */
 export const PYTHON_VERSIONS: Readonly<Record<PythonPackage, string>> = {
-  ray: "2.58.0",
-  torch: "2.13.0",
-  numpy: "2.4.6",
+  ray: "2.61.0",
+  torch: "2.16.0",
+  numpy: "2.6.0",
   pandas: "3.1.2",
-  "sentence-transformers": "6.3.0",
-  fastapi: "0.168.5",
-  uv: "0.13.15",
-  ruff: "0.17.8",
+  "sentence-transformers": "6.4.0",
+  fastapi: "0.171.0",
+  uv: "0.14.1",
+  ruff: "0.17.9",
   mypy: "2.5.0",
 };
 

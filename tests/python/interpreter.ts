@@ -13,7 +13,7 @@ import { skip, test, type TestOptions } from "../harness.ts";
 import { isLong } from "../tools/test_length.ts";
 
 const NAMED = process.env.PULSING_PYTHON ?? "python3";
-const PROBE = "import sys; assert sys.version_info >= (3, 10); print(sys.executable)";
+const PROBE = "import sys; assert sys.version_info >= (3, 14); print(sys.executable)";
 const probe = spawnSync(NAMED, ["-S", "-c", PROBE], { encoding: "utf8" });
 const isThere = probe.status === 0;
 
@@ -38,7 +38,7 @@ export function plainPythonTest(
   options?: TestOptions,
 ): void {
   if (isThere) test(name, body, { needs: ["POSIX signals"], ...options });
-  else skip(name, `"${PYTHON}" is not Python 3.10 or later`, options);
+  else skip(name, `"${PYTHON}" is not Python 3.14 or later`, options);
 }
 
 /** Declares a class of `actors.py`. */

@@ -102,7 +102,7 @@ plainPythonTest(
       ],
       [
         declare(good, { python: old }),
-        /python3.9" .* is Python 3.9.18, and 3.10 or later is needed/,
+        /python3.9" .* is Python 3.9.18, and 3.14 or later is needed/,
       ],
       [declare(good, { python: "false" }), /"false" \(the option "python"\) exited with code 1/],
       [declare(good, { python: good + "/x" }), /good.py\/x"/],
@@ -123,7 +123,7 @@ plainPythonTest(
     const flawed = (flaw: string) => Worker.spawn({ system: rig.system, args: [null, flaw] });
     const env = { PATH: rig.folder };
     if (!IS_CHOSEN_BY_VARIABLE) {
-      const message = /no interpreter "python3".*install Python 3.10/;
+      const message = /no interpreter "python3".*install Python 3.14/;
       await assert.rejects(pul.python(good, "Model").spawn({ system: rig.system, env }), {
         message,
       });

@@ -25,7 +25,7 @@ import { ROOT } from "../tools/source_file.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { isLong } from "../tools/test_length.ts";
 
-const OLDEST = "3.10";
+const OLDEST = "3.14";
 
 const INTERPRETERS = findInterpreters();
 const checkout = new Project(ROOT, {

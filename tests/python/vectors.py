@@ -3,7 +3,7 @@
 import asyncio
 import importlib.util
 import socket
-from datetime import datetime, timezone
+from datetime import UTC, datetime
 
 from bare_link import LIMITS, STREAM_ARGUMENT, Target, ask, bare_link, vectors
 
@@ -31,7 +31,7 @@ VALUES = {
     "text beyond ASCII": "grüße",
     "array": [1, "a", None],
     "record": {"id": 7, "ok": True},
-    "date": datetime.fromtimestamp(1_700_000_000, timezone.utc),
+    "date": datetime.fromtimestamp(1_700_000_000, UTC),
     "map": {"k": 1},
     "set": {1, 2},
     "Uint8Array": b"\1\2\3",

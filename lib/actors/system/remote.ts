@@ -289,7 +289,7 @@ async function startPool(cls: PlacedClass, given: GivenPoolOptions, rest: []): P
  * Declares a class in a Python file as an actor class. Each of its actors gets a Python process.
  *
  * The class is an ordinary one, and nothing of this package has to be installed for Python. It
- * needs Python 3.10 or later, on Linux or macOS. Nothing is started or read before `spawn`.
+ * needs Python 3.14 or later, on Linux or macOS. Nothing is started or read before `spawn`.
  *
  * A `def` runs alone while other calls wait in the mailbox. `async def` methods overlap, and
  * generators are streams. Names that start with `_` are private, as are the hooks `on_start` and

@@ -48,7 +48,7 @@ const FIGURES: Readonly<Record<ActorSort, (actor: ActorRow) => number | undefine
   restarts: (actor) => actor.restarts,
 };
 
-/** The process of an actor in Python, such as "Python 3.12.1, pid 4711, 480 MB". */
+/** The process of an actor in Python, such as "Python 3.15.1, pid 4711, 480 MB". */
 export function processText({ process: own }: ActorRow): string | undefined {
   if (own === undefined) return undefined;
   const memory = own.residentBytes === undefined ? [] : [bytes(own.residentBytes)];

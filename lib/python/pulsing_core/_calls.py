@@ -1,7 +1,5 @@
 """Runs the calls that arrive for a Python object."""
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import functools

@@ -24,7 +24,7 @@ _ADVICE: Final = 'install Deno, or name a runtime in PULSING_COMMAND, such as "b
 class ChildNode(NamedTuple):
     """A node that has joined its cluster. It shuts down when the socket closes."""
 
-    process: "subprocess.Popen[bytes]"
+    process: subprocess.Popen[bytes]
     sock: socket.socket
     limits: Limits
     addr: str | None
@@ -74,7 +74,7 @@ def become_command(args: list[str]) -> NoReturn:
 
 
 def _connect(
-    process: "subprocess.Popen[bytes]", listener: socket.socket, request: dict[str, Any]
+    process: subprocess.Popen[bytes], listener: socket.socket, request: dict[str, Any]
 ) -> ChildNode:
     poller = select.poll()
     poller.register(listener, select.POLLIN)

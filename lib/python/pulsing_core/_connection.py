@@ -293,7 +293,7 @@ class Connection:
 
 
 # A forked child must not keep a socket open, or the node would not see the end of its parent.
-_sockets: "weakref.WeakSet[socket.socket]" = weakref.WeakSet()
+_sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
 
 
 def _close_sockets() -> None:

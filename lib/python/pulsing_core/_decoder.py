@@ -49,7 +49,7 @@ def decode(
     decoder = _Decoder(data, start, buffers, limits, attacher)
     try:
         value = decoder.value(0)
-    except (IndexError, struct.error):
+    except IndexError, struct.error:
         raise not_decodable("it is truncated") from None
     except RecursionError:
         raise not_decodable("it is nested too deeply") from None
@@ -205,7 +205,7 @@ class _Decoder:
         milliseconds = self._read(_FLOAT64)
         try:
             return EPOCH + timedelta(milliseconds=milliseconds)
-        except (ValueError, OverflowError):
+        except ValueError, OverflowError:
             raise not_decodable("a Date is invalid, or not in the years 1 to 9999") from None
 
     def _buffer_beside(self) -> Any:

@@ -5,14 +5,14 @@ import enum
 import struct
 import sys
 from collections.abc import Callable, Collection, Mapping
-from datetime import date, datetime, time, timedelta, timezone
+from datetime import UTC, date, datetime, time, timedelta
 from typing import Any, Final
 
 from ._arrays import UINT8_VIEW, Array, array_of, has_masked_items, item_of
 from ._errors import ErrorRecord, PulsingError, error_record, not_encodable
 from ._wire import MAX_BIGINT_BYTES, MAX_SAFE_INTEGER, Ext, Limits, Reference
 
-EPOCH: Final = datetime(1970, 1, 1, tzinfo=timezone.utc)
+EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 # Further large buffers are copied into the body.
 _MAX_BUFFERS_BESIDE: Final = 4_096
@@ -129,7 +129,7 @@ class _Encoder:
             self._list_ext(Ext.SET, value, depth)
         elif isinstance(value, datetime) and not _is_missing(value):
             # Not `value.astimezone`, which pandas refuses for a timestamp without a time zone.
-            since = datetime.combine(value, value.timetz()).astimezone(timezone.utc) - EPOCH
+            since = datetime.combine(value, value.timetz()).astimezone(UTC) - EPOCH
             self._out += _FLOAT_EXT(0xD7, Ext.DATE, since // timedelta(milliseconds=1))
         elif isinstance(value, Reference):
             fields = [_UNDEFINED if field is None else field for field in value._fields]

@@ -4,15 +4,13 @@ It is the protocol between nodes without its handshake. The node is the dialler,
 streams of Python have the even ids.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextvars
 import math
 import socket
 import threading
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from ._calls import TRACESTATE_HEADER, USER_HEADER, IncomingCall, ServedObject, current_call
 from ._connection import Connection, Frame
@@ -22,8 +20,6 @@ from ._errors import PulsingError, failure_of, not_decodable, protocol_violation
 from ._proxy import Proxy
 from ._streams import Producer, Receiver, Stream
 from ._wire import Flag, Kind, Limits, text_field, varint
-
-T = TypeVar("T")
 
 # The one target that Python calls: the node passes calls on to actors.
 _NODE: Final = b"\0" + text_field("node")
@@ -83,7 +79,7 @@ class Link:
         self._last_id += 2
         return self._last_id
 
-    async def on_loop(self, work: Coroutine[Any, Any, T]) -> T:
+    async def on_loop[T](self, work: Coroutine[Any, Any, T]) -> T:
         """Runs work on the loop of the link, for a caller on any loop."""
         if asyncio.get_running_loop() is self.loop or not self.connection.is_open:
             return await work  # after the end, nothing waits any more

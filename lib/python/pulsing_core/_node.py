@@ -173,9 +173,7 @@ def _attach(child: ChildNode) -> Link:
     return link
 
 
-async def _serve_in_background(
-    child: ChildNode, attached: "concurrent.futures.Future[None]"
-) -> None:
+async def _serve_in_background(child: ChildNode, attached: concurrent.futures.Future[None]) -> None:
     link = _attach(child)
     attached.set_result(None)
     await link.closed.wait()

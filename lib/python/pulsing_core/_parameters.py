@@ -7,6 +7,7 @@ import inspect
 import sys
 import types
 import typing
+from annotationlib import Format
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import date, datetime, time
 from typing import Any
@@ -50,7 +51,7 @@ class Parameters:
         if not self._has_converters:
             return args, named
         names = self._positional + [self._rest] * len(args)
-        args = list(map(self._convert, names, args))
+        args = list(map(self._convert, names, args, strict=False))
         return args, {name: self._convert(name, value) for name, value in named.items()}
 
     def _convert(self, name: str, value: Any) -> Any:
@@ -75,12 +76,9 @@ def _is_for_options(parameter: inspect.Parameter, function: Any) -> bool:
 
 def signature_of(function: Any) -> inspect.Signature:
     try:
-        if sys.version_info >= (3, 14):  # by default, it raises for a name that is not defined
-            from annotationlib import Format
-
-            return inspect.signature(function, annotation_format=Format.FORWARDREF)
-        return inspect.signature(function)
-    except (TypeError, ValueError):  # native code may have none
+        # By default, it raises for a name that is not defined.
+        return inspect.signature(function, annotation_format=Format.FORWARDREF)
+    except TypeError, ValueError:  # native code may have none
         return inspect.Signature()
 
 
@@ -107,7 +105,7 @@ def _converter(hint: Any, *, convert: bool) -> Converter | None:
         return None
     first = inner[0] or _unchanged
     last = inner[-1] or _unchanged
-    if origin in (typing.Union, types.UnionType) and len(members) == 1:
+    if origin is typing.Union and len(members) == 1:
         return _or_none(first)
     if origin in (list, Sequence, Collection, Iterable):
         return lambda value: list(map(first, value)) if type(value) is list else value
@@ -136,7 +134,7 @@ def _class_converter(cls: Any) -> Converter | None:
 def _parse_iso(cls: Any, value: Any) -> Any:
     if type(value) is datetime and cls is not time:  # a `Date`
         return value if cls is datetime else value.date()
-    return cls.fromisoformat(str(value).replace("Z", "+00:00"))  # Python 3.10 refuses the "Z"
+    return cls.fromisoformat(str(value))
 
 
 def _make_dataclass(cls: Any, value: Any) -> Any:

@@ -1,7 +1,5 @@
 """Proxies of actors, and their calls."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
 from typing import TYPE_CHECKING, Any
 

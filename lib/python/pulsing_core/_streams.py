@@ -1,7 +1,5 @@
 """Both ends of a stream. The consumer gives the producer credit as it reads."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

@@ -38,7 +38,7 @@ import {
  * @category Monitoring
  */
 export interface ActorProcess {
-  /** Name and version, such as `Python 3.12.1`. */
+  /** Name and version, such as `Python 3.15.1`. */
   readonly runtime: string;
   /** The id of the process, on the machine of the node. */
   readonly pid: number;
