@@ -157,7 +157,7 @@ async function buildAll() {
   };
   await build({
     ...common,
-    transform: { target: "es2024" }, // Node 22 cannot parse `using`
+    transform: { target: "es2024" }, // so that an old Node gets to say which version is needed
     preserveEntrySignatures: "strict",
     output: {
       dir: ROOT,

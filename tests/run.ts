@@ -6,7 +6,7 @@
  * deno task test --slow                           # the second tier
  * deno task test entity                           # one folder of tests/, in both tiers
  * deno task test deno tests/base/address_test.ts   # one file on one runtime
- * deno task test bun@1.4.5 node@26                # other versions than the pinned ones
+ * deno task test bun@1.4.5 node@latest            # other versions than the pinned ones
  * ```
  *
  * Needs no more than npm: a Bun of another version than the pinned one is left alone and the

@@ -14,7 +14,7 @@ permissions:
 env:
   DENO_VERSION: 2.9.6
   BUN_VERSION: 1.5.0
-  NODE_VERSION: 24.21.0
+  NODE_VERSION: 26.15.1
   PULSING_TEST_JSR: 1 # runs examples/std, which downloads its packages from JSR
   IS_FULL: ${{ github.event_name == 'schedule' || startsWith(github.ref, 'refs/tags/v') }}
 
@@ -54,11 +54,10 @@ jobs:
           node-version: ${{ env.NODE_VERSION }}
       - uses: actions/setup-python@v6
         with:
-          python-version: | # one too old, the newest, the oldest, and the default for Ray and torch
-            3.9
+          python-version: | # one too old, the newest, and the oldest, which Ray needs
+            3.13
+            3.15
             3.14
-            3.10
-            3.12
       - name: Run the tests
         if: runner.os != 'Linux'
         run: deno task test --all
@@ -72,7 +71,7 @@ jobs:
       - uses: actions/setup-go@v6 # builds a current server for `check nats`
         if: matrix.group == 'faults' && env.IS_FULL == 'true'
         with:
-          go-version: "1.26"
+          go-version: "1.27"
           cache: false
       - name: Run the full form
         if: runner.os == 'Linux' && env.IS_FULL == 'true'

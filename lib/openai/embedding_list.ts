@@ -48,11 +48,7 @@ function checkedVectors(given: unknown, { texts, options }: EmbeddingRequest): F
   throw invalidField("dimensions", `${length}, the length of this model's vectors`);
 }
 
-/** The floats in little-endian order. Node 24 has no `Uint8Array.toBase64`. */
+/** The floats in little-endian order, which is that of all supported machines. */
 function base64Of(vector: Float32Array): string {
-  let bytes = "";
-  for (const bits of new Uint32Array(vector.buffer)) {
-    bytes += String.fromCharCode(bits & 255, bits >>> 8 & 255, bits >>> 16 & 255, bits >>> 24);
-  }
-  return btoa(bytes);
+  return new Uint8Array(vector.buffer, vector.byteOffset, vector.byteLength).toBase64();
 }

@@ -11,7 +11,6 @@ import { ownerAmong } from "../../lib/services/entity/ownership/placement.ts";
 import { NatsClient } from "../../lib/databases/nats/client.ts";
 import { natsOptions } from "../../lib/databases/nats/options.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
-import { fromHex } from "../../lib/base/platform/hex.ts";
 import { skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
@@ -79,7 +78,9 @@ else {
     const head = headers();
     for (const name in fixture.headers) head.set(name, fixture.headers[name]);
     await client.manager.streams.add({ name: fixture.stream, subjects: [fixture.subjects] });
-    await client.jetstream.publish(fixture.subject, fromHex(fixture.record), { headers: head });
+    await client.jetstream.publish(fixture.subject, Uint8Array.fromHex(fixture.record), {
+      headers: head,
+    });
     await client.close();
     await using system = await pul.actorSystem({ logger });
     const boxes = pul.entity(Box, { system, backend: "nats", backendOptions });

@@ -9,7 +9,6 @@ import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
 import { DEFAULT_LIMITS } from "../../lib/base/limits.ts";
 import { ByteWriter } from "../../lib/actors/wire/byte_writer.ts";
 import { Encoder } from "../../lib/actors/wire/encoder.ts";
-import { toHex } from "../../lib/base/platform/hex.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { eventually, test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";
@@ -29,7 +28,7 @@ test("client frames: their bytes are frozen, and are read from pieces of any len
   batch.add(Frame.end, 0xffff_ffff);
   const bytes = batch.take();
   assert.equal(
-    toHex(bytes),
+    bytes.toHex(),
     "00000012030000010294a56163746f72a161a162c60000000291010000000008ffffffff",
   );
   for (let step = 1; step <= bytes.length; step++) {
@@ -140,7 +139,7 @@ test("gateway: random frames leave no call, stream or connection behind", async 
     fc.tuple(fc.nat(15), id, json),
   );
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.tuple(frame, fc.nat(30))), async (steps) => {
+    fc.property(fc.array(fc.tuple(frame, fc.nat(30))), async (steps) => {
       {
         using connection = await RawConnection.open(app);
         for (const [[kind, id, value], turns] of steps) {

@@ -38,13 +38,13 @@ async function expectEnds(
 }
 
 test("oldRuntimeError names the version that is needed, and only for older runtimes", () => {
-  const old = { "Bun/1.3.14": "Bun 1.4", "Deno/2.5.7": "Deno 2.9", "Node.js/22": "Node.js 24" };
+  const old = { "Bun/1.3.14": "Bun 1.4", "Deno/2.5.7": "Deno 2.9", "Node.js/24": "Node.js 26" };
   for (const [agent, needed] of Object.entries(old)) {
     const { kind, message } = oldRuntimeError("listen", agent)!;
     const state = `it needs ${needed} or later, and this is ${agent.replace("/", " ")}`;
     assert.deepEqual([kind, message], ["unsupported", `Cannot listen: ${state}`]);
   }
-  for (const agent of ["Bun/1.4.0", "Bun/1.10.1", "Deno/2.10.0", "Node.js/24", "Other/1", ""]) {
+  for (const agent of ["Bun/1.4.0", "Bun/1.10.1", "Deno/2.10.0", "Node.js/26", "Other/1", ""]) {
     assert.equal(oldRuntimeError("listen", agent), undefined, agent);
   }
 });
@@ -61,7 +61,7 @@ test("isTestedRuntime holds for the versions that the tests run on, and for no n
   for (const agent of agents) assert.ok(isTestedRuntime(agent), agent);
   const isRun = (tested: string) => agents.some((agent) => agent.startsWith(`${tested}.`));
   assert.deepEqual(TESTED_RUNTIMES.filter((tested) => !isRun(tested)), []);
-  for (const agent of ["Bun/1.6.0", "Bun/1.40.0", "Deno/2.90.0", "Deno/3.0.0", "Node.js/25", ""]) {
+  for (const agent of ["Bun/1.6.0", "Bun/1.40.0", "Deno/2.90.0", "Deno/3.0.0", "Node.js/27", ""]) {
     assert.ok(!isTestedRuntime(agent), agent);
   }
 });
@@ -69,7 +69,7 @@ test("isTestedRuntime holds for the versions that the tests run on, and for no n
 test("on a runtime like Node 20, starting a system names the version that is needed", async () => {
   const program = new URL("./old_node_program.ts", import.meta.url);
   await using script = await startScript(runtime, program);
-  const state = "it needs Node.js 24 or later, and this is Node.js 20.19.0";
+  const state = "it needs Node.js 26 or later, and this is Node.js 20.19.0";
   assert.equal(script.line, `unsupported: Cannot start a system: ${state}`);
 });
 

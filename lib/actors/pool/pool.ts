@@ -74,7 +74,7 @@ function poolProxy(pool: RunningPool, ref: ActorRef, options: CallOptions | unde
     }
     const value: unknown = Reflect.get(operations, name, operations);
     if (typeof value !== "function" || name === "constructor") return value;
-    return (...args: unknown[]) => value.apply(operations, args); // Node's `using` refuses `bind`
+    return value.bind(operations);
   };
   return new Proxy(new ActorPool(pool, ref, options), { get });
 }

@@ -7,8 +7,6 @@
  * @module
  */
 
-import { toHex } from "./hex.ts";
-
 /**
  * A source of random 32-bit numbers.
  *
@@ -74,7 +72,7 @@ export function seededRandom(seed: number): Random {
  */
 export function randomId(random: Random): string {
   for (let offset = 0; offset < 16; offset += 4) idWords.setUint32(offset, random.next());
-  return toHex(idBytes);
+  return idBytes.toHex();
 }
 
 /** Returns an integer from 0 up to but excluding `below`. */

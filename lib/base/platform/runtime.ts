@@ -11,7 +11,7 @@ import { propertiesOf } from "../properties.ts";
 import { isBefore } from "../version.ts";
 
 /** The first versions on which every part works, by the name in `navigator.userAgent`. */
-const OLDEST: Readonly<Record<string, string>> = { "Deno": "2.9", "Bun": "1.4", "Node.js": "24" };
+const OLDEST: Readonly<Record<string, string>> = { "Deno": "2.9", "Bun": "1.4", "Node.js": "26" };
 
 /**
  * The versions on which `.ci/run --full` runs the tests, as in `navigator.userAgent` without the
@@ -21,7 +21,6 @@ export const TESTED_RUNTIMES: readonly string[] = [
   "Deno/2.9",
   "Bun/1.4",
   "Bun/1.5",
-  "Node.js/24",
   "Node.js/26",
 ];
 
@@ -104,13 +103,13 @@ export function oldRuntimeError(
 }
 
 /**
- * Refuses a runtime on which nothing works, such as Node 20. The methods of `Set` are the newest
- * part of the language that every system uses.
+ * Refuses a runtime on which nothing works, such as Node 24. `toHex` is the newest part
+ * of the language that every system uses.
  *
  * @throws {PulsingRuntimeError} kind `"unsupported"`, with the version that is needed.
  */
 export function checkRuntime(): void {
-  const error = "union" in Set.prototype ? undefined : oldRuntimeError("start a system");
+  const error = "toHex" in Uint8Array.prototype ? undefined : oldRuntimeError("start a system");
   if (error !== undefined) throw error;
 }
 

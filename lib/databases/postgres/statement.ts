@@ -5,7 +5,6 @@
  * @module
  */
 
-import { fromHex } from "../../base/platform/hex.ts";
 import { toNodeBuffer } from "../../base/platform/node_buffer.ts";
 
 /** A parameter that is no list. */
@@ -49,7 +48,7 @@ export function encodeValue(value: Value): string | Uint8Array | null {
 
 /** Reads the values of a column, by the id of its type. */
 export function decoderOf(type: number): (text: string) => Row[string] {
-  if (type === BYTEA) return (text) => fromHex(text.slice(2));
+  if (type === BYTEA) return (text) => Uint8Array.fromHex(text.slice(2));
   if (type === BOOL) return (text) => text === "t";
   return NUMBERS.includes(type) ? Number : String;
 }

@@ -84,20 +84,12 @@ function replace(value: unknown, json: unknown): unknown {
   if (typeof value !== "object" || value === null) return json;
   if (Object.getPrototypeOf(value) === Object.prototype) return json;
   checkPlain(value);
-  if (value instanceof Uint8Array) return toBase64(value);
-  if (value instanceof ArrayBuffer) return toBase64(new Uint8Array(value));
+  if (value instanceof Uint8Array) return value.toBase64();
+  if (value instanceof ArrayBuffer) return new Uint8Array(value).toBase64();
   if (value instanceof DataView) {
-    return toBase64(new Uint8Array(value.buffer, value.byteOffset, value.byteLength));
+    return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).toBase64();
   }
   const isList = value instanceof Map || value instanceof Set || ArrayBuffer.isView(value) ||
     isCollectionIterator(value);
   return isList ? [...value as Iterable<unknown>] : json; // all of these can be iterated
-}
-
-function toBase64(bytes: Uint8Array): string {
-  let text = "";
-  for (let at = 0; at < bytes.length; at += 8_192) {
-    text += Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + 8_192));
-  }
-  return btoa(text);
 }

@@ -16,8 +16,6 @@
  * @module
  */
 
-import { toHex } from "../../base/platform/hex.ts";
-
 /** The length of a header. */
 export const HEADER_BYTES = 24;
 
@@ -68,10 +66,10 @@ export function isSameBatch(one: Uint8Array, other: Uint8Array): boolean {
 
 /** The header as text, for use as a key. */
 export function headerOf(bytes: Uint8Array): string {
-  return toHex(bytes.subarray(0, HEADER_BYTES));
+  return bytes.subarray(0, HEADER_BYTES).toHex();
 }
 
 /** The id of the writer as text, as far as the header has it. */
 export function writerOf(bytes: Uint8Array): string {
-  return toHex(bytes.subarray(0, TIME_AT));
+  return bytes.subarray(0, TIME_AT).toHex();
 }

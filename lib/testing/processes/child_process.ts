@@ -20,7 +20,7 @@ export type Runtime = "deno" | "bun" | "node";
 export type RuntimeVersions = {
   readonly deno: string;
   readonly bun: string;
-  /** Also downloaded if the Node on the `PATH` is older than 24. */
+  /** Also downloaded if the Node on the `PATH` is older than 26. */
   readonly node?: string;
 };
 
@@ -48,7 +48,7 @@ export type Signal = "SIGTERM" | "SIGINT" | "SIGKILL" | "SIGSTOP" | "SIGCONT";
 export const TESTED_VERSIONS: Required<RuntimeVersions> = {
   deno: "2.9.6",
   bun: "1.5.0",
-  node: "24.21.0",
+  node: "26.15.1",
 };
 
 const RUN: Readonly<Record<Runtime, readonly string[]>> = {
@@ -61,7 +61,7 @@ const RUN: Readonly<Record<Runtime, readonly string[]>> = {
 const PRINT_PATH: Readonly<Record<Runtime, readonly string[]>> = {
   deno: ["eval", "console.log(Deno.execPath())"],
   bun: ["-e", "console.log(process.execPath)"],
-  node: ["-p", "parseInt(process.versions.node) < 24 ? process.exit(1) : process.execPath"],
+  node: ["-p", "parseInt(process.versions.node) < 26 ? process.exit(1) : process.execPath"],
 };
 
 /** Output without a line break is passed on when it has more characters than this. */

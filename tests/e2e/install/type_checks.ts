@@ -145,7 +145,7 @@ function withTsc(
 /** Installs types in a folder of their own, where no other check finds them. */
 async function typesOf(sources: Sources, name: keyof typeof SETTINGS): Promise<Project> {
   const folder = sources.empty().write({ "package.json": {} });
-  if (name === "@types/node") await folder.run(BUN, "add", "@types/node@24.19.3");
+  if (name === "@types/node") await folder.run(BUN, "add", "@types/node@26.6.13");
   if (name === "@types/bun") {
     await folder.run(BUN, "add", config.imports[name].slice("npm:".length));
   }

@@ -218,7 +218,7 @@ export const WAYS: readonly Way[] = [
       const pulsing: Command = [node, `node_modules/${config.name}/lib/cli/mod.js`];
       assert.match(await project.run(...pulsing, "--help"), /\bstatus\b/);
       for (const command of NEED_A_SYSTEM) {
-        await assertAdvice("it needs Node.js 24", project, [...pulsing, ...command.split(" ")]);
+        await assertAdvice("it needs Node.js 26", project, [...pulsing, ...command.split(" ")]);
       }
     },
   },

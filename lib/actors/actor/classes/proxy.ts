@@ -369,8 +369,7 @@ function answeringAllNames(base: AnyProxyBase): AnyProxy {
     if (typeof name === "symbol" || name[0] === "$" || BUILT_IN_NAMES.has(name)) {
       const operation: unknown = Reflect.get(target, name, target);
       const isMethod = typeof operation === "function" && name !== "constructor";
-      // Not `bind`: Node 24 refuses a bound function as a disposer.
-      return isMethod ? (...args: unknown[]) => operation.apply(target, args) : operation;
+      return isMethod ? operation.bind(target) : operation;
     }
     if (isForTools(name)) return undefined;
     return name[0] === "_" ? privateMember(name) : anyMethod(ref.target, name, options);

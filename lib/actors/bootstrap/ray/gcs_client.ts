@@ -22,7 +22,6 @@ import {
   textOf,
 } from "./protobuf.ts";
 import { type Http2Answer, Http2Connection, type Http2Credentials } from "./http2_connection.ts";
-import { toHex } from "../../../base/platform/hex.ts";
 
 /** How long the head may take to answer a call, in milliseconds. */
 const CALL_TIMEOUT_MS = 3_000;
@@ -83,7 +82,7 @@ export class GcsClient implements Disposable {
   async clusterId(signal: AbortSignal): Promise<string | undefined> {
     try {
       const reply = await this.#call("NodeInfoGcsService/GetClusterId", {}, signal);
-      return toHex(bytesOf(reply, 2));
+      return bytesOf(reply, 2).toHex();
     } catch (error) {
       if (isPulsingError(error, "unsupported")) return undefined;
       throw error;

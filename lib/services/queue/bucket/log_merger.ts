@@ -13,7 +13,6 @@
  */
 
 import { md5Hex } from "../../hosting/md5.ts";
-import { fromHex } from "../../../base/platform/hex.ts";
 import { HEADER_BYTES, writeHeader } from "../batch_header.ts";
 import type { BucketLog, KnownBatches } from "../bucket_log.ts";
 import { GroupRows, progressRows } from "../jobs/group_rows.ts";
@@ -67,7 +66,7 @@ export class LogMerger {
         if (offset >= start) continue;
         const record = rows.copyOf(offset);
         const bytes = new Uint8Array(HEADER_BYTES + record.length);
-        writeHeader(bytes, fromHex(md5Hex(logId)), offset, putAt);
+        writeHeader(bytes, Uint8Array.fromHex(md5Hex(logId)), offset, putAt);
         bytes.set(record, HEADER_BYTES);
         const changes: Changes = new Map();
         this.#labels.add(changes, { offset, count: 1, jobId });

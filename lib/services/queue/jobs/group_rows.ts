@@ -21,7 +21,6 @@
  * @module
  */
 
-import { fromHex, toHex } from "../../../base/platform/hex.ts";
 import type { DeadRow } from "../job_messages.ts";
 import { NEVER } from "./labels.ts";
 import type { StartLog } from "./start_log.ts";
@@ -167,7 +166,7 @@ export class GroupRows {
   addDead({ changes, progress, dead }: Step, row: DeadRow, record: Uint8Array): void {
     this.dead.set(changes, `${textKey(row.jobId)}/${numberKey(row.offset)}`, row);
     for (let at = 0; at < record.length; at += COPY_PART_BYTES) {
-      const part = toHex(record.subarray(at, at + COPY_PART_BYTES));
+      const part = record.subarray(at, at + COPY_PART_BYTES).toHex();
       this.#copies.set(changes, `${numberKey(row.offset)}/${numberKey(at)}`, part);
     }
     dead.push(row);
@@ -176,7 +175,7 @@ export class GroupRows {
 
   /** The record of a job that is or was a dead letter. */
   copyOf(offset: number): Uint8Array {
-    return fromHex(this.#partsOf(offset).map(([, part]) => part).join(""));
+    return Uint8Array.fromHex(this.#partsOf(offset).map(([, part]) => part).join(""));
   }
 
   hasCopy(offset: number): boolean {

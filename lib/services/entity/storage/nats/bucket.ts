@@ -106,8 +106,7 @@ export function isMarker(headers: MsgHdrs | undefined): boolean {
 
 /** Encodes a text as one token of a subject. */
 export function toToken(text: string): string {
-  const base64 = btoa(String.fromCharCode(...new TextEncoder().encode(text)));
-  return base64.replaceAll("+", "-").replaceAll("/", "_");
+  return new TextEncoder().encode(text).toBase64({ alphabet: "base64url" });
 }
 
 /** The reverse of {@link toToken}; `undefined` for what another program has put there. */
