@@ -6,8 +6,8 @@
 
 // deno-lint-ignore-file no-console -- a command-line tool
 
-import { NodeTracerProvider } from "@opentelemetry/sdk-trace-node";
 import * as pul from "../mod.ts";
+import { registerTracing } from "../tests/tools/tracing_sdk.ts";
 
 const ACTORS = 10_000;
 const ASKS = 5_000;
@@ -40,7 +40,7 @@ for (const [name, run] of Object.entries({ scrape, report })) {
   );
 }
 
-new NodeTracerProvider().register(); // records every span, and exports none
+registerTracing(); // records every span, and exports none
 await using traced = await pul.actorSystem({ telemetry: true });
 await printAsk("with a span of the SDK", traced);
 

@@ -11,13 +11,13 @@ import { fileURLToPath } from "node:url";
 import process from "node:process";
 
 const VERSIONS = {
-  "capnweb": "0.12.0",
+  "capnweb": "0.13.1",
   "comlink": "4.4.2",
-  "moleculer": "0.14.36",
+  "moleculer": "0.15.2",
   "nact": "7.6.2",
   "socket.io": "4.8.4",
   "socket.io-client": "4.8.4",
-  "ws": "8.23.0",
+  "ws": "8.23.4",
 };
 const FOLDER = fileURLToPath(new URL("../../dist/peers/", import.meta.url));
 const MANIFEST = `${FOLDER}package.json`;

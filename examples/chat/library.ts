@@ -16,7 +16,7 @@ import process from "node:process";
 import { promisify } from "node:util";
 
 const PACKAGE = "@huggingface/transformers";
-const VERSION = "4.3.2";
+const VERSION = "4.4.0";
 const CACHE = process.env.XDG_CACHE_HOME || join(homedir(), ".cache");
 
 /** Holds the library and the models. Delete it to remove them. */

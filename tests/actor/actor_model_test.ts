@@ -481,7 +481,7 @@ const commands = [
 test("an actor's life is that of the model, for any calls, crashes, stops and kills (property)", async () => {
   const programs = fc.commands(commands, { maxCommands: MAX_STEPS, size: "max" });
   await fc.assert(
-    fc.asyncProperty(programs, async (program) => {
+    fc.property(programs, async (program) => {
       const real = await new Real().open();
       await fc.asyncModelRun(() => ({ model: new Model(), real }), program);
       await real.close();

@@ -63,8 +63,8 @@ test("parsePath shortens a long path in its message", () => {
   assert.ok(error.message.length < 200, error.message);
 });
 
-test("parsePath leaves its own result unchanged and throws nothing but TypeError (property)", () => {
-  fc.assert(fc.property(fc.string({ unit: fc.constantFrom(..."ab/ -_日!\n") }), (text) => {
+test("parsePath leaves its own result unchanged and throws nothing but TypeError (property)", async () => {
+  await fc.assert(fc.property(fc.string({ unit: fc.constantFrom(..."ab/ -_日!\n") }), (text) => {
     let path: string;
     try {
       path = parsePath(text);

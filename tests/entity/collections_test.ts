@@ -80,7 +80,7 @@ test(
     const ending = fc.constantFrom("return", "throw", "sleep");
     const calls = fc.array(fc.tuple(fc.array(STEP, { maxLength: 14 }), ending), { maxLength: 6 });
     let keys = 0;
-    const check = fc.asyncProperty(calls, async (calls) => {
+    const check = fc.property(calls, async (calls) => {
       const book = bookAt(rig, `${keys++}`);
       let stored = new Model();
       for (const [steps, ending] of calls) {

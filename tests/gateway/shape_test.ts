@@ -10,9 +10,9 @@ import { RawConnection } from "./raw_connection.ts";
 
 const ANY = { maxBodyObjects: Infinity, maxBodyDepth: Infinity };
 
-test("nothing inside a string counts as an object or a level, and nothing behind it is missed", () => {
+test("nothing inside a string counts as an object or a level, and nothing behind it is missed", async () => {
   const texts = fc.string({ unit: fc.constantFrom('"', "\\", "[", "{", "]", "}", ",", "a") });
-  fc.assert(
+  await fc.assert(
     fc.property(texts, (text) => {
       const json = JSON.stringify([text, { [text]: [] }]);
       assert.equal(countInJson(json, { ...ANY, maxBodyDepth: 3 }), 3 + 2 / 2 + 1 / 8);

@@ -55,7 +55,7 @@ for (const [distance, open] of Object.entries(DISTANCES)) {
       length: fc.constantFrom(1, SMALL, 2 * SMALL, LARGE, 3 * LARGE),
       how: fc.constantFrom("ask", "tell", "transfer"),
     });
-    const property = fc.asyncProperty(fc.array(call, { minLength: 30 }), async (calls) => {
+    const property = fc.property(fc.array(call, { minLength: 30 }), async (calls) => {
       const sent = calls.map(({ length, how }, mark) => {
         const bytes = marked(length, mark);
         if (how === "transfer") return sink.put(pul.transfer(bytes, [bytes.buffer]));

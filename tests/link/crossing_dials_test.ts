@@ -97,7 +97,7 @@ for (const [how, proofs] of Object.entries(VARIANTS)) {
       await ended;
       assert.equal(clock.pendingTimers, 0);
     };
-    await fc.assert(fc.asyncProperty(STEPS, fc.tuple(DELAYS, DELAYS), run), {
+    await fc.assert(fc.property(STEPS, fc.tuple(DELAYS, DELAYS), run), {
       numRuns: repetitions({ short: 100, long: 200 }),
     });
   });

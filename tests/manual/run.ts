@@ -40,8 +40,9 @@ const DEPENDENCIES = {
   "@ai-sdk/react": chatPages.dependencies["@ai-sdk/react"],
   "@langchain/core": frameworks.dependencies["@langchain/core"],
   "@langchain/langgraph": frameworks.dependencies["@langchain/langgraph"],
-  "@opentelemetry/api": config.imports["@opentelemetry/api"].split("@").at(-1),
-  "@opentelemetry/resources": config.imports["@opentelemetry/sdk-trace-node"].split("@").at(-1),
+  "@opentelemetry/api": config.imports["@opentelemetry/api-of-sdk"].split("@").at(-1),
+  "@opentelemetry/sdk-node": config.imports["@opentelemetry/exporter-trace-otlp-http"].split("@")
+    .at(-1),
   "@sentry/node": SENTRY_VERSION,
 };
 

@@ -12,8 +12,8 @@ import { printedBy } from "../../lib/testing/processes/child_process.ts";
 import { CACHE_FOLDER } from "../tools/cache_folder.ts";
 
 /** `docs/reference/nats.md` names this version as tested. */
-const VERSION = "2.15.3";
-const MIN_GO_MINOR = 26;
+const VERSION = "2.15.4";
+const MIN_GO_MINOR = 27;
 const BUILD_MS = 600_000;
 
 const { PULSING_TEST_CURRENT_NATS } = process.env;

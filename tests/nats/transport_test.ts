@@ -85,6 +85,15 @@ test("plain text after the greeting is not read as part of the TLS connection", 
   assert.equal((await buckets.connect({ tls: { ca, servername: "localhost" } })).maxPayload, 1_000);
 });
 
+test("servers that a greeting in plain text names are not dialed after an upgrade", async () => {
+  const text = greeting({ tls_required: true, connect_urls: ["127.0.0.1:1"] });
+  await using secure = await listen(tlsServer(""));
+  await using server = await listen(upgradingServer(text, secure.port));
+  await using buckets = new Buckets({ ...PATIENT, servers: `127.0.0.1:${server.port}` });
+  const { connection } = await buckets.connect({ tls: { ca, servername: "localhost" } });
+  assert.deepEqual(connection.getServers().map(({ port }) => port), [server.port]);
+});
+
 test("a server that hangs up during the login is not reported as a timeout", async () => {
   const reasons = {
     "-ERR 'maximum connections exceeded'\r\n": '"max_connections"',

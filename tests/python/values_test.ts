@@ -79,7 +79,7 @@ plainPythonTest(
       await using rig = await start(BARE_PYTHON, limits);
       const values = stableValues(fc.uint8Array({ maxLength: 300, size: "max" }));
       await fc.assert(
-        fc.asyncProperty(fc.array(values, { maxLength: 4 }), async (all) => {
+        fc.property(fc.array(values, { maxLength: 4 }), async (all) => {
           assert.deepEqual(await Promise.all(all.map((value) => rig.values.echo(value))), all);
         }),
         RUNS,
@@ -91,7 +91,7 @@ plainPythonTest(
 plainPythonTest("values that Python makes arrive as the table says", async () => {
   await using rig = await start(BARE_PYTHON);
   await fc.assert(
-    fc.asyncProperty(expressions, async ([code, value]) => {
+    fc.property(expressions, async ([code, value]) => {
       assert.deepEqual(await rig.values.evaluate(code), value);
     }),
     RUNS,
@@ -196,7 +196,7 @@ pythonTest(
       ...[fc.float32Array(), fc.float64Array(), fc.bigInt64Array(), fc.bigUint64Array()],
     );
     await fc.assert(
-      fc.asyncProperty(stableValues(buffers), async (value) => {
+      fc.property(stableValues(buffers), async (value) => {
         assert.deepEqual(await values.echo(value), value);
       }),
       RUNS,

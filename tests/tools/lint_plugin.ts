@@ -1,11 +1,13 @@
 /**
- * The lint rules for the published code.
+ * The lint rules of this project. The first two apply only to the published code.
  *
  * - `pulsing/one-thing` reports the forms that pack several statements into one. The head of a
  *   `for` loop may still declare and advance several counters, and `[a, b] = [b, a]` may swap two
  *   values.
  * - `pulsing/no-hidden-any` reports `Object(x)`, whose type is `any`. It may still be an operand of
  *   `===`, `!==` or `in`, since their result is a boolean.
+ * - `pulsing/await-property` reports an `fc.assert` whose promise is dropped, so that its test would
+ *   pass before the property fails.
  *
  * @module
  */
@@ -25,6 +27,7 @@ const plugin: Deno.lint.Plugin = {
   rules: {
     "one-thing": { create: packedForms },
     "no-hidden-any": { create: objectConversions },
+    "await-property": { create: droppedProperties },
   },
 };
 
@@ -76,6 +79,15 @@ function objectConversions(context: Deno.lint.RuleContext): Deno.lint.LintVisito
     if (node.arguments.some(isObjectFunction)) context.report({ node, message });
   };
   return { CallExpression: checkCall, NewExpression: checkCall };
+}
+
+function droppedProperties(context: Deno.lint.RuleContext): Deno.lint.LintVisitor {
+  return {
+    ExpressionStatement(node) {
+      if (!context.sourceCode.getText(node).startsWith("fc.assert(")) return;
+      context.report({ node, message: "Await `fc.assert`, or the test cannot fail" });
+    },
+  };
 }
 
 function isPublished({ filename }: Deno.lint.RuleContext): boolean {

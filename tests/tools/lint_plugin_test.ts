@@ -81,3 +81,8 @@ lintTest("the lint rules look only at the published code", () => {
     assert.equal(findings(code, "tests/base/address_test.ts"), 0, code);
   }
 });
+
+lintTest("the lint rule reports a property that is not awaited", () => {
+  assert.equal(findings("fc.assert(property);", "tests/some_test.ts"), 1);
+  assert.equal(findings("await fc.assert(property);", "tests/some_test.ts"), 0);
+});

@@ -81,7 +81,7 @@ for (const [layers, content] of WAYS) {
       });
     const client = new Worker(new URL("./chopping_client.ts", import.meta.url));
     let listener: Listener = await listen();
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.record({
         cuts: fc.tuple(cuts, cuts, cuts),
         length: bodyLength,

@@ -44,6 +44,7 @@ export async function connectGuarded(
   options: NodeConnectionOptions,
   watcher: ConnectionWatcher | undefined,
 ): Promise<GuardedConnection> {
+  // The factory is global, but a connection keeps the one that it was made with.
   internals.setTransportFactory(GUARDED_TRANSPORTS);
   const connection: NatsConnection & NatsConnectionImpl = Reflect.construct(
     internals.NatsConnectionImpl,
@@ -77,14 +78,13 @@ class GuardedProtocol extends internals.ProtocolHandler {
 
   override async dial(server: Parameters<ProtocolHandler["dial"]>[0]): Promise<void> {
     if (this.isClosed()) throw new ConnectionError("connection closed");
-    // The factory is global, and any `connect` in the user's program replaces it.
-    internals.setTransportFactory(GUARDED_TRANSPORTS);
     delete this.lastError;
     try {
       await super.dial(server);
       this.#dialError = undefined;
     } catch (error) {
-      this.#dialError = asError(error);
+      // What the server has said explains more than the reset that follows.
+      this.#dialError = asError(this.lastError ?? error);
       throw this.#dialError;
     }
     this.#watcher?.connected(server.listen);
@@ -92,11 +92,6 @@ class GuardedProtocol extends internals.ProtocolHandler {
 
   /** Fails pending requests at once, so that they are retried without waiting for a timeout. */
   override disconnected(error?: Error): Promise<void> {
-    if (this.connectError !== undefined) {
-      // The server has hung up during a dial, which would otherwise wait and report a timeout.
-      this.connectError(this.lastError ?? error ?? new ConnectionError("connection closed"));
-      return Promise.resolve();
-    }
     this.heartbeats.cancel();
     this.muxSubscriptions.close();
     this.#tryOthersFirst();

@@ -15,7 +15,7 @@ import type { Logger } from "../../base/platform/logger.ts";
 import { client } from "./library.ts";
 
 /** The version of the client that `tests/nats/` has passed with. */
-export const TESTED_VERSION = "3.4.0";
+export const TESTED_VERSION = "3.5.0";
 
 const REMEDY = `pin "@nats-io/transport-node" and "@nats-io/jetstream" to ${TESTED_VERSION} with ` +
   '"overrides" in package.json, or upgrade this package';
@@ -26,17 +26,17 @@ const EXPORTS = [
 ];
 const CONNECTION_MEMBERS = ["options", "protocol"];
 const PROTOCOL_MEMBERS = [
-  ...["dial", "dialLoop", "disconnected", "isClosed", "connected", "connectError", "lastError"],
-  ...["transport", "heartbeats.cancel", "muxSubscriptions.close"],
+  ...["dial", "dialLoop", "disconnected", "isClosed", "connected", "lastError"],
+  ...["transport", "transportFactory", "heartbeats.cancel", "muxSubscriptions.close"],
   ...["servers.getCurrentServer", "servers.length", "servers.selectServer"],
 ];
 
 /** The client, with its internals checked. */
 export const internals: typeof client = checkInternals(client);
 
-/** The client's version file. It is internal too, and may not exist. */
-const installed = new LateModule(() =>
-  import("@nats-io/transport-node/lib/version.js").catch(() => ({ version: undefined }))
+/** The client exports no version, so it is read from the manifest. */
+const manifest = new LateModule(() =>
+  import("@nats-io/transport-node/package.json", { with: { type: "json" } }).catch(() => undefined)
 );
 
 let hasWarned = false;
@@ -59,7 +59,7 @@ export function checkInternals(found: typeof client): typeof client {
 
 /** The version of the installed client, or "unknown". */
 export async function installedVersion(): Promise<string> {
-  return (await installed.load()).version ?? "unknown";
+  return (await manifest.load())?.default.version ?? "unknown";
 }
 
 /** Warns, once per thread, if the version is not the tested one. */

@@ -45,6 +45,8 @@ export class GuardedTransport implements Transport {
   readonly version = "pulsing";
   isClosed = false;
   closeError?: Error;
+  /** The greeting came before TLS, so the client must not trust the servers that it names. */
+  tlsUpgraded = false;
   /** The socket in use comes first. With TLS, the underlying TCP socket follows. */
   readonly #sockets: Socket[] = [];
   /**
@@ -65,6 +67,7 @@ export class GuardedTransport implements Transport {
     if (wantsTls && !this.isEncrypted()) {
       if (info.tls_verify) expectCertificate(options.tls ?? {});
       await this.#encrypt(server, options.tls ?? {});
+      this.tlsUpgraded = true;
     }
     this.#isConnected = true;
   }

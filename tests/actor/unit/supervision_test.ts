@@ -61,9 +61,9 @@ test("backoff is never above its cap, whatever the jitter", () => {
   assert.equal(backoffMs(specOf(), 5_000, NOMINAL), 30_000);
 });
 
-test("backoff is between 80 % and the cap, for any numbers (property)", () => {
+test("backoff is between 80 % and the cap, for any numbers (property)", async () => {
   const sizes = fc.tuple(fc.nat(100_000), fc.nat(10_000_000));
-  fc.assert(
+  await fc.assert(
     fc.property(sizes, fc.nat(5_000), fc.integer(), ([one, more], earlier, seed) => {
       const limits = { minBackoffMs: one, maxBackoffMs: one + more };
       const nominal = one === 0 ? 0 : Math.min(one * 2 ** earlier, one + more);
@@ -100,13 +100,13 @@ test("restarts outside of the window do not count, also not for the backoff", ()
   assert.deepEqual(delaysOf(spec, 4, 1_000), [100, 100, 100, 100]);
 });
 
-test("no window ever holds more restarts than maxRestarts (property)", () => {
+test("no window ever holds more restarts than maxRestarts (property)", async () => {
   const gaps = fc.array(fc.nat(300), { maxLength: 60 });
   const spec = fc.record({
     maxRestarts: fc.nat(5),
     restartWindowMs: fc.integer({ min: 1, max: 999 }),
   });
-  fc.assert(fc.property(spec, gaps, (limits, gapsMs) => {
+  await fc.assert(fc.property(spec, gaps, (limits, gapsMs) => {
     let now = 0;
     let restarts: readonly number[] = [];
     const all: number[] = [];

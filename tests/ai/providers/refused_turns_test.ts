@@ -432,7 +432,7 @@ test("only the answer of a poisoned turn fails, and no tool runs twice", async (
     restarts: fc.constantFrom(false, false, false, true),
   });
   const turns = fc.array(turn, { minLength: 3, maxLength: 8 });
-  const property = fc.asyncProperty(turns, fc.constantFrom(...FILTERS), async (turns, rule) => {
+  const property = fc.property(turns, fc.constantFrom(...FILTERS), async (turns, rule) => {
     const shop = new Shop(rule);
     await using site = await start(shop);
     const harmless: string[] = [];
@@ -462,7 +462,7 @@ test("among a few failed turns in a row, only the poisoned one is left out", asy
   const outage = fc.constantFrom(undefined, () => refusal(503), ...UNKNOWN_OUTAGES);
   const round = fc.tuple(fc.array(outage, { maxLength: 4 }), fc.nat(3));
   const rounds = fc.array(round, { minLength: 1, maxLength: 3 });
-  const property = fc.asyncProperty(rounds, fc.constantFrom(...FILTERS), async (rounds, rule) => {
+  const property = fc.property(rounds, fc.constantFrom(...FILTERS), async (rounds, rule) => {
     const shop = new Shop(rule);
     await using site = await start(shop);
     const harmless: string[] = [];
@@ -486,7 +486,7 @@ test("several poisoned turns among failed ones fail one more answer, and cost no
     outage: fc.constantFrom(undefined, undefined, () => refusal(503), ...UNKNOWN_OUTAGES),
   });
   const rounds = fc.array(fc.array(turn, { maxLength: 6 }), { minLength: 1, maxLength: 3 });
-  const property = fc.asyncProperty(rounds, fc.constantFrom(...FILTERS), async (rounds, rule) => {
+  const property = fc.property(rounds, fc.constantFrom(...FILTERS), async (rounds, rule) => {
     const shop = new Shop(rule);
     await using site = await start(shop, { maxHistory: 200 });
     const answered: string[] = [];

@@ -63,7 +63,7 @@ test("readMessage ignores unknown kinds, and messages without a field of their k
   for (const one of bad) assert.equal(readMessage(one), undefined, JSON.stringify(one));
 });
 
-test("readMessage never throws, and reads its own results (property)", () => {
+test("readMessage never throws, and reads its own results (property)", async () => {
   const anything = fc.anything();
   const likely = fc.record({
     kind: fc.constantFrom(...MESSAGES.map(({ kind }) => kind)),
@@ -77,7 +77,7 @@ test("readMessage never throws, and reads its own results (property)", () => {
     entries: fc.array(anything),
     loads: fc.array(anything),
   }, { requiredKeys: ["kind"] });
-  fc.assert(fc.property(fc.oneof(anything, likely), (value) => {
+  await fc.assert(fc.property(fc.oneof(anything, likely), (value) => {
     const message = readMessage(value);
     if (message !== undefined) assert.deepEqual(readMessage(message), message);
   }));

@@ -32,21 +32,21 @@ import { commandOf, filesOf, replaced, SHOP } from "./page.ts";
 import type { Server } from "./server.ts";
 import { addStreams, assertEndsStreams, SUPPORT } from "./streams.ts";
 
-const BASE = { "ai": "7.1.24", "@types/node": "26.6.12" };
+const BASE = { "ai": "7.1.27", "@types/node": "26.6.13" };
 const FRAMEWORKS = {
   ...BASE,
-  "@ai-sdk/openai-compatible": "3.0.105",
-  "@ai-sdk/react": "4.0.192",
+  "@ai-sdk/openai-compatible": "3.0.112",
+  "@ai-sdk/react": "4.0.217",
   "@hono/node-server": "2.2.0",
-  "@sveltejs/adapter-node": "6.0.6",
-  "@sveltejs/kit": "3.7.0",
-  "@sveltejs/vite-plugin-svelte": "7.4.0",
-  "@types/react": "19.3.4",
+  "@sveltejs/adapter-node": "6.0.7",
+  "@sveltejs/kit": "3.7.1",
+  "@sveltejs/vite-plugin-svelte": "7.5.0",
+  "@types/react": "19.3.5",
   "express": "5.3.0",
   "next": "16.5.3",
   "react": "19.3.1",
   "react-dom": "19.3.1",
-  "svelte": "5.63.0",
+  "svelte": "5.66.0",
   "typescript": "7.1.2",
   "vite": "8.4.6",
   "vitest": "5.1.2",

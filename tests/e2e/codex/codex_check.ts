@@ -15,7 +15,7 @@ import { inNamespace } from "../../tools/network_namespace.ts";
 import { isLong } from "../../tools/test_length.ts";
 import { installForJavascript } from "../sdks/installation.ts";
 
-const CODEX = "@openai/codex@0.177.3";
+const CODEX = "@openai/codex@0.182.0";
 const SCRIPT = fileURLToPath(new URL("./turn_script.ts", import.meta.url));
 
 const whyNot = inNamespace(["true"]) === 0 ? undefined : "it needs unshare and ip, for a namespace";

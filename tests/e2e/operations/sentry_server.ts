@@ -11,7 +11,7 @@ import { buffer } from "node:stream/consumers";
 import { gunzipSync } from "node:zlib";
 
 /** The version of `@sentry/node` with which the manual's lines are run and type-checked. */
-export const SENTRY_VERSION = "11.27.0";
+export const SENTRY_VERSION = "11.31.0";
 
 /** What the checks read of an event. The error itself and the frame that threw come last. */
 export interface SentryEvent {

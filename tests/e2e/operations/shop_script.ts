@@ -10,10 +10,9 @@ import { Packer, Shop, Stock } from "./shop_actors.ts";
 const [role, collector] = process.argv.slice(2);
 const needsSdk = !("Deno" in globalThis);
 if (needsSdk) {
-  const { NodeTracerProvider, SimpleSpanProcessor } = await import("@opentelemetry/sdk-trace-node");
+  const { registerTracing } = await import("../../tools/tracing_sdk.ts");
   const { OTLPTraceExporter } = await import("@opentelemetry/exporter-trace-otlp-http");
-  const exporter = new OTLPTraceExporter({ url: new URL("/v1/traces", collector).href });
-  new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+  registerTracing(new OTLPTraceExporter({ url: new URL("/v1/traces", collector).href }));
 }
 
 const system = await pul.init({

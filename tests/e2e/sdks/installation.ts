@@ -12,22 +12,22 @@ import { promisify } from "node:util";
 import { CACHE_FOLDER } from "../../tools/cache_folder.ts";
 
 const NPM = [
-  "openai@7.79.0",
-  "ai@7.1.24",
+  "openai@7.83.0",
+  "ai@7.1.27",
   "@ai-sdk/openai@4.0.145",
   "@openai/agents@0.20.0",
-  "@langchain/core@1.5.1",
-  "@langchain/openai@1.8.5",
-  "zod@4.6.7",
+  "@langchain/core@1.5.7",
+  "@langchain/openai@1.9.1",
+  "zod@4.7.3",
 ];
 
 type PythonPackages = "openai" | "langchain" | "gguf" | "vllmRouter";
 
 const PIP: Readonly<Record<PythonPackages, readonly string[]>> = {
-  openai: ["openai==3.76.1"],
-  langchain: ["openai==3.76.1", "langchain-core==1.9.6", "langchain-openai==1.8.11"],
-  gguf: ["gguf==0.19.0", "huggingface_hub==2.8.0"],
-  vllmRouter: ["vllm-router==0.1.17"],
+  openai: ["openai==3.80.0"],
+  langchain: ["openai==3.80.0", "langchain-core==1.9.9", "langchain-openai==1.8.11"],
+  gguf: ["gguf==0.19.0", "huggingface_hub==2.10.0"],
+  vllmRouter: ["vllm-router==0.2.0"],
 };
 
 const TIMEOUT_MS = 300_000;

@@ -5,7 +5,7 @@ import { test } from "../../harness.ts";
 
 test("a listing of subjects skips none while others come and go between its pages", async () => {
   const names = fc.uniqueArray(fc.nat(99).map(String), { maxLength: 60, size: "max" });
-  await fc.assert(fc.asyncProperty(names, fc.array(names), async (lasting, passing) => {
+  await fc.assert(fc.property(names, fc.array(names), async (lasting, passing) => {
     let requests = 0;
     const pages = joinPages((offset) => {
       const now = [...new Set([...lasting, ...passing[requests++] ?? []])].sort();

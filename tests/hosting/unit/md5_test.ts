@@ -13,26 +13,26 @@ test("md5 agrees with node:crypto for texts of all lengths around one block", ()
   }
 });
 
-test("md5 agrees with node:crypto for any text (property)", () => {
+test("md5 agrees with node:crypto for any text (property)", async () => {
   // The unit "binary" of fast-check takes a second to set up.
   const unit = fc.oneof(fc.nat(0x7f), fc.nat(0xd7ff), fc.integer({ min: 0xe000, max: 0x10ffff }))
     .map((point) => String.fromCodePoint(point));
-  fc.assert(fc.property(fc.string({ unit, maxLength: 300 }), (text) => {
+  await fc.assert(fc.property(fc.string({ unit, maxLength: 300 }), (text) => {
     assert.equal(md5Hex(text), reference(text));
   }));
 });
 
-test("remainderOf agrees with the remainder of the 128-bit number (property)", () => {
+test("remainderOf agrees with the remainder of the 128-bit number (property)", async () => {
   const powers = fc.nat(20).map((exponent) => 2 ** exponent);
   const divisors = fc.oneof(powers, fc.integer({ min: 1, max: 2 ** 21 - 1 }));
-  fc.assert(fc.property(fc.string(), divisors, (text, divisor) => {
+  await fc.assert(fc.property(fc.string(), divisors, (text, divisor) => {
     const expected = BigInt(`0x${reference(text)}`) % BigInt(divisor);
     assert.equal(remainderOf(md5(text), divisor), Number(expected));
   }));
 });
 
-test("compareMd5 orders hashes as 128-bit numbers (property)", () => {
-  fc.assert(fc.property(fc.string(), fc.string(), (one, other) => {
+test("compareMd5 orders hashes as 128-bit numbers (property)", async () => {
+  await fc.assert(fc.property(fc.string(), fc.string(), (one, other) => {
     const order = reference(one) < reference(other)
       ? -1
       : reference(one) > reference(other)

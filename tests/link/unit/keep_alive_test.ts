@@ -75,13 +75,13 @@ test("Silence: the whole table", () => {
   }
 });
 
-test("Silence: a link is given up after linkTimeoutMs in which it was needed (property)", () => {
+test("Silence: a link is given up after linkTimeoutMs in which it was needed (property)", async () => {
   const step = fc.record({
     isNeeded: fc.boolean(),
     isHeard: fc.boolean(),
     sent: fc.nat({ max: 1 }),
   });
-  fc.assert(fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
     const silence = new Silence();
     let [silentMs, sentBytes] = [0, 0];
     for (const { isNeeded, isHeard, sent } of steps) {

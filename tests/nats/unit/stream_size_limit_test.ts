@@ -12,10 +12,10 @@ test("admit keeps room for markers in a stream that is full of records", () => {
   assert.equal(admit(usage, 101, "marker").kind, "full");
 });
 
-test("admit never overfills a stream, however late allowances are used (property)", () => {
+test("admit never overfills a stream, however late allowances are used (property)", async () => {
   const size = fc.oneof(fc.integer({ min: 1, max: 25 }), fc.integer({ min: 1, max: 800 }));
   const step = fc.tuple(fc.nat(3), size, fc.constantFrom("content" as const, "marker" as const));
-  fc.assert(fc.property(fc.array(step, { minLength: 60 }), (steps) => {
+  await fc.assert(fc.property(fc.array(step, { minLength: 60 }), (steps) => {
     const allowances = [0, 0, 0, 0];
     let usedBytes = 0;
     for (const [bucket, size, kind] of steps) {

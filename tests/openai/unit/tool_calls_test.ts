@@ -47,9 +47,9 @@ test("tool calls: one that is cut off before its arguments gets none", () => {
   assert.deepEqual(callsOf([piece(0, "a", "f"), piece(1, "b", "g")], true), ["a f {}", "b g "]);
 });
 
-test("tool calls: any interleaving reaches the client one call after another", () => {
+test("tool calls: any interleaving reaches the client one call after another", async () => {
   const json = fc.dictionary(fc.string(), fc.jsonValue()).map((value) => JSON.stringify(value));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(json, { minLength: 1, maxLength: 4 }),
       fc.array(fc.nat()),

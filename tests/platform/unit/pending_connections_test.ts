@@ -63,9 +63,9 @@ for (const [one, other, isOneOrigin] of ALIKE) {
   });
 }
 
-test("PendingConnections: a flood from one origin evicts no connection of another one (property)", () => {
+test("PendingConnections: a flood from one origin evicts no connection of another one (property)", async () => {
   const steps = fc.array(fc.nat(3), { maxLength: 200 });
-  fc.assert(fc.property(steps, fc.integer({ min: 5, max: 20 }), (comers, capacity) => {
+  await fc.assert(fc.property(steps, fc.integer({ min: 5, max: 20 }), (comers, capacity) => {
     const { pending, evicted, add } = pendingOf(capacity);
     let polite = 0;
     for (const who of comers) {

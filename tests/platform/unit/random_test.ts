@@ -89,8 +89,8 @@ test("randomFraction and randomInteger reach their lowest value and never the bo
   assert.deepEqual([randomInteger(highest, 6), randomInteger(highest, 1)], [5, 0]);
 });
 
-test("shuffled returns a permutation and leaves its argument alone (property)", () => {
-  fc.assert(fc.property(fc.array(fc.integer()), fc.integer(), (items, seed) => {
+test("shuffled returns a permutation and leaves its argument alone (property)", async () => {
+  await fc.assert(fc.property(fc.array(fc.integer()), fc.integer(), (items, seed) => {
     const before = [...items];
     const result = shuffled(seededRandom(seed), items);
     assert.deepEqual(items, before);

@@ -25,18 +25,20 @@ function linesOf(bytes: Uint8Array, sizes: readonly number[], lines: string[] = 
 }
 
 for (const [name, save] of Object.entries(SAVED_AS)) {
-  test(`a text in ${name} is read as it was written, however it is cut into chunks`, () => {
+  test(`a text in ${name} is read as it was written, however it is cut into chunks`, async () => {
     // In UTF-16, the last three letters have bytes that look like a line feed.
     const unit = fc.constantFrom(..."a ü\u2028日😀\u010a\u0a05\u0100");
     const line = fc.string({ unit, maxLength: 700 }).map((text) => `{${text}`);
     const sizes = fc.array(fc.integer({ min: 1, max: 3_000 }), { minLength: 1 });
     const breaks = fc.constantFrom("\n", "\r\n");
-    fc.assert(fc.property(fc.array(line), breaks, fc.boolean(), sizes, (lines, end, ends, cuts) => {
-      const text = lines.join(end) + (ends && lines.length > 0 ? end : "");
-      assert.equal(decodeText(save(text)), text);
-      assert.deepEqual(linesOf(save(text), cuts), lines);
-      assert.deepEqual(linesOf(save(text), [1]), lines);
-    }));
+    await fc.assert(
+      fc.property(fc.array(line), breaks, fc.boolean(), sizes, (lines, end, ends, cuts) => {
+        const text = lines.join(end) + (ends && lines.length > 0 ? end : "");
+        assert.equal(decodeText(save(text)), text);
+        assert.deepEqual(linesOf(save(text), cuts), lines);
+        assert.deepEqual(linesOf(save(text), [1]), lines);
+      }),
+    );
   });
 }
 

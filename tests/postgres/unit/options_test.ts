@@ -96,9 +96,9 @@ test("postgres options: no other way to ask for TLS allows a connection without 
   assert.throws(() => modeOf({ ca: "" }), /"ca".*not empty/);
 });
 
-test("postgres options: no part of a password that is not encoded reaches an error or the address", () => {
+test("postgres options: no part of a password that is not encoded reaches an error or the address", async () => {
   const piece = fc.constantFrom("SECRET", "12", ..."@/?:#&%,[] ");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece, { maxLength: 6 }), (pieces) => {
       let shown: string;
       try {
@@ -112,9 +112,9 @@ test("postgres options: no part of a password that is not encoded reaches an err
   );
 });
 
-test("postgres names: every text comes back, and differs from every other in its bytes", () => {
+test("postgres names: every text comes back, and differs from every other in its bytes", async () => {
   const unit = fc.constantFrom(..."\0a\ufeff\ud7ff\ufffd", "\ud83d", "\ude00", "\udfff");
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit }), (name) => assert.equal(nameOfBytes(bytesOfName(name)), name)),
   );
 });

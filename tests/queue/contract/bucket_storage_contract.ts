@@ -226,7 +226,7 @@ function keepsRecords(name: string, make: () => StoragePlace | Promise<StoragePl
     await using shared = await make();
     let runs = 0;
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { maxLength: 20 }), async (steps) => {
+      fc.property(fc.array(step, { maxLength: 20 }), async (steps) => {
         await using place = new Opener({
           backend: shared.backend,
           opening: { ...shared.opening, queue: `run ${runs++}` },

@@ -3,8 +3,8 @@ import * as fc from "../../tools/properties.ts";
 import { bucketsOfRank } from "../../../lib/services/queue/reader_selection.ts";
 import { test } from "../../harness.ts";
 
-test("ranks: every bucket has one reader", () => {
-  fc.assert(
+test("ranks: every bucket has one reader", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 1, max: 9 }), (n, size) => {
       const all = Array.from({ length: size }, (_, rank) => bucketsOfRank(n, rank, size)).flat();
       assert.deepEqual(

@@ -53,8 +53,8 @@ test("decoder survives every flipped bit of a message", () => {
   }
 });
 
-test("decoder survives random bytes (property)", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), decodeSafely), { numRuns: 5_000 });
+test("decoder survives random bytes (property)", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), decodeSafely), { numRuns: 5_000 });
 });
 
 test("decoder refuses hostile lengths of every header without allocating them", () => {
@@ -104,10 +104,10 @@ test("decoder ends in a value for errors whose fields are no text", () => {
   }
 });
 
-test("frame reader gives the same frames however the bytes are cut (property)", () => {
+test("frame reader gives the same frames however the bytes are cut (property)", async () => {
   const frames = fc.array(fc.uint8Array({ minLength: 1, maxLength: 40 }), { maxLength: 20 });
   const cuts = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1, maxLength: 50 });
-  fc.assert(fc.property(frames, cuts, (payloads, sizes) => {
+  await fc.assert(fc.property(frames, cuts, (payloads, sizes) => {
     const run = payloads.flatMap((payload) => [0, 0, 0, payload.length, ...payload]);
     const found = new FrameCollector();
     const reader = new FrameReader(found, 64);

@@ -88,12 +88,12 @@ for (const [name, [fields, message]] of Object.entries(WRONG)) {
   });
 }
 
-test("decodeValue never throws anything else for a descriptor of any fields (property)", () => {
+test("decodeValue never throws anything else for a descriptor of any fields (property)", async () => {
   const field = fc.oneof(
     fc.anything({ maxDepth: 1, values: [fc.integer(), fc.string(), fc.double()] }),
     fc.constantFrom<unknown>(BUFFERS, [2], [4], "float32", 1, undefined),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(field, { maxLength: 8 }), (fields) => {
       let bytes: Uint8Array;
       try {
@@ -111,13 +111,13 @@ test("decodeValue never throws anything else for a descriptor of any fields (pro
   );
 });
 
-test("one flipped bit in a buffer with a checksum is found (property)", () => {
+test("one flipped bit in a buffer with a checksum is found (property)", async () => {
   const data = new Uint8Array(64).map((_, index) => index * 7);
   const sent = new ZeroCopyDescriptor({ buffers: [data], checksum: true });
   const good = encodeValue(sent);
   const start = good.findIndex((_, index) => data.every((byte, at) => good[index + at] === byte));
   assert.ok(start > 0);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(63), fc.nat(7), (at, bit) => {
       const bytes = good.slice();
       bytes[start + at]! ^= 1 << bit;

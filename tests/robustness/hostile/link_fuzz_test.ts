@@ -318,7 +318,7 @@ async function fuzz(frames: (actorId: string) => fc.Arbitrary<Uint8Array[]>, num
   disposables.use(at.node);
   disposables.use(at.friend);
   await fc.assert(
-    fc.asyncProperty(frames(at.victim.actorId), (pieces) => attack(at, pieces)),
+    fc.property(frames(at.victim.actorId), (pieces) => attack(at, pieces)),
     { numRuns: repetitions({ short: numRuns / 2, long: numRuns }), endOnFailure: true },
   );
   await eventually(() => at.node.pendingCount + at.friend.pendingCount === 0);
@@ -353,7 +353,7 @@ test("system shuts down while peers flood it with hostile frames", async () => {
   const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
   const options = { addr: "127.0.0.1:0", transport, limits: LIMITS, logger: pul.silentLogger };
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.array(frameOf("0".repeat(32)), { minLength: 5, maxLength: 30 }),
       async (pieces) => {
         const system = await pul.actorSystem(options);

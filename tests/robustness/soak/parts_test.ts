@@ -50,10 +50,10 @@ test("Ledger: a call is answered, failed, mixed up or under way, and lost when i
   assert.deepEqual(told, ["ask"]);
 });
 
-test("Executions: a number that comes twice is found while it is remembered, by any order", () => {
+test("Executions: a number that comes twice is found while it is remembered, by any order", async () => {
   const remembered = 64;
   const numbers = fc.uniqueArray(fc.integer({ min: 1, max: remembered }), { minLength: 1 });
-  fc.assert(fc.property(numbers, fc.nat(), fc.nat(1_000), (ids, which, offset) => {
+  await fc.assert(fc.property(numbers, fc.nat(), fc.nat(1_000), (ids, which, offset) => {
     const executions = new Executions(remembered);
     for (const id of ids) executions.add(id + offset);
     assert.deepEqual(executions.repeated, []);

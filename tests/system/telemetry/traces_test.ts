@@ -1,17 +1,14 @@
 /** Spans and metrics as the OpenTelemetry SDK receives them, with exporters that stay in memory. */
 
 import assert from "node:assert/strict";
-import * as api from "@opentelemetry/api";
+import * as api from "@opentelemetry/api-of-sdk";
 import { MeterProvider, MetricReader } from "@opentelemetry/sdk-metrics";
-import {
-  InMemorySpanExporter,
-  NodeTracerProvider,
-  SimpleSpanProcessor,
-} from "@opentelemetry/sdk-trace-node";
+import { InMemorySpanExporter } from "@opentelemetry/sdk-trace";
 import * as pul from "../../../mod.ts";
 import { gateway } from "../../../lib/gateway/mod.ts";
 import { currentOrigin } from "../../../lib/actors/system/node_log.ts";
 import { eventually, test } from "../../harness.ts";
+import { registerTracing } from "../../tools/tracing_sdk.ts";
 import { spanTree } from "./span_tree.ts";
 
 const NODE = { addr: "127.0.0.1:0", telemetry: true, logger: pul.silentLogger };
@@ -43,8 +40,7 @@ class Step {
 
 async function start() {
   const exporter = new InMemorySpanExporter();
-  const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
-  provider.register();
+  const provider = registerTracing(exporter);
   const one = await pul.actorSystem(NODE);
   // The link opens within a span, which must not become the parent of what arrives on it.
   const two = await inSpan("start", () => pul.actorSystem({ ...NODE, seeds: [one.addr!] }));
@@ -69,7 +65,7 @@ async function start() {
   const close = async () => {
     await Promise.all([one.shutdown(), two.shutdown()]);
     await provider.forceFlush();
-    for (const part of [api.trace, api.context, api.propagation]) part.disable();
+    for (const part of [api.trace, api.context]) part.disable();
   };
   return { one, two, near, far, spans, expect, [Symbol.asyncDispose]: close };
 }

@@ -51,10 +51,10 @@ for (const [name, value] of KEPT) {
   });
 }
 
-test("an integer of 64 bits from another writer is never rounded", () => {
+test("an integer of 64 bits from another writer is never rounded", async () => {
   const edges = [0n, 2n ** 32n, 2n ** 53n - 1n, 2n ** 53n, 2n ** 53n + 1n, 2n ** 63n - 1n];
   const examples = [...edges, ...edges.map((n) => -n), -(2n ** 63n), 2n ** 64n - 1n];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.bigInt(-(2n ** 63n), 2n ** 64n - 1n), (integer) => {
       const [read] = decodeValue(libraryEncode([integer], { useBigInt64: true })) as unknown[];
       const isSafe = integer > -(2n ** 53n) && integer < 2n ** 53n;
@@ -218,16 +218,16 @@ test("encodeValue refuses a bigint that is too long to decode", () => {
   assert.throws(() => encodeValue(1n << BigInt(8 * 1_048_577)), refused);
 });
 
-test("encodeValue agrees with the MessagePack library on plain data (property)", () => {
+test("encodeValue agrees with the MessagePack library on plain data (property)", async () => {
   // The library drops byte order marks and the sign of -0, and both refuse "__proto__".
   const plain = fc.jsonValue().filter((value) => !/__proto__|\uFEFF/.test(JSON.stringify(value)));
-  fc.assert(fc.property(plain, (value) => {
+  await fc.assert(fc.property(plain, (value) => {
     assert.deepEqual(libraryDecode(encodeValue(value)), value);
     assert.deepEqual(decodeValue(libraryEncode(value)), JSON.parse(JSON.stringify(value)));
   }));
 });
 
-test("decodeValue(encodeValue(x)) equals structuredClone(x) (property)", () => {
+test("decodeValue(encodeValue(x)) equals structuredClone(x) (property)", async () => {
   const anything = fc.anything(
     {
       withBigInt: true,
@@ -238,7 +238,7 @@ test("decodeValue(encodeValue(x)) equals structuredClone(x) (property)", () => {
       withUnicodeString: true,
     } as Parameters<typeof fc.anything>[0],
   );
-  fc.assert(fc.property(anything, (value) => {
+  await fc.assert(fc.property(anything, (value) => {
     let clone: unknown;
     try {
       clone = structuredClone(value);

@@ -106,12 +106,12 @@ function fits({ dtype, shape = [], strides = [] }: BufferLayout, bytes: number):
   return starts.every((start) => start >= 0 && start + ITEM_BYTES[dtype!] <= bytes);
 }
 
-test("checkLayout takes strided elements exactly when each is within the bytes (property)", () => {
+test("checkLayout takes strided elements exactly when each is within the bytes (property)", async () => {
   const dtype = fc.constantFrom(...Object.keys(ITEM_BYTES) as DType[]);
   const dimensions = fc.array(fc.tuple(fc.nat(4), fc.integer({ min: -12, max: 24 })), {
     maxLength: 4,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(dtype, dimensions, fc.nat(120), (dtype, dimensions, bytes) => {
       const shape = dimensions.map(([length]) => length);
       const layout = { dtype, shape, strides: dimensions.map(([, stride]) => stride) };
@@ -123,9 +123,9 @@ test("checkLayout takes strided elements exactly when each is within the bytes (
   );
 });
 
-test("checkLayout takes contiguous elements exactly when they fill the bytes (property)", () => {
+test("checkLayout takes contiguous elements exactly when they fill the bytes (property)", async () => {
   const dtype = fc.constantFrom(...Object.keys(ITEM_BYTES) as DType[]);
-  fc.assert(
+  await fc.assert(
     fc.property(
       dtype,
       fc.array(fc.nat(5), { maxLength: 4 }),

@@ -93,11 +93,11 @@ test("fromErrorRecord does not call a toString of the record", () => {
   }
 });
 
-test("fromErrorRecord never throws (property)", () => {
+test("fromErrorRecord never throws (property)", async () => {
   const types = fc.constantFrom(...FAMILY.map((error) => error.name), "Error", "__proto__");
   const keys = ["name", "message", "code", "operation", "durationMs", "cause", "errors", "kind"];
   const record = fc.dictionary(fc.constantFrom(...keys), fc.anything());
-  fc.assert(fc.property(types, record, fc.anything(), (type, fields, other) => {
+  await fc.assert(fc.property(types, record, fc.anything(), (type, fields, other) => {
     assert.ok(fromErrorRecord({ ...fields, type }) instanceof Error);
     assert.ok(fromErrorValue(other) instanceof Error);
   }));

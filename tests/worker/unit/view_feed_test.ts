@@ -95,7 +95,7 @@ test("view feed: after any changes a worker has the view of its node", async () 
     what: fc.constantFrom("set", "drop", "join", "dead", "forget", "attach"),
   });
   await fc.assert(
-    fc.asyncProperty(fc.array(change, { maxLength: 40 }), async (changes) => {
+    fc.property(fc.array(change, { maxLength: 40 }), async (changes) => {
       const [view, clock] = [new View(), new ManualClock()];
       const feed = new ViewFeed(clock, view);
       const workers = [worker()];

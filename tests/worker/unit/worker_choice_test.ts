@@ -47,8 +47,8 @@ test("chooseWorker: a stuck worker that runs only killed actors is replaced at o
   assert.equal(chosen([doomed, load(1)], 2, 0), 1, "and only within maxStuckWorkers");
 });
 
-test("chooseWorker: any number of actors is spread evenly over workers that answer", () => {
-  fc.assert(
+test("chooseWorker: any number of actors is spread evenly over workers that answer", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 8 }), fc.integer({ min: 0, max: 60 }), (max, count) => {
       const workers: { actors: number; isBusy: boolean; isStuck: boolean }[] = [];
       for (let i = 0; i < count; i++) {

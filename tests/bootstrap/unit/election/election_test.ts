@@ -135,12 +135,12 @@ test("decodeRecord reads what encodeRecord has written", () => {
   }
 });
 
-test("decodeRecord reads anything malformed as a record without a seed", () => {
+test("decodeRecord reads anything malformed as a record without a seed", async () => {
   const broken = ["", "null", "[]", "7", "{", '{"seed":null}', '{"seed":{"nodeId":"x"}}'];
   const wrongPort = JSON.stringify({ seed: { ...ada, addr: "a:0" }, deputies: [7, null, bob] });
   for (const text of broken) assert.deepEqual(decodeRecord(1, text), record(1), text);
   assert.deepEqual(decodeRecord(1, wrongPort), { number: 1, fallbacks: [bob] });
-  fc.assert(fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
+  await fc.assert(fc.property(fc.oneof(fc.string(), fc.json()), (text) => {
     const { fallbacks } = decodeRecord(1, text);
     assert.ok(fallbacks.length <= MAX_FALLBACKS);
   }));

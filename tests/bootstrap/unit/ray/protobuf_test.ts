@@ -18,8 +18,8 @@ test("encodeFields writes the same bytes as Google's library", () => {
   assert.equal(encodeFields({ 1: "", 2: undefined, 3: false }).length, 0);
 });
 
-test("decodeFields reads what encodeFields has written, and absent fields are empty", () => {
-  fc.assert(
+test("decodeFields reads what encodeFields has written, and absent fields are empty", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "grapheme", maxLength: 300 }), fc.boolean(), (text, flag) => {
       const fields = decodeFields(encodeFields({ 1: text, 40: flag }));
       assert.deepEqual([textOf(fields, 1), numberOf(fields, 40)], [text, flag ? 1 : 0]);
@@ -37,8 +37,8 @@ test("decodeFields reads or skips fields of every wire type", () => {
   assert.deepEqual([numberOf(fields, 1), textOf(fields, 3)], [5, "a"]);
 });
 
-test("decodeFields throws only protocol violations for random bytes", () => {
-  fc.assert(fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
+test("decodeFields throws only protocol violations for random bytes", async () => {
+  await fc.assert(fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
     try {
       decodeFields(bytes);
     } catch (error) {

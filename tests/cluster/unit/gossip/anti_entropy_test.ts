@@ -167,8 +167,8 @@ function change(owner: number, version: number): RegistryEntry {
   return entry(owner, version, isStop ? "stopped" : "live", path);
 }
 
-test("AntiEntropy: two nodes have the same members and names in the end (property)", () => {
-  fc.assert(
+test("AntiEntropy: two nodes have the same members and names in the end (property)", async () => {
+  await fc.assert(
     fc.property(KNOWN, HEARD, (known, heard) => {
       const both = sides();
       for (const { n, status, incarnation, side } of known) {

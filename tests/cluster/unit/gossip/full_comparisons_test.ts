@@ -47,9 +47,9 @@ const known = (view: GossipView) => ({
   names: view.entries().map(({ path, nodeId }) => `${path} ${nodeId}`).sort(),
 });
 
-test("a node that joins knows what its seed knew as soon as that has told everything (property)", () => {
+test("a node that joins knows what its seed knew as soon as that has told everything (property)", async () => {
   const names = fc.array(fc.nat(5), { maxLength: 40 });
-  fc.assert(fc.property(names, (names) => {
+  await fc.assert(fc.property(names, (names) => {
     const [seed, joiner] = [seedWith(names), viewOf(JOINER)];
     const expected = known(seed);
     join(joiner, seed);

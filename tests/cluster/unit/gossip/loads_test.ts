@@ -40,10 +40,10 @@ test("Loads keeps the latest announcement of each node, and accepts none about t
   assert.equal(loads.get(id(2)), undefined);
 });
 
-test("readLoad checks each field and never throws (property)", () => {
+test("readLoad checks each field and never throws (property)", async () => {
   assert.deepEqual(readLoad({ ...load(2, 1), later: 1 }), load(2, 1));
   for (const bad of [{ nodeId: 1 }, { seq: 0 }, { seq: 1.5 }, { actors: -1 }, { actors: "2" }]) {
     assert.equal(readLoad({ ...load(2, 1), ...bad }), undefined);
   }
-  fc.assert(fc.property(fc.anything(), (value) => void readLoad(value)));
+  await fc.assert(fc.property(fc.anything(), (value) => void readLoad(value)));
 });

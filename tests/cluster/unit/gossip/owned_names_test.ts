@@ -77,12 +77,12 @@ test("an old update during a comparison does not bring a stopped name back", () 
   }
 });
 
-test("OwnedNames: the order of merges and duplicates do not matter (property)", () => {
+test("OwnedNames: the order of merges and duplicates do not matter (property)", async () => {
   const deliveries = HISTORY.chain((history) => {
     const some = fc.shuffledSubarray(history);
     return fc.tuple(some, some, some, fc.shuffledSubarray(history, { minLength: history.length }));
   });
-  fc.assert(fc.property(deliveries, ([a, b, c, all]) => {
+  await fc.assert(fc.property(deliveries, ([a, b, c, all]) => {
     assert.deepEqual(truthOf(namesOf(a, b)), truthOf(namesOf(b, a)), "commutative");
     assert.deepEqual(truthOf(namesOf(a, a)), truthOf(namesOf(a)), "idempotent");
     assert.deepEqual(viewOf(namesOf(a.flatMap((one) => [one, one]))), viewOf(namesOf(a)));
@@ -97,9 +97,9 @@ test("OwnedNames: the order of merges and duplicates do not matter (property)", 
   }));
 });
 
-test("OwnedNames: hashes are equal exactly for equal sets of live names (property)", () => {
+test("OwnedNames: hashes are equal exactly for equal sets of live names (property)", async () => {
   const versions = fc.uniqueArray(fc.integer({ min: 1, max: 2 ** 40 }), { maxLength: 8 });
-  fc.assert(fc.property(versions, versions, (one, other) => {
+  await fc.assert(fc.property(versions, versions, (one, other) => {
     const hashOf = (list: number[]) => namesOf(list.map((version) => entry(1, version))).hash;
     assert.equal(hashOf(one), hashOf([...one].reverse()));
     const isSame = one.length === other.length && one.every((version) => other.includes(version));
@@ -148,8 +148,8 @@ function stoppedIn(names: OwnedNames, history: readonly RegistryEntry[]): readon
   }).map(({ version }) => version);
 }
 
-test("OwnedNames: a replica that compares with a complete one is complete as well (property)", () => {
-  fc.assert(
+test("OwnedNames: a replica that compares with a complete one is complete as well (property)", async () => {
+  await fc.assert(
     fc.property(HISTORY, STEPS, (history, steps) => {
       const owner = namesOf(history);
       const replicas = Array.from({ length: REPLICAS }, () => namesOf());
@@ -166,8 +166,8 @@ test("OwnedNames: a replica that compares with a complete one is complete as wel
   );
 });
 
-test("OwnedNames: an old version never brings a stopped name back (property)", () => {
-  fc.assert(
+test("OwnedNames: an old version never brings a stopped name back (property)", async () => {
+  await fc.assert(
     fc.property(HISTORY, STEPS, (history, steps) => {
       const replicas = [namesOf(history), ...Array.from({ length: REPLICAS - 1 }, () => namesOf())];
       const stopped = replicas.map(() => new Set<number>());

@@ -41,8 +41,8 @@ function merged(...lists: readonly RegistryEntry[][]): readonly RegistryEntry[] 
   return liveOf(registry);
 }
 
-test("Registry merge is commutative, associative and idempotent (property)", () => {
-  fc.assert(fc.property(ENTRIES, ENTRIES, ENTRIES, (a, b, c) => {
+test("Registry merge is commutative, associative and idempotent (property)", async () => {
+  await fc.assert(fc.property(ENTRIES, ENTRIES, ENTRIES, (a, b, c) => {
     assert.deepEqual(merged(a, b), merged(b, a));
     assert.deepEqual(merged([...a, ...b], c), merged(a, [...b, ...c]));
     assert.deepEqual(merged(a, a), merged(a));
@@ -192,8 +192,8 @@ function apply(registry: Registry, { kind, owner, version }: Step): void {
   }
 }
 
-test("Registry counts its entries correctly, and finds exactly the live ones by path (property)", () => {
-  fc.assert(
+test("Registry counts its entries correctly, and finds exactly the live ones by path (property)", async () => {
+  await fc.assert(
     fc.property(STEPS, fc.integer({ min: 1, max: 9 }), (steps, most) => {
       const registry = new Registry(id(1), most);
       for (const step of steps) {
@@ -217,14 +217,14 @@ test("Registry counts its entries correctly, and finds exactly the live ones by 
   );
 });
 
-test("readEntry checks each field and never throws (property)", () => {
+test("readEntry checks each field and never throws (property)", async () => {
   const good = { ...entry(2, 1), className: "A", metadata: { zone: "b" } };
   assert.deepEqual(readEntry({ ...good, later: true }), good);
   const bad = [{ path: "a" }, { version: 0 }, { version: 1.5 }, { state: "x" }, { actorId: 4 }];
   for (const fields of bad) assert.equal(readEntry({ ...good, ...fields }), undefined);
   const long = "x".repeat(257);
   assert.deepEqual(readEntry({ ...good, className: long, metadata: { long } }), entry(2, 1));
-  fc.assert(fc.property(fc.anything(), (value) => void readEntry(value)));
+  await fc.assert(fc.property(fc.anything(), (value) => void readEntry(value)));
 });
 
 // Otherwise the names of dead nodes could keep those of living ones out for minutes.

@@ -24,8 +24,8 @@ test("LocalHealth with a multiplier of 1 never waits longer", () => {
   assert.equal(health.multiplier, 1);
 });
 
-test("LocalHealth never leaves these bounds (property)", () => {
-  fc.assert(
+test("LocalHealth never leaves these bounds (property)", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 9 }), fc.array(fc.integer()), (most, deltas) => {
       const health = new LocalHealth(most);
       for (const delta of deltas) {

@@ -76,6 +76,6 @@ test("readMember accepts the highest incarnation only from members that are aliv
   assert.equal(readMember(member(1, "alive", MAX_INCARNATION + 1)), undefined);
 });
 
-test("readMember never throws (property)", () => {
-  fc.assert(fc.property(fc.anything(), (value) => void readMember(value)));
+test("readMember never throws (property)", async () => {
+  await fc.assert(fc.property(fc.anything(), (value) => void readMember(value)));
 });

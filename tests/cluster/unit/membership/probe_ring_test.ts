@@ -42,7 +42,7 @@ for (const size of [2, 3, 4]) {
   });
 }
 
-test("ProbeRing gives each member one turn per round while others are added and removed (property)", () => {
+test("ProbeRing gives each member one turn per round while others are added and removed (property)", async () => {
   const events = fc.array(
     fc.oneof(
       { weight: 3, arbitrary: fc.constant({ kind: "turn", n: 0 } as const) },
@@ -50,7 +50,7 @@ test("ProbeRing gives each member one turn per round while others are added and 
     ),
     { maxLength: 200 },
   );
-  fc.assert(fc.property(events, fc.integer(), (list, seed) => {
+  await fc.assert(fc.property(events, fc.integer(), (list, seed) => {
     const ring = new ProbeRing(seededRandom(seed));
     const members = new Set<string>();
     let waiting = new Set<string>(); // for a turn in this round
@@ -73,9 +73,9 @@ test("ProbeRing gives each member one turn per round while others are added and 
   }));
 });
 
-test("ProbeRing.sample gives distinct members without the excluded one, as many as there are (property)", () => {
+test("ProbeRing.sample gives distinct members without the excluded one, as many as there are (property)", async () => {
   const sizes = fc.integer({ min: 0, max: 12 });
-  fc.assert(fc.property(sizes, sizes, sizes, fc.integer(), (size, count, except, seed) => {
+  await fc.assert(fc.property(sizes, sizes, sizes, fc.integer(), (size, count, except, seed) => {
     const ring = ringOf(size, seed);
     const chosen = ring.sample(count, id(except));
     const available = size - (except >= 1 && except <= size ? 1 : 0);

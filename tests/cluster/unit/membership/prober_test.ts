@@ -260,13 +260,13 @@ test("a probe of a member that is gone has no result", () => {
   assert.deepEqual(probing.results, []);
 });
 
-test("Prober.wakeAt is never in the past after a tick (property)", () => {
+test("Prober.wakeAt is never in the past after a tick (property)", async () => {
   const step = fc.record({
     kind: fc.constantFrom("wake", "recheck", "last", "for", "unlinkable", "ack", "nack", "drop"),
     n: fc.integer({ min: 2, max: 6 }),
     ms: fc.double({ min: 0, max: 700, noNaN: true }),
   });
-  fc.assert(fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
     const probing = new RecordedProber([2, 3, 4, 5, 6]);
     const { prober } = probing;
     let now = 0;

@@ -247,12 +247,12 @@ test("CacheAwarePolicy stays within maxTreeChars over 10 000 texts, and spreads 
   }
 });
 
-test("CacheAwarePolicy makes the same choices for the same calls, always among the candidates", () => {
+test("CacheAwarePolicy makes the same choices for the same calls, always among the candidates", async () => {
   const call = fc.record({
     payload: fc.string({ unit: fc.constantFrom("a", "b", "😀"), maxLength: 12 }),
     loads: fc.array(fc.nat(60), { maxLength: 4 }),
   });
-  fc.assert(fc.property(fc.array(call, { maxLength: 40 }), (calls) => {
+  await fc.assert(fc.property(fc.array(call, { maxLength: 40 }), (calls) => {
     const run = () => {
       const policy = new CacheAwarePolicy({ maxTreeChars: 20 });
       return calls.map(({ payload, loads }) => {

@@ -82,13 +82,13 @@ test("ConsistentHashPolicy refuses options that are unknown or out of range", ()
   make({ virtualNodes: 1, keyOf: undefined })();
 });
 
-test("ConsistentHashPolicy moves only the keys of a removed candidate, and moves them back", () => {
+test("ConsistentHashPolicy moves only the keys of a removed candidate, and moves them back", async () => {
   const scenes = fc.record({
     count: fc.integer({ min: 2, max: 6 }),
     gone: fc.nat(),
     keys: fc.array(fc.string(), { minLength: 1, maxLength: 40 }),
   });
-  fc.assert(fc.property(scenes, ({ count, gone, keys }) => {
+  await fc.assert(fc.property(scenes, ({ count, gone, keys }) => {
     const all = candidates(...Array.from({ length: count }, (_, index) => `node-${index}`));
     const lost = all[gone % count];
     const stay = all.filter((candidate) => candidate !== lost);

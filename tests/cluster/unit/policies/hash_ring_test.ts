@@ -36,16 +36,16 @@ test("HashRing gives a key with the hash of a point to that point", () => {
   }
 });
 
-test("HashRing does not depend on the order of the labels or on duplicates", () => {
-  fc.assert(fc.property(labels, keys, fc.integer(), (some, texts, seed) => {
+test("HashRing does not depend on the order of the labels or on duplicates", async () => {
+  await fc.assert(fc.property(labels, keys, fc.integer(), (some, texts, seed) => {
     const ring = new HashRing(some, 16);
     const other = new HashRing([...shuffled(seededRandom(seed), some), ...some], 16);
     for (const key of texts) assert.equal(other.owner(key), ring.owner(key));
   }));
 });
 
-test("HashRing moves only keys of a removed label, or to an added one", () => {
-  fc.assert(fc.property(labels, keys, (some, texts) => {
+test("HashRing moves only keys of a removed label, or to an added one", async () => {
+  await fc.assert(fc.property(labels, keys, (some, texts) => {
     const [gone, ...stay] = some;
     const [before, after] = [new HashRing(some, 16), new HashRing(stay, 16)];
     for (const key of texts) {

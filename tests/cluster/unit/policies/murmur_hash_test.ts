@@ -28,9 +28,9 @@ test("murmurHash64A agrees with the vectors", () => {
   }
 });
 
-test("murmurHash64A agrees with the algorithm in bigints for any bytes and seed", () => {
+test("murmurHash64A agrees with the algorithm in bigints for any bytes and seed", async () => {
   const seeds = fc.nat(2 ** 32 - 1);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), seeds, (bytes, seed) => {
       assert.equal(valueOf(murmurHash64A(bytes, seed)), wide(bytes, seed));
     }),
@@ -49,10 +49,10 @@ test("murmurHash64A reads only the given part of a buffer", () => {
   assert.equal(hex(murmurHash64A(all.subarray(2, 12), SEED)), vectors["user:alice"]);
 });
 
-test("compareHashes sorts like numbers", () => {
+test("compareHashes sorts like numbers", async () => {
   const word = fc.oneof(fc.nat(2 ** 32 - 1), fc.constantFrom(0, 2 ** 31, 2 ** 32 - 1));
   const hash = fc.record({ high: word, low: word });
-  fc.assert(fc.property(hash, hash, (one, other) => {
+  await fc.assert(fc.property(hash, hash, (one, other) => {
     const [first, second] = [valueOf(one), valueOf(other)];
     const expected = Number(first > second) - Number(first < second);
     assert.equal(Math.sign(compareHashes(one, other)), expected);

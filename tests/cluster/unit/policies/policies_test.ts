@@ -79,9 +79,9 @@ test("PowerOfTwoPolicy draws every pair of different candidates equally often", 
   for (const count of drawn.values()) assert.ok(count > 850 && count < 1_150, `${count} of 1000`);
 });
 
-test("PowerOfTwoPolicy never chooses a single busiest candidate", () => {
+test("PowerOfTwoPolicy never chooses a single busiest candidate", async () => {
   const scenes = fc.tuple(fc.integer(), fc.array(fc.nat(9), { minLength: 1, maxLength: 8 }));
-  fc.assert(fc.property(scenes, ([seed, loads]) => {
+  await fc.assert(fc.property(scenes, ([seed, loads]) => {
     const candidates = [...loads, 10].map((inFlight, index) => ({
       nodeId: `${index}`,
       actorId: `${index}`,

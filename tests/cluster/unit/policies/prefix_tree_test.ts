@@ -31,8 +31,8 @@ test("PrefixTree counts the characters that a stored text begins with", () => {
   assert.equal(tree.pieces, 3, "hel, lo world and p");
 });
 
-test("PrefixTree finds the same as a search in all texts", () => {
-  fc.assert(fc.property(texts, text, (inserted, asked) => {
+test("PrefixTree finds the same as a search in all texts", async () => {
+  await fc.assert(fc.property(texts, text, (inserted, asked) => {
     const tree = treeOf(10_000, ...inserted);
     const shared = inserted.map((one) => sharedLength(one, asked));
     assert.equal(tree.match(asked), wholeLength(asked, Math.max(0, ...shared)));
@@ -41,8 +41,8 @@ test("PrefixTree finds the same as a search in all texts", () => {
   }));
 });
 
-test("PrefixTree stays within its limit and forgets the least recently used texts", () => {
-  fc.assert(
+test("PrefixTree stays within its limit and forgets the least recently used texts", async () => {
+  await fc.assert(
     fc.property(texts, fc.integer({ min: 1, max: 40 }), (inserted, maxChars) => {
       const tree = new PrefixTree(maxChars);
       inserted.forEach((one, index) => {

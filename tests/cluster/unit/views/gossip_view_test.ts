@@ -266,7 +266,7 @@ test("a dialler also compares with a node that it knew, which may know others", 
   assert.equal(one.member(id(3))?.status, "alive");
 });
 
-test("GossipView never throws for a message (property)", () => {
+test("GossipView never throws for a message (property)", async () => {
   const kind = fc.constantFrom(
     "gossip",
     "probe",
@@ -297,7 +297,7 @@ test("GossipView never throws for a message (property)", () => {
     entries: many,
     loads: many,
   }, { requiredKeys: ["kind"] });
-  fc.assert(fc.property(fc.array(fc.oneof(message, fc.anything())), (messages) => {
+  await fc.assert(fc.property(fc.array(fc.oneof(message, fc.anything())), (messages) => {
     const view = viewAmong(3);
     for (const one of messages) {
       view.receive(id(2), one, 1);
@@ -336,14 +336,14 @@ test("a load that was announced too early, or that was forgotten, arrives by a c
   assert.equal(two.actorsOf(id(1)), 40);
 });
 
-test("GossipView.nextTickAt is always later, whatever happens (property)", () => {
+test("GossipView.nextTickAt is always later, whatever happens (property)", async () => {
   const options = fc.record({
     seed: fc.integer(),
     size: fc.integer({ min: 1, max: 8 }),
     start: fc.double({ min: 0, max: 1e6, noNaN: true }),
     stall: fc.double({ min: 0, max: 3_000, noNaN: true }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(options, ({ seed, size, start, stall }) => {
       const view = viewOf(1, { seed });
       let now = start;

@@ -39,7 +39,7 @@ test("an event before the timer is due shows no pause", () => {
   assert.equal(time.now, 9_000);
 });
 
-test("RunningTime never goes back, and reaches the time for which a timer was set (property)", () => {
+test("RunningTime never goes back, and reaches the time for which a timer was set (property)", async () => {
   const steps = fc.array(
     fc.tuple(
       fc.double({ min: 0, max: 1_000, noNaN: true }),
@@ -47,7 +47,7 @@ test("RunningTime never goes back, and reaches the time for which a timer was se
     ),
     { maxLength: 60 },
   );
-  fc.assert(fc.property(steps, (list) => {
+  await fc.assert(fc.property(steps, (list) => {
     const time = new RunningTime(100);
     let at = 0;
     for (const [waitMs, lateMs] of list) {

@@ -155,9 +155,9 @@ test("BulkWindow throws when the peer has taken bytes that were never sent", () 
   assert.throws(() => window.taken(7, 2), (error) => isPulsingError(error, "protocol-violation"));
 });
 
-test("BulkWindow is open when everything was taken, whatever the times and sizes (property)", () => {
+test("BulkWindow is open when everything was taken, whatever the times and sizes (property)", async () => {
   const step = fc.record({ bytes: fc.integer({ min: 1, max: 200_000 }), ms: fc.nat(50) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), fc.nat(100_000), (steps, burst) => {
       const window = new BulkWindow(burst);
       let now = 0;

@@ -107,8 +107,8 @@ const ANY_LIMITS: fc.Arbitrary<CircuitLimits> = fc.record({
   reconnectMaxMs: fc.integer({ min: 500, max: 2_000 }),
 });
 
-test("circuit: no dial while open, one when half-open, times within bounds (property)", () => {
-  fc.assert(fc.property(STEPS, ANY_LIMITS, (steps, limits) => {
+test("circuit: no dial while open, one when half-open, times within bounds (property)", async () => {
+  await fc.assert(fc.property(STEPS, ANY_LIMITS, (steps, limits) => {
     const { breakerFailures, reconnectMinMs, reconnectMaxMs } = limits;
     let [circuit, now, inARow, probes] = [HEALTHY, 0, 0, 0];
     for (const step of steps) {
@@ -134,8 +134,8 @@ test("circuit: no dial while open, one when half-open, times within bounds (prop
   }));
 });
 
-test("circuit: probes that fail are twice as far apart each time, up to the bound (property)", () => {
-  fc.assert(fc.property(ANY_LIMITS, fc.integer({ min: 1, max: 12 }), (limits, failures) => {
+test("circuit: probes that fail are twice as far apart each time, up to the bound (property)", async () => {
+  await fc.assert(fc.property(ANY_LIMITS, fc.integer({ min: 1, max: 12 }), (limits, failures) => {
     let circuit = onFailure(closed(limits.breakerFailures - 1), 0, limits);
     for (let n = 0; n < failures; n++) {
       assert.ok(circuit.kind === "open");

@@ -21,31 +21,33 @@ test("DeliveryOrder: a message waits for the large one before it in its lane, an
   assert.deepEqual([order.deferred, order.isIdle], [0, true]);
 });
 
-test("DeliveryOrder: whichever message completes first, each lane keeps its order (property)", () => {
+test("DeliveryOrder: whichever message completes first, each lane keeps its order (property)", async () => {
   const lane = fc.constantFrom("a", "b");
   const step = fc.record({ lane, isBulk: fc.boolean() });
   const steps = fc.array(step, { maxLength: 60 });
-  fc.assert(fc.property(steps, fc.infiniteStream(fc.nat()), (all, draws) => {
-    const order = new DeliveryOrder();
-    const done: Record<string, number[]> = { a: [], b: [] };
-    const wanted: Record<string, number[]> = { a: [], b: [] };
-    const open: number[] = [];
-    all.forEach(({ lane, isBulk }, index) => {
-      const number = index + 1; // 0 is the id of small messages
-      wanted[lane]?.push(number);
-      if (isBulk) {
-        order.reserve(lane, number);
-        open.push(number);
-      } else order.run(lane, 0, () => void done[lane]?.push(number));
-    });
-    while (open.length > 0) {
-      const [number = 0] = open.splice((draws.next().value as number) % open.length, 1);
-      const { lane } = all[number - 1]!;
-      order.run(lane, number, () => void done[lane]?.push(number));
-    }
-    assert.deepEqual(done, wanted);
-    assert.deepEqual([order.deferred, order.isIdle], [0, true]);
-  }));
+  await fc.assert(
+    fc.property(steps, fc.iterator(fc.nat(), { minLength: Infinity }), (all, draws) => {
+      const order = new DeliveryOrder();
+      const done: Record<string, number[]> = { a: [], b: [] };
+      const wanted: Record<string, number[]> = { a: [], b: [] };
+      const open: number[] = [];
+      all.forEach(({ lane, isBulk }, index) => {
+        const number = index + 1; // 0 is the id of small messages
+        wanted[lane]?.push(number);
+        if (isBulk) {
+          order.reserve(lane, number);
+          open.push(number);
+        } else order.run(lane, 0, () => void done[lane]?.push(number));
+      });
+      while (open.length > 0) {
+        const [number = 0] = open.splice((draws.next().value as number) % open.length, 1);
+        const { lane } = all[number - 1]!;
+        order.run(lane, number, () => void done[lane]?.push(number));
+      }
+      assert.deepEqual(done, wanted);
+      assert.deepEqual([order.deferred, order.isIdle], [0, true]);
+    }),
+  );
 });
 
 test("DeliveryOrder: a large message that is skipped is waited for no longer", () => {

@@ -9,9 +9,9 @@ test("shares: a full bucket does not keep the others from being read", () => {
   assert.deepEqual(shares([], 10, 0), []);
 });
 
-test("shares: takes as many records as possible, and from no bucket more than it has", () => {
+test("shares: takes as many records as possible, and from no bucket more than it has", async () => {
   const counts = fc.array(fc.nat(50), { maxLength: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(counts, fc.integer({ min: 1, max: 200 }), fc.nat(9), (has, limit, first) => {
       const taken = shares(has, limit, first);
       const sum = (numbers: readonly number[]) => numbers.reduce((one, other) => one + other, 0);

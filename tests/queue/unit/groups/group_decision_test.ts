@@ -63,14 +63,14 @@ test("after a bucket has moved, its reader keeps it if it joins again in time", 
   assert.deepEqual(story(free, join("c")), [["c granted"]]);
 });
 
-test("after any events only the last reader has a valid grant, and no reader waits for ever", () => {
+test("after any events only the last reader has a valid grant, and no reader waits for ever", async () => {
   const reader = fc.constantFrom("a", "b", "c", "d");
   const event: fc.Arbitrary<GroupEvent> = fc.oneof(
     reader.map((name) => join(name)),
     reader.map(left),
     fc.constant(LATE),
   );
-  fc.assert(fc.property(fc.array(event, { maxLength: 40 }), (events) => {
+  await fc.assert(fc.property(fc.array(event, { maxLength: 40 }), (events) => {
     let state = initialState(0, 0);
     for (const event of events) {
       const before = state;

@@ -7,9 +7,9 @@ import {
 } from "../../../../lib/services/queue/groups/share_decision.ts";
 import { test } from "../../../harness.ts";
 
-test("a reader that joins or leaves moves as few buckets as possible", () => {
+test("a reader that joins or leaves moves as few buckets as possible", async () => {
   const toggles = fc.array(fc.constantFrom(..."abcdef"), { maxLength: 20 });
-  fc.assert(fc.property(fc.integer({ min: 1, max: 13 }), toggles, (count, readers) => {
+  await fc.assert(fc.property(fc.integer({ min: 1, max: 13 }), toggles, (count, readers) => {
     let shares: Shares = new Map();
     for (const reader of readers) {
       const before = shares;

@@ -19,8 +19,8 @@ const STEP = fc.record({
   old: fc.nat(),
 });
 
-test("no window has too many starts, whichever holder is late, dies or repeats a request", () => {
-  fc.assert(
+test("no window has too many starts, whichever holder is late, dies or repeats a request", async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 6 }),
       fc.array(STEP, { minLength: 60, maxLength: 90 }),

@@ -65,8 +65,8 @@ test("leastLoaded: equal nodes are chosen equally often", () => {
   }
 });
 
-test("a burst of spawns evens out the nodes: none gets more than one actor above the least loaded", () => {
-  fc.assert(fc.property(
+test("a burst of spawns evens out the nodes: none gets more than one actor above the least loaded", async () => {
+  await fc.assert(fc.property(
     fc.array(fc.nat(20), { minLength: 1, maxLength: 8 }),
     fc.nat(100),
     fc.integer(),

@@ -69,9 +69,9 @@ async function stateOf(promise: Promise<unknown>): Promise<unknown> {
   return state;
 }
 
-test("difference: removing the gone actors and adding the new ones gives the current ones", () => {
+test("difference: removing the gone actors and adding the new ones gives the current ones", async () => {
   const set = fc.uniqueArray(fc.constantFrom("a", "b", "c", "d", "e", "f"));
-  fc.assert(fc.property(set, set, (before, after) => {
+  await fc.assert(fc.property(set, set, (before, after) => {
     const of = (ids: readonly string[]) => ids.map((actorId) => ({ actorId }));
     const seen = new Map(of(before).map((one) => [one.actorId, one]));
     const { gone, come } = difference(seen, of(after));
@@ -101,7 +101,7 @@ test("in any interleaving, up and down alternate and lead to the current actors 
     fc.constant("read" as const),
     fc.constant("other" as const),
   );
-  await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 40 }), async (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 40 }), async (steps) => {
     const names = new Names();
     const reader = read(names);
     const current = new Map<string, unknown>();

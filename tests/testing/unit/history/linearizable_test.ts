@@ -31,7 +31,7 @@ function canOrder(spans: readonly Span[], value: unknown): boolean {
   });
 }
 
-test("linearizable agrees with trying every order", () => {
+test("linearizable agrees with trying every order", async () => {
   const kind = fc.constantFrom("read" as const, "write" as const, "compareAndSet" as const);
   const operation = fc.record({ kind, value: fc.nat(2), expected: fc.nat(2) });
   const span = fc.tuple(operation, fc.nat(2), fc.nat(6), fc.constantFrom(0.5, 1.5, 4.5, Infinity))
@@ -51,7 +51,7 @@ test("linearizable agrees with trying every order", () => {
     verdicts.add(isFine);
     assert.equal(isFine, canOrder(spans, 0));
   });
-  fc.assert(agrees, { numRuns: repetitions({ short: 500, long: 50_000 }) });
+  await fc.assert(agrees, { numRuns: repetitions({ short: 500, long: 50_000 }) });
   assert.equal(verdicts.size, 2);
 });
 

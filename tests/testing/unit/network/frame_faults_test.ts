@@ -40,11 +40,11 @@ test("FrameFaults: faults can begin in the middle of a frame or of its length", 
   }
 });
 
-test("FrameFaults: the result does not depend on how frames are split into writes (property)", () => {
+test("FrameFaults: the result does not depend on how frames are split into writes (property)", async () => {
   const frames = fc.array(fc.tuple(fc.constantFrom(CONTROL, TELL), fc.nat(40)), { maxLength: 12 });
   const cuts = fc.array(fc.integer({ min: 1, max: 30 }), { maxLength: 200 });
   const copies = fc.array(fc.nat(2), { minLength: 12, maxLength: 12 });
-  fc.assert(fc.property(frames, cuts, copies, (frames, cuts, copies) => {
+  await fc.assert(fc.property(frames, cuts, copies, (frames, cuts, copies) => {
     const all = bytesOf(MAGIC, ...frames.map(([kind, size]) => frame(kind, size)));
     const draws = [...copies];
     const expected = frames.flatMap(([kind, size]) => {

@@ -38,7 +38,7 @@ test("shrinking keeps exactly what a failure needs, or says that time ran out", 
   const whole = { faults: all, steps: all };
   const needs = fc.record({ faults: fc.subarray(all), steps: fc.subarray(all) });
   await fc.assert(
-    fc.asyncProperty(needs, async ({ faults, steps }) => {
+    fc.property(needs, async ({ faults, steps }) => {
       const { schedule, isMinimal } = await shrink(whole, (one) =>
         Promise.resolve(
           faults.every((n) => one.faults.includes(n)) && steps.every((n) => one.steps.includes(n)),

@@ -170,7 +170,7 @@ test("ManualClock.advanceUntil returns false after its time, and throws the erro
 
 test("ManualClock keeps its order if timers are set and cancelled while it advances (property)", async () => {
   const step = fc.record({ delayMs: fc.nat(50), cancels: fc.option(fc.nat(40)), again: fc.nat(3) });
-  await fc.assert(fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+  await fc.assert(fc.property(fc.array(step, { maxLength: 60 }), async (steps) => {
     const clock = new ManualClock();
     const pending = new Map<number, number>();
     const timers: pul.Timer[] = [];
@@ -204,7 +204,7 @@ test("ManualClock keeps its order if timers are set and cancelled while it advan
 
 test("ManualClock fires any set of timers in a stable sort by time (property)", async () => {
   const delays = fc.array(fc.record({ delayMs: fc.nat(20), cancel: fc.boolean() }));
-  await fc.assert(fc.asyncProperty(delays, async (timers) => {
+  await fc.assert(fc.property(delays, async (timers) => {
     const clock = new ManualClock();
     const fired: number[] = [];
     const set = timers.map(({ delayMs }, n) => clock.setTimer(() => fired.push(n), delayMs));

@@ -43,9 +43,9 @@ test("BatchLog keeps the messages that are needed, and a limited history", () =>
   assert.equal(huge.start, 1);
 });
 
-test("BatchLog: after any releases the rest is complete and in order", () => {
+test("BatchLog: after any releases the rest is complete and in order", async () => {
   const counts = fc.array(fc.integer({ min: 1, max: 900 }), { maxLength: 30 });
-  fc.assert(fc.property(counts, fc.array(fc.nat(20_000)), (counts, releases) => {
+  await fc.assert(fc.property(counts, fc.array(fc.nat(20_000)), (counts, releases) => {
     const log = logOf(counts);
     let released = 0;
     for (const position of releases) {
