@@ -169,7 +169,7 @@ async function buildAll() {
   });
   await build({
     ...common,
-    plugins: [dts({ cwd: ROOT, oxc: true, tsconfig: false, emitDtsOnly: true })],
+    plugins: [dts({ cwd: ROOT, generator: "oxc", tsconfig: false, dtsOnly: true })],
     output: { dir: ROOT, chunkFileNames: `${PREFIX}[name].js` },
   });
 }

@@ -20,6 +20,7 @@ import { cpSync, existsSync, globSync, readFileSync, symlinkSync, writeFileSync 
 import { basename, join } from "node:path";
 import process from "node:process";
 import config from "../../deno.json" with { type: "json" };
+import manifest from "../../package.json" with { type: "json" };
 import frameworks from "../../examples/frameworks/package.json" with { type: "json" };
 import chatPages from "../e2e/chat/pages/package.json" with { type: "json" };
 import { SENTRY_VERSION } from "../e2e/operations/sentry_server.ts";
@@ -40,7 +41,7 @@ const DEPENDENCIES = {
   "@ai-sdk/react": chatPages.dependencies["@ai-sdk/react"],
   "@langchain/core": frameworks.dependencies["@langchain/core"],
   "@langchain/langgraph": frameworks.dependencies["@langchain/langgraph"],
-  "@opentelemetry/api": config.imports["@opentelemetry/api-of-sdk"].split("@").at(-1),
+  "@opentelemetry/api": manifest.devDependencies["@opentelemetry/api-of-sdk"].split("@").at(-1),
   "@opentelemetry/sdk-node": config.imports["@opentelemetry/exporter-trace-otlp-http"].split("@")
     .at(-1),
   "@sentry/node": SENTRY_VERSION,
