@@ -10,6 +10,7 @@ import {
   type Socket,
 } from "node:net";
 import * as tls from "node:tls";
+import { connectGuarded } from "../../lib/databases/nats/connection_assembly.ts";
 import {
   checkInternals,
   installedVersion,
@@ -19,7 +20,7 @@ import {
 } from "../../lib/databases/nats/internals.ts";
 import { GUARDED_TRANSPORTS } from "../../lib/databases/nats/transport.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 import { Buckets } from "./buckets.ts";
 import { LOCALHOST } from "./localhost_certificate.ts";
 import { refusal } from "./refusal.ts";
@@ -42,6 +43,13 @@ async function listen(server: Server): Promise<{ port: number } & AsyncDisposabl
       await new Promise((resolve) => server.close(resolve));
     },
   };
+}
+
+/** Gives every host name these addresses. */
+function resolvingTo(...addresses: string[]): Disposable {
+  const original = { ...GUARDED_TRANSPORTS };
+  GUARDED_TRANSPORTS.dnsResolveFn = () => Promise.resolve(addresses);
+  return { [Symbol.dispose]: () => void Object.assign(GUARDED_TRANSPORTS, original) };
 }
 
 /** Sends a text after the handshake, and answers pings. */
@@ -85,13 +93,43 @@ test("plain text after the greeting is not read as part of the TLS connection", 
   assert.equal((await buckets.connect({ tls: { ca, servername: "localhost" } })).maxPayload, 1_000);
 });
 
-test("servers that a greeting in plain text names are not dialed after an upgrade", async () => {
+test("a discovered server takes over if its certificate has the host name of the options", async () => {
+  using _ = resolvingTo("127.0.0.1");
+  await using secure = await listen(tlsServer(""));
+  await using second = await listen(upgradingServer(greeting({ tls_required: true }), secure.port));
+  const text = greeting({ tls_required: true, connect_urls: [`other.invalid:${second.port}`] });
+  await using first = await listen(upgradingServer(text, secure.port));
+  await using buckets = new Buckets({ ...PATIENT, servers: `localhost:${first.port}` });
+  const client = await buckets.connect({ tls: { ca } });
+  await first[Symbol.asyncDispose]();
+  await eventually(() =>
+    client.isConnected && client.connection.getServer().endsWith(`:${second.port}`)
+  );
+});
+
+test("without a host name, the servers in a greeting before TLS are ignored", async () => {
   const text = greeting({ tls_required: true, connect_urls: ["127.0.0.1:1"] });
   await using secure = await listen(tlsServer(""));
   await using server = await listen(upgradingServer(text, secure.port));
-  await using buckets = new Buckets({ ...PATIENT, servers: `127.0.0.1:${server.port}` });
-  const { connection } = await buckets.connect({ tls: { ca, servername: "localhost" } });
-  assert.deepEqual(connection.getServers().map(({ port }) => port), [server.port]);
+  const tls = { ca, checkServerIdentity: () => undefined }; // the certificate names no address
+  const { connection } = await connectGuarded(
+    { servers: `127.0.0.1:${server.port}`, tls },
+    undefined,
+  );
+  const ports = connection.getServers().map(({ port }) => port);
+  await connection.close();
+  assert.deepEqual(ports, [server.port]);
+});
+
+test("an address that refuses does not hide what another address of the host says", async () => {
+  using _ = resolvingTo("127.0.0.2", "127.0.0.1");
+  await using server = await listen(createServer((socket) => {
+    const said = "-ERR 'Authorization Violation'\r\n";
+    socket.on("data", (bytes) => bytes.includes("PING") && socket.end(said)).write(greeting({}));
+  }));
+  const servers = `localhost:${server.port}`;
+  await using buckets = new Buckets({ ...PATIENT, servers, noRandomize: true });
+  await refusal("storage-failed", ["refuses the credentials"], () => buckets.open());
 });
 
 test("a server that hangs up during the login is not reported as a timeout", async () => {

@@ -66,6 +66,8 @@ class GuardedProtocol extends internals.ProtocolHandler {
   override transport: Transport = new GuardedTransport();
   readonly #watcher: ConnectionWatcher | undefined;
   #dialError: Error | undefined;
+  /** The host name from the options that was dialed last. */
+  #hostName: string | undefined;
 
   constructor(connection: NatsConnectionImpl, watcher: ConnectionWatcher | undefined) {
     super(connection.options, connection);
@@ -78,6 +80,10 @@ class GuardedProtocol extends internals.ProtocolHandler {
 
   override async dial(server: Parameters<ProtocolHandler["dial"]>[0]): Promise<void> {
     if (this.isClosed()) throw new ConnectionError("connection closed");
+    // Anyone on the way can add servers to a greeting, so those must prove a name from the options.
+    const { gossiped, hostname } = this.servers.getCurrentServer();
+    if (gossiped) Object.assign(server, { tlsName: this.#hostName ?? server.tlsName });
+    else if (!internals.isIP(hostname)) this.#hostName = hostname;
     delete this.lastError;
     try {
       await super.dial(server);

@@ -22,7 +22,7 @@ const REMEDY = `pin "@nats-io/transport-node" and "@nats-io/jetstream" to ${TEST
 
 const EXPORTS = [
   ...["NatsConnectionImpl", "ProtocolHandler", "setTransportFactory", "checkOptions"],
-  ...["DataBuffer.concat", "extractProtocolMessage", "INFO.exec", "parseSemVer"],
+  ...["DataBuffer.concat", "extractProtocolMessage", "INFO.exec", "isIP", "parseSemVer"],
 ];
 const CONNECTION_MEMBERS = ["options", "protocol"];
 const PROTOCOL_MEMBERS = [

@@ -45,7 +45,10 @@ export class GuardedTransport implements Transport {
   readonly version = "pulsing";
   isClosed = false;
   closeError?: Error;
-  /** The greeting came before TLS, so the client must not trust the servers that it names. */
+  /**
+   * Makes the client ignore the servers in the greeting. It is set if the greeting came before TLS
+   * and there is no host name that their certificates could be checked against.
+   */
   tlsUpgraded = false;
   /** The socket in use comes first. With TLS, the underlying TCP socket follows. */
   readonly #sockets: Socket[] = [];
@@ -66,8 +69,8 @@ export class GuardedTransport implements Transport {
     const wantsTls = info.tls_required || (info.tls_available && options.tls !== null);
     if (wantsTls && !this.isEncrypted()) {
       if (info.tls_verify) expectCertificate(options.tls ?? {});
-      await this.#encrypt(server, options.tls ?? {});
-      this.tlsUpgraded = true;
+      const { servername } = await this.#encrypt(server, options.tls ?? {});
+      this.tlsUpgraded = servername === undefined;
     }
     this.#isConnected = true;
   }
@@ -117,8 +120,10 @@ export class GuardedTransport implements Transport {
     let isReady = false;
     let failure: Error | undefined;
     this.#sockets.unshift(socket);
-    socket.on("error", (error) => {
-      failure = error;
+    socket.on("error", (cause: Error & { code?: string }) => {
+      // With these words, the client prefers the error of the host's other addresses.
+      const isRefused = cause.code === "ECONNREFUSED";
+      failure = isRefused ? new ConnectionError("connection refused", { cause }) : cause;
     });
     socket.on("close", () => {
       if (socket === this.#sockets[0]) void this.close(failure);
@@ -143,7 +148,7 @@ export class GuardedTransport implements Transport {
     throw new TypeError("Cannot read the greeting: it is not from a NATS server");
   }
 
-  async #encrypt(server: Server, options: TlsOptions): Promise<void> {
+  async #encrypt(server: Server, options: TlsOptions): Promise<tls.ConnectionOptions> {
     const settings = await tlsSettings(server, options);
     this.#expectOpen();
     const socket = this.#sockets[0]?.removeAllListeners("data");
@@ -151,6 +156,7 @@ export class GuardedTransport implements Transport {
     const greeting = extractProtocolMessage(DataBuffer.concat(...this.#received.splice(0)));
     if (greeting !== "") this.#received.push(new TextEncoder().encode(greeting));
     await this.#use(tls.connect({ ...settings, socket }), "secureConnect");
+    return settings;
   }
 
   async #until(condition: () => boolean): Promise<void> {
