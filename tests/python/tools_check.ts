@@ -158,10 +158,10 @@ async function checkManual(sources: Sources): Promise<void> {
   const withVenv = sources.empty();
   const uv = join(PYTHON, "../uv");
   await withVenv.run(uv, "venv", "--quiet", "--python", PYTHON);
-  await withVenv.run(uv, "pip", "install", "--quiet", "--native-tls", "numpy");
+  await withVenv.run(uv, "pip", "install", "--quiet", "--system-certs", "numpy");
   await runIn(withVenv, program);
   const command = JSON.stringify([uv, "run", "--with-requirements", "stats.py", "python"]);
-  const withUv = sources.empty().with({ UV_NATIVE_TLS: "1", UV_PYTHON_DOWNLOADS: "never" });
+  const withUv = sources.empty().with({ UV_SYSTEM_CERTS: "1", UV_PYTHON_DOWNLOADS: "never" });
   await runIn(withUv, program.replace('"Stats", {', `"Stats", { python: ${command},`));
 }
 

@@ -1,5 +1,7 @@
 """Proxies of actors, and their calls."""
 
+from __future__ import annotations  # or `inspect.signature` would look for `Link`
+
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
 from typing import TYPE_CHECKING, Any
 
