@@ -1,6 +1,8 @@
 /**
  * Registers the OpenTelemetry SDK as a program does. The SDK has its own copy of the API, which is
- * newer than the package's.
+ * newer than the package's. deno.json names that copy for projects that link this checkout, and
+ * package.json for Bun and Node. The SDK itself must stay out of package.json, where npm would
+ * refuse its peer dependency.
  *
  * @module
  */
