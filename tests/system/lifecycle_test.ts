@@ -287,7 +287,8 @@ test("calls on their way to a node that shuts down move on to another one", asyn
     Promise.all([1, 2, 3].map(() => note.size(new Uint8Array(5_000_000)))),
     first.shutdown(),
   ]);
-  assert.ok(answers.includes("second") && new Set(answers).size <= 2);
+  assert.ok(answers.every((answer) => answer === "first" || answer === "second"));
+  assert.equal(await note.read(), "second");
   for (const size of sizes) assert.match(size, /: 5000000$/);
 });
 

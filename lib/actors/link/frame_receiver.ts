@@ -18,6 +18,7 @@ import { type BulkArrival, BulkReceiver } from "./bulk/receiver.ts";
 import type { BulkSender } from "./bulk/sender.ts";
 import { CallReceiver } from "./calls/call_receiver.ts";
 import type { CallSender } from "./calls/call_sender.ts";
+import type { Flushes } from "./flushes.ts";
 import type { FrameWriter } from "./frame_writer.ts";
 import { actorLane, DeliveryOrder, streamLane } from "./frames/delivery_order.ts";
 import { HeadReader } from "./frames/head_reader.ts";
@@ -41,6 +42,7 @@ export interface FrameReceiverParts {
   readonly calls: CallSender;
   readonly bulk: BulkSender;
   readonly goodbye: Goodbye;
+  readonly flushes: Flushes;
 }
 
 /**
@@ -158,7 +160,7 @@ export class FrameReceiver {
 
   /** Handles a frame for the link or the node. `../wire/frame.ts` explains the kinds. */
   #handleOther(kind: number, head: HeadReader, body: Body | undefined): void {
-    const { host, link, writer, bodies, bulk, goodbye } = this.#parts;
+    const { host, link, writer, bodies, bulk, goodbye, flushes } = this.#parts;
     switch (kind as FrameKind) {
       case FrameKind.intern:
         return this.#names.learn(head);
@@ -182,6 +184,10 @@ export class FrameReceiver {
         return;
       case FrameKind.goodbye:
         return goodbye.received();
+      case FrameKind.flush:
+        return flushes.requested(head.varint(), this.#names.read(head));
+      case FrameKind.flushed:
+        return flushes.confirmed(head.varint());
       case FrameKind.hello:
       case FrameKind.welcome:
       case FrameKind.reject:

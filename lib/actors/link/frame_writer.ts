@@ -175,6 +175,20 @@ export class FrameWriter {
     this.#numbers(FrameKind.taken, bytes);
   }
 
+  /** Asks the peer to confirm that its calls have arrived; see `flushes.ts`. */
+  requestFlush(serial: number, closing: string): void {
+    const number = this.#names.numberOf(closing);
+    const mark = this.#outbox.begin(FrameKind.flush);
+    this.#outbox.writer.varint(serial);
+    this.#names.write(closing, number);
+    this.#outbox.end(mark);
+  }
+
+  /** Answers a {@link FrameWriter.requestFlush}. */
+  flushed(serial: number): void {
+    this.#numbers(FrameKind.flushed, serial);
+  }
+
   /** Sends a frame that has no fields: `ping`, `pong` or `goodbye`. */
   bare(kind: FrameKind): void {
     this.#numbers(kind);

@@ -38,10 +38,10 @@ export class Goodbye {
     this.#link = link;
   }
 
-  /** Closes the link when the peer has said goodbye too, or after {@link GOODBYE_MS}. */
-  begin(): void {
+  /** Closes the link when the peer has said goodbye too, or after `timeoutMs`. */
+  begin(timeoutMs: number = GOODBYE_MS): void {
     if (this.#timer !== undefined) return;
-    this.#timer = this.#link.clock.setTimer(() => this.#end(), GOODBYE_MS);
+    this.#timer = this.#link.clock.setTimer(() => this.#end(), timeoutMs);
     if (this.hasBegun) return this.#end();
     this.hasBegun = true;
     this.#link.sendGoodbye();

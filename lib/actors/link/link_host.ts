@@ -73,6 +73,11 @@ export interface LinkHost {
   onUnwatched(link: Link, actorId: ActorId): void;
   /** Takes a message about members or actor names, such as gossip, for this node's `Cluster`. */
   onControl(link: Link, message: unknown): void;
+  /**
+   * Called when a node takes no more tells. Resolves when the other threads of this node have sent
+   * their last ones; `undefined` if there are none.
+   */
+  onClosing?(nodeId: NodeId): Promise<unknown> | undefined;
   /** Called when the link has ended; everything that was pending on it has failed by then. */
   onDown(link: Link, error: Error): void;
 }

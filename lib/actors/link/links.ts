@@ -93,6 +93,7 @@ export class Links {
   readonly #keepAlive: KeepAlive;
   readonly #refusedPeers: RefusedPeers;
   readonly #abort = new AbortController();
+  #refusesTells = false;
 
   constructor(host: LinksHost) {
     this.#host = host;
@@ -283,6 +284,19 @@ export class Links {
   }
 
   /**
+   * Has all nodes refuse new tells to this one, also those that link later, and waits for the tells
+   * that are on their way.
+   *
+   * @returns The nodes that were silent instead of confirming it.
+   */
+  async refuseTells(): Promise<readonly NodeId[]> {
+    this.#refusesTells = true;
+    const { all } = this;
+    const answers = await Promise.all(all.map((link) => link.flush(this.#host.nodeId)));
+    return all.filter((_, index) => !answers[index]).map(({ nodeId }) => nodeId);
+  }
+
+  /**
    * Closes all links, and opens no more.
    *
    * @param timeoutMs How long it may take; connections that are left then are aborted.
@@ -316,6 +330,7 @@ export class Links {
     const diallerPort = isDialler ? connection.localPort : portOf(connection.remoteAddress);
     const introduction = {
       ...record,
+      ...(this.#refusesTells && { refusesTells: true }),
       ...(proofs && { nonce: drawNonce(random) }),
       ...(hasLoopbackDefaults && diallerPort !== undefined && { diallerPort }),
     };
@@ -351,6 +366,7 @@ export class Links {
     const { seenAs } = link.peer;
     if (link.isDialler && seenAs !== undefined) this.#host.onSeenAs(seenAs);
     this.#host.onUp(link);
+    if (this.#refusesTells) void link.flush(this.#host.nodeId); // its handshake may be older
   }
 
   /** Counts the end of a link as a failure of its node, unless it was ended on purpose. */

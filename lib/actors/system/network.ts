@@ -29,7 +29,7 @@ export type NodeCluster = Omit<
 
 /** The links of a node, as its references and its shutdown use them. */
 export type NodeLinks =
-  & Pick<Links, "limits" | "all" | "get" | "open" | "waitForDial" | "copy">
+  & Pick<Links, "limits" | "all" | "get" | "open" | "waitForDial" | "copy" | "refuseTells">
   & Partial<Pick<Links, "keepsLinks" | "retryIfFailing">>;
 
 /** The parts of a node that its network uses. */

@@ -103,7 +103,7 @@ export class NodeLifecycle {
    * Finishes the work of the node, stops its actors, leaves the cluster, and closes links and port.
    * Also waits for storages that are still closing.
    *
-   * If the node has nothing to do, its actors begin to stop before this returns.
+   * If the node has nothing to do and no links, its actors begin to stop before this returns.
    */
   async close(): Promise<void> {
     const { cluster, watches, network, services } = this.#parts;

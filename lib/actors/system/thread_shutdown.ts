@@ -78,6 +78,17 @@ export class ThreadShutdown {
     return endsWithin(clock, finish(), this.deadline.callsMs).finally(() => isOver = true);
   }
 
+  /** Waits for the tells whose links are still being opened; `undefined` if there are none. */
+  sendTells(timeoutMs: number): Promise<unknown> | undefined {
+    const { clock, dialsOfTells } = this.#node;
+    if (dialsOfTells.size === 0) return undefined;
+    let isOver = false;
+    const send = async () => { // after a failed dial, a tell by name goes to another node
+      while (dialsOfTells.size > 0 && !isOver) await Promise.allSettled(dialsOfTells);
+    };
+    return endsWithin(clock, send(), timeoutMs).finally(() => isOver = true);
+  }
+
   /** Stops the actors of users; `undefined` if they have all ended at once. */
   stopActors(): Promise<unknown> | undefined {
     if (this.#hasWaited) this.#warnOfOpenStreams();

@@ -47,6 +47,10 @@ export const FrameKind = {
   goodbye: 0x06,
   /** Proves in the handshake that this side knows the passphrase. */
   confirm: 0x08,
+  /** Asks for a `flushed`, and may name a node to which no more tells are to be sent. */
+  flush: 0x09,
+  /** All calls that this side had sent when the `flush` arrived came before this frame. */
+  flushed: 0x0a,
   /** Gives a name a number, which later frames of this link send in its place. */
   intern: 0x10,
   /** A call with one answer. */

@@ -65,8 +65,9 @@ export interface WorkerRequests {
    * Says that the node shuts down; answers when no call or stream is running any more.
    *
    * @param timeoutMs How long that may take.
+   * @returns How many messages the worker has handled since its start.
    */
-  finishWork(timeoutMs: number): Promise<unknown>;
+  finishWork(timeoutMs: number): Promise<number>;
   /** Says what to record about calls. Traces include metrics. */
   observe(what: "nothing" | "metrics" | "traces"): void;
   /** Stops all actors; answers when they have stopped. */

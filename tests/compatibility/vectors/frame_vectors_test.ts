@@ -155,6 +155,10 @@ class Reader {
         return { streamId: head.varint(), items: head.varint(), bytes: head.varint() };
       case FrameKind.stop:
         return { streamId: head.varint() };
+      case FrameKind.flush:
+        return { serial: head.varint(), closing: this.#names.read(head) };
+      case FrameKind.flushed:
+        return { serial: head.varint() };
       case FrameKind.control:
         return { body: this.#body(head) };
       case FrameKind.watch:
@@ -241,6 +245,12 @@ const VECTORS: Readonly<Record<string, Vector>> = {
   ping: bare("ping"),
   pong: bare("pong"),
   goodbye: bare("goodbye"),
+  flush: {
+    limits: IN_FULL,
+    write: (writer) => writer.requestFlush(1, ACTOR),
+    fields: [{ kind: "flush", serial: 1, closing: ACTOR }],
+  },
+  flushed: { write: (writer) => writer.flushed(1), fields: [{ kind: "flushed", serial: 1 }] },
   "tell, defining a name and using it": {
     write(writer) {
       writer.tell({ ...CALL, payload: 1 });

@@ -276,6 +276,8 @@ const PAYLOADS: readonly (readonly [number, Payload])[] = [
   [FrameKind.control, (dice) => record(dice, 0)],
   [FrameKind.ping, () => []],
   [FrameKind.goodbye, () => []],
+  [FrameKind.flush, (dice) => [...varint(dice.below(3)), ...name(dice)]],
+  [FrameKind.flushed, (dice) => varint(dice.below(3))],
   [0x7f, (dice) => value(dice)],
 ];
 

@@ -50,10 +50,15 @@ export interface RemoteActor {
  * The parts of a node that every call uses, wherever its actor is. `interceptors` are the user's
  * hooks around calls, and `observer` measures and traces them.
  */
-export type CallingNode = Pick<
-  CellNode,
-  "clock" | "random" | "logger" | "withTimeout" | "interceptors" | "observer" | "terminate"
->;
+export type CallingNode =
+  & Pick<
+    CellNode,
+    "clock" | "random" | "logger" | "withTimeout" | "interceptors" | "observer" | "terminate"
+  >
+  & {
+    /** The links that are still being opened for tells. A shutdown waits for them. */
+    readonly dialsOfTells?: Set<Promise<Link>>;
+  };
 
 /** How references reach the actors of other nodes or threads. */
 export interface RemoteTargetNode {
@@ -183,6 +188,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     const link = this.#node.open(this);
     if (!(link instanceof Promise)) return await send(link);
     this.#node.waitForLink(this);
+    if (!message.wantsReply) this.#keepDial(link);
     return await link.then(send, (error) => {
       throw new Refusal(unreached(this, error));
     });
@@ -297,7 +303,26 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     const link = this.#node.open(this);
     const message = { target, method, payload };
     if (link instanceof Promise) return this.#tellWhenOpen(link, message, options, onRefused);
+    return this.#tellOver(link, message, options, onRefused);
+  }
+
+  #tellOver(
+    link: Link,
+    message: RemoteMessage,
+    options: CallOptions | undefined,
+    onRefused: OnRefused | undefined,
+  ): Promise<void> {
+    if (link.refusesTellsTo(this.nodeId)) return refusedTell(shutsDown(this), onRefused);
     return link.calls.tell(message, options);
+  }
+
+  /** Lets a shutdown of this node wait for a link for which a tell waits. */
+  #keepDial(link: Promise<Link>): void {
+    const dials = this.#node.local.dialsOfTells;
+    if (dials === undefined || dials.has(link)) return;
+    dials.add(link);
+    const forget = () => dials.delete(link);
+    link.then(forget, forget);
   }
 
   #tellWhenOpen(
@@ -307,7 +332,8 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     onRefused: OnRefused | undefined,
   ): Promise<void> {
     const send = (open: Link, payload: unknown) =>
-      open.calls.tell({ ...message, payload }, options);
+      this.#tellOver(open, { ...message, payload }, options, onRefused);
+    this.#keepDial(link);
     const onFailure = onRefused && ((error: Error) => refusedTell(error, onRefused));
     return tellPromise(this.#whenOpen(link, message.payload, send, onFailure));
   }
@@ -334,6 +360,16 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
       },
     );
   }
+}
+
+function shutsDown({ actorId, nodeId, path }: RemoteActor): PulsingRuntimeError {
+  const actor = path ?? actorId;
+  return new PulsingRuntimeError(`Cannot tell actor "${actor}": its node is shutting down`, {
+    kind: "node-unreachable",
+    retryable: true,
+    actor,
+    nodeId,
+  });
 }
 
 /**

@@ -219,6 +219,7 @@ function linksHost(
     proofs: authentication?.proofs,
     certificates: authentication?.certificatesOf(node.nodeId),
     addressee: (actorId) => threads.addressee(actorId),
+    threadLinks: () => threads.links,
     cluster,
   });
 }

@@ -87,6 +87,10 @@ class LateLinks implements NodeLinks {
     else this.#links?.waitForDial(nodeId);
   }
 
+  async refuseTells(): Promise<readonly NodeId[]> {
+    return await this.#links?.refuseTells() ?? [];
+  }
+
   down(link: Link): void {
     this.#links?.down(link);
   }

@@ -44,6 +44,7 @@ import type { Logger } from "../../../base/platform/logger.ts";
 import { type Random, randomId } from "../../../base/platform/random.ts";
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
 import { TimeSlice } from "../../../base/platform/time_slice.ts";
+import type { Link } from "../../link/link.ts";
 import type { ByteCounters } from "../../link/sent_byte_counters.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
 import { ActorTable } from "./actor_table.ts";
@@ -127,6 +128,8 @@ export class LocalNode implements CellNode {
    * was lost if it dies.
    */
   readonly inMemory: Set<() => InMemory> = new Set();
+  /** The links that are still being opened for tells. A shutdown waits for them. */
+  readonly dialsOfTells: Set<Promise<Link>> = new Set();
   readonly system: unknown;
   readonly deadLetters: DeadLetters;
   readonly failures: FailureLog;

@@ -274,7 +274,7 @@ export class ParentNode implements OtherThreads {
         this.#observing = this.#observe(what);
       },
       lost: (workerId) => this.#routes.lost(workerId),
-      finishWork: async (timeoutMs) => await this.#beginShutdown(timeoutMs).finishWork(),
+      finishWork: (timeoutMs) => this.#finishWork(this.#beginShutdown(timeoutMs)),
       end: async () => {
         const shutdown = this.#beginShutdown(this.#settings.limits.shutdownTimeoutMs);
         await shutdown.stopActors();
@@ -300,6 +300,13 @@ export class ParentNode implements OtherThreads {
     } catch (error) {
       node.logger.warn("the calls of a worker are not measured", { error });
     }
+  }
+
+  async #finishWork(shutdown: ThreadShutdown): Promise<number> {
+    await Promise.all(this.links.map((link) => link.flush()));
+    await shutdown.finishWork();
+    await shutdown.sendTells(shutdown.deadline.callsMs);
+    return this.#parts.node.counters.messages;
   }
 
   #beginShutdown(timeoutMs: number): ThreadShutdown {

@@ -186,11 +186,30 @@ export class Workers implements OtherThreads {
   }
 
   finishWork(timeoutMs: number): Promise<unknown> | undefined {
-    // Killed actors are not waited for, and a worker that is busy with their code would not answer.
-    const asked = this.running.filter((worker) => !(worker.isSilent && worker.runsOnlyKilled));
-    if (asked.length === 0) return undefined;
-    const finished = asked.map((worker) => worker.ask("finishWork", [timeoutMs]).catch(() => {}));
-    return endsWithin(this.#parts.node.clock, Promise.all(finished), timeoutMs);
+    if (this.running.length === 0) return undefined;
+    const { clock } = this.#parts.node;
+    return endsWithin(clock, this.#finishWork(clock.now() + timeoutMs), timeoutMs);
+  }
+
+  /**
+   * Asks the workers until none has handled a message since it was last asked, since a worker that
+   * has finished may still get a tell from another.
+   */
+  async #finishWork(deadline: number): Promise<void> {
+    const { clock } = this.#parts.node;
+    const finish = async (worker: PoolWorker) => {
+      const handled = await worker.ask("finishWork", [Math.max(0, deadline - clock.now())]);
+      await worker.link.flush();
+      return handled;
+    };
+    let before: string | undefined;
+    do {
+      // Killed actors are not waited for, and a worker that is busy with their code would not answer.
+      const asked = this.running.filter((worker) => !(worker.isSilent && worker.runsOnlyKilled));
+      const counts = await Promise.all(asked.map((worker) => finish(worker).catch(() => 0)));
+      if (counts.join() === before) return;
+      before = counts.join();
+    } while (clock.now() < deadline);
   }
 
   beginShutdown({ hookMs, workerMs }: ShutdownDeadline): void {

@@ -1,0 +1,111 @@
+/**
+ * Lets one side of a link wait until all calls that the other side (the peer) has sent so far have
+ * arrived. A node that shuts down does this before it stops its actors, since nobody would learn
+ * that a tell has come too late.
+ *
+ * ```text
+ * request(node)   flush ──────►           the peer refuses its new tells to actors of that node
+ *                       ◄────── flushed   behind everything that the peer has sent
+ * ```
+ *
+ * The peer's worker threads send through their main thread, which therefore passes the request on
+ * to them before it answers. Each `Link` has one `Flushes`.
+ *
+ * @module
+ */
+
+import type { NodeId } from "../../base/address.ts";
+import { GOODBYE_MS } from "../../base/fixed_limits.ts";
+import type { Clock } from "../../base/platform/clock.ts";
+
+/** How many nodes that shut down are remembered. The oldest has long been gone by then. */
+const MAX_CLOSING = 1_024;
+
+/** The link that is flushed. */
+export interface FlushedLink {
+  readonly clock: Clock;
+  /** For how long nothing has arrived from the peer, in milliseconds. */
+  silentMs(): number;
+  sendFlush(serial: number, closing: NodeId): void;
+  sendFlushed(serial: number): void;
+  /** Calls back when no large message or waiting call is left to be sent, or at once. */
+  whenIdle(callback: () => void): void;
+  /** Resolves when the other threads have sent their last tells to a node that shuts down. */
+  onClosing(nodeId: NodeId): Promise<unknown> | undefined;
+}
+
+/** Sends the `flush` frames of one link, and answers those of the peer. */
+export class Flushes {
+  /** The nodes for whose actors the link takes no new tells; `undefined` while there are none. */
+  closing: Set<NodeId> | undefined = undefined;
+  /** Whether a request was given up, and nothing was confirmed since. */
+  isUnanswered = false;
+  readonly #link: FlushedLink;
+  /** Ends each open request, by its serial number. */
+  readonly #open = new Map<number, (isConfirmed: boolean) => void>();
+  #lastSent = 0;
+  /** The peer's latest request without an answer. Its answer stands for the earlier ones too. */
+  #due: number | undefined = undefined;
+
+  /** @param closing The peer, if it has said in the handshake that it takes no tells. */
+  constructor(link: FlushedLink, closing?: NodeId) {
+    this.#link = link;
+    if (closing !== undefined) this.closing = new Set([closing]);
+  }
+
+  /**
+   * Waits until the peer's earlier calls have arrived, or the link has ended.
+   *
+   * @param closing A node to whose actors the peer must send no more tells; `""` for none.
+   * @returns `false` if the peer was silent for {@link GOODBYE_MS} instead.
+   */
+  request(closing: NodeId): Promise<boolean> {
+    const { clock } = this.#link;
+    const serial = ++this.#lastSent;
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const end = (isConfirmed: boolean) => {
+      timer.cancel();
+      this.#open.delete(serial);
+      this.isUnanswered = !isConfirmed;
+      resolve(isConfirmed);
+    };
+    const check = () => {
+      const leftMs = GOODBYE_MS - this.#link.silentMs();
+      if (leftMs <= 0) end(false);
+      else timer = clock.setTimer(check, leftMs);
+    };
+    let timer = clock.setTimer(check, GOODBYE_MS);
+    this.#open.set(serial, end);
+    this.#link.sendFlush(serial, closing);
+    return promise;
+  }
+
+  /** Takes a `flush` frame. */
+  requested(serial: number, closing: NodeId): void {
+    if (closing !== "") this.#remember(closing);
+    const isAnswering = this.#due !== undefined;
+    this.#due = serial;
+    if (isAnswering) return;
+    const answer = () =>
+      this.#link.whenIdle(() => {
+        this.#link.sendFlushed(this.#due ?? serial);
+        this.#due = undefined;
+      });
+    const others = closing === "" ? undefined : this.#link.onClosing(closing);
+    if (others === undefined) answer();
+    else void others.then(answer);
+  }
+
+  /** Takes a `flushed` frame; `Infinity` when the link has ended, so that nothing more arrives. */
+  confirmed(upTo: number): void {
+    this.isUnanswered = false;
+    for (const [serial, end] of this.#open) if (serial <= upTo) end(true);
+  }
+
+  #remember(nodeId: NodeId): void {
+    this.closing ??= new Set();
+    this.closing.add(nodeId);
+    const [oldest = ""] = this.closing;
+    if (this.closing.size > MAX_CLOSING) this.closing.delete(oldest);
+  }
+}

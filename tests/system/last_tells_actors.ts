@@ -1,0 +1,47 @@
+/** Actors that send and count tells, in any thread. */
+
+import { writeFile } from "node:fs/promises";
+import * as pul from "../../mod.ts";
+
+const module = import.meta.url;
+
+/** Writes its count to a file, which can still be read when its node has shut down. */
+class TallyActor {
+  #count = 0;
+  readonly #report: string;
+  constructor(report: string) {
+    this.#report = report;
+  }
+  note(_load?: Uint8Array): void {
+    this.#count++;
+  }
+  async onStop(): Promise<void> {
+    await writeFile(this.#report, String(this.#count));
+  }
+}
+
+class TellerActor {
+  #last: pul.ActorProxy<TallyActor> | undefined;
+  /** Tells until a tell is refused, and returns how many were accepted. */
+  async untilRefused(tally: pul.ActorProxy<TallyActor>): Promise<number> {
+    for (let accepted = 0; accepted < 100_000; accepted++) {
+      const isRefused = await pul.tell(tally).note().then(() => false, () => true);
+      if (isRefused) return accepted;
+      await new Promise((resolve) => setTimeout(resolve, 0));
+    }
+    throw new Error("no tell was refused");
+  }
+  /** Sends large tells, and does not wait for them. */
+  burst(tally: pul.ActorProxy<TallyActor>, count: number): void {
+    for (let sent = 0; sent < count; sent++) void pul.tell(tally).note(new Uint8Array(4_000_000));
+  }
+  burstAtStop(tally: pul.ActorProxy<TallyActor>): void {
+    this.#last = tally;
+  }
+  onStop(): void {
+    if (this.#last !== undefined) this.burst(this.#last, 3);
+  }
+}
+
+export const Tally: pul.RemoteClass<typeof TallyActor> = pul.remote(TallyActor, { module });
+export const Teller: pul.RemoteClass<typeof TellerActor> = pul.remote(TellerActor, { module });

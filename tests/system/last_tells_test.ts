@@ -1,0 +1,147 @@
+/** A shutdown in order loses no accepted tell, neither one to the node nor one from it. */
+
+import assert from "node:assert/strict";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { TestCluster, type TestClusterOptions } from "../../lib/testing/mod.ts";
+import * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { Tally, Teller } from "./last_tells_actors.ts";
+
+/** Two nodes have the actor "audit", and `old` shuts down. A third one sends. */
+async function simulated(kind: "member" | "visitor" | "follower", handleMs = 0) {
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
+  const options: TestClusterOptions = { logger, delay: { minMs: 5, maxMs: 5 } };
+  const configure = ({ seeds: _, ...rest }: pul.InitOptions, index: number): pul.InitOptions =>
+    index === 0 ? { ...rest, isHeadNode: true } : { ...rest, headAddr: next.addr ?? "" };
+  const cluster = new TestCluster(kind === "follower" ? { ...options, configure } : options);
+  const next: pul.ActorSystem = (await cluster.run(cluster.add())).system;
+  const old = (await cluster.run(cluster.add())).system;
+  const sender = (await cluster.run(cluster.add({ isVisitor: kind === "visitor" }))).system;
+  const handled: number[] = [];
+  class Audit {
+    async note(id: number, _load?: Uint8Array): Promise<void> {
+      if (handleMs > 0) await new Promise((resolve) => setTimeout(resolve, handleMs));
+      handled.push(id);
+    }
+  }
+  const cls = pul.remote(Audit, { concurrency: "sequential" });
+  const own = await cluster.run(cls.spawn({ name: "audit", system: old }));
+  const byName = await cluster.run(cls.resolve("audit", { system: sender, timeoutMs: 5_000 }));
+  const fixed = (await cluster.run(sender.refer(own.$ref.actorId))).asType(Audit);
+  await cluster.run(cls.spawn({ name: "audit", system: next }));
+  await cluster.advance(5_000);
+  const dispose = () => cluster[Symbol.asyncDispose]();
+  return { cluster, old, sender, byName, fixed, handled, warnings, [Symbol.asyncDispose]: dispose };
+}
+
+for (const kind of ["member", "visitor", "follower"] as const) {
+  for (const way of ["byName", "fixed"] as const) {
+    test(`last tells: each accepted tell of a ${kind} is handled once (${way})`, async () => {
+      await using all = await simulated(kind);
+      const { cluster, handled } = all;
+      const accepted: number[] = [];
+      let stopped = Promise.resolve();
+      for (let id = 0; id < 60; id++) {
+        if (id === 20) stopped = all.old.shutdown();
+        const load = id % 7 === 0 ? new Uint8Array(1_000_000) : undefined;
+        pul.tell(all[way]).note(id, load).then(() => accepted.push(id), (error) => {
+          assert.ok(pul.isPulsingError(error) && error.retryable);
+        });
+        await cluster.advance(1);
+      }
+      await cluster.run(stopped);
+      await cluster.advance(1_000);
+      assert.deepEqual(handled.toSorted(), accepted.toSorted());
+      assert.ok(way === "byName" ? accepted.length === 60 : accepted.length > 20);
+    });
+  }
+}
+
+test("last tells: a sender that never lets an actor rest is refused in time", async () => {
+  await using all = await simulated("member", 25);
+  const { cluster, handled } = all;
+  let accepted = 0;
+  let stopped = Promise.resolve();
+  for (let id = 0; id < 300; id++) {
+    if (id === 20) stopped = all.old.shutdown();
+    pul.tell(all.fixed).note(id).then(() => accepted++, () => {});
+    await cluster.advance(20);
+  }
+  await cluster.run(stopped);
+  assert.equal(handled.length, accepted);
+});
+
+test("last tells: an idle node waits a round trip for its peers, and a second for a silent one", async () => {
+  for (const [isSilent, mostMs] of [[false, 50], [true, 1_100]] as const) {
+    await using all = await simulated("member");
+    const { cluster, old } = all;
+    if (isSilent) cluster.freeze(2);
+    const beganAt = cluster.now();
+    let stoppedAt = Infinity;
+    await old.spawn({ receive() {}, onStop: () => void (stoppedAt = cluster.now()) });
+    await cluster.run(old.shutdown());
+    assert.ok(stoppedAt - beganAt <= mostMs, `${stoppedAt - beganAt} ms`);
+    assert.equal(all.warnings.some((text) => text.includes("last tells")), isSilent);
+    if (isSilent) cluster.thaw(2);
+  }
+});
+
+test("last tells: a node that shuts down sends the tells that wait for their link", async () => {
+  await using all = await simulated("follower"); // followers link only on demand
+  const told = [1, 2].map((id) => pul.tell(all.fixed).note(id, new Uint8Array(3_000_000)));
+  await all.cluster.run(Promise.all([all.sender.shutdown(), ...told]));
+  await all.cluster.advance(100);
+  assert.deepEqual(all.handled, [1, 2]);
+});
+
+/** Two real nodes, and a `Tally` on the first. */
+async function real(placement: "worker" | "local") {
+  const folder = await mkdtemp(join(tmpdir(), "pulsing-"));
+  const report = join(folder, "count");
+  const options = { addr: "127.0.0.1:0", workers: 2, limits: { shutdownTimeoutMs: 30_000 } };
+  const one = await pul.actorSystem(options);
+  const two = await pul.actorSystem({ ...options, seeds: [one.addr ?? ""] });
+  await Tally.spawn({ system: one, name: "tally", placement, args: [report] });
+  const tally = await Tally.resolve("tally", { system: two, timeoutMs: 10_000 });
+  const count = async () => Number(await readFile(report, "utf8"));
+  const dispose = async () => {
+    await Promise.all([one.shutdown(), two.shutdown()]);
+    await rm(folder, { recursive: true });
+  };
+  return { one, two, tally, count, [Symbol.asyncDispose]: dispose };
+}
+
+const TIMED = { tier: "timed" } as const;
+
+for (const placement of ["local", "worker"] as const) {
+  test(`last tells: a worker of another node loses none to a ${placement} actor`, async () => {
+    await using all = await real(placement);
+    const teller = await Teller.spawn({ system: all.two, placement: "worker" });
+    const accepted = teller.untilRefused(all.tally);
+    await teller.burst(all.tally, 0); // the loop has begun
+    await all.one.shutdown();
+    assert.equal(await all.count(), await accepted);
+  }, TIMED);
+
+  test(`last tells: large tells of a ${placement} actor leave before its node ends`, async () => {
+    await using all = await real("local");
+    const teller = await Teller.spawn({ system: all.two, placement });
+    await teller.burstAtStop(all.tally);
+    await teller.burst(all.tally, 5);
+    await all.two.shutdown();
+    await all.one.shutdown();
+    assert.equal(await all.count(), 8);
+  }, TIMED);
+
+  test(`last tells: a ${placement} actor gets the large tells of its node's workers`, async () => {
+    await using all = await real(placement);
+    const tally = await Tally.resolve("tally", { system: all.one });
+    const teller = await Teller.spawn({ system: all.one, placement: "worker" });
+    void pul.tell(teller).burst(tally, 5);
+    await all.one.shutdown();
+    assert.equal(await all.count(), 5);
+  }, TIMED);
+}
