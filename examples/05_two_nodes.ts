@@ -31,7 +31,7 @@ await using two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [`${one.ad
 console.log("members:", two.members().length, two.members().map((member) => member.status).join());
 
 await Room.spawn({ name: "room", system: one });
-const room = await Room.resolve("room", { system: two, timeoutMs: 5_000 });
+const room = await Room.resolve("room", { system: two });
 console.log("on another node:", room.$ref.nodeId === one.nodeId && one.nodeId !== two.nodeId);
 
 // An argument can be a reference to an actor. Here the room uses it to call back.

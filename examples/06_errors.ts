@@ -34,7 +34,7 @@ async function caught(promise: Promise<unknown>): Promise<unknown> {
 await using one = await pul.actorSystem({ addr: "127.0.0.1:0" });
 await using two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [`${one.addr}`] });
 await Account.spawn({ name: "account", system: one });
-const account = await Account.resolve("account", { system: two, timeoutMs: 5_000 });
+const account = await Account.resolve("account", { system: two });
 
 const refusal = await caught(account.withdraw(50));
 if (refusal instanceof pul.PulsingBusinessError) {

@@ -49,7 +49,7 @@ await job.run(-1).catch((error) => console.log("job failed:", error.message));
 
 await pool.start("job-2");
 await two.spawnClass(Job, { name: "far" });
-const far = (await one.resolve("far", { timeoutMs: 5_000 })).asType(Job);
+const far = (await one.resolve("far")).asType(Job);
 const outlived = pool.outlive(far.$ref);
 await far.run(1); // is handled after the request to watch the actor
 await two.shutdown();

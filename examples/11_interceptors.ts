@@ -28,7 +28,7 @@ const checking = bank.use(async (call, next) => {
   return await next();
 });
 
-const vault = await Vault.resolve("vault", { system: client, timeoutMs: 5_000 });
+const vault = await Vault.resolve("vault", { system: client });
 await vault.open("left").catch((error) => console.log("refused:", error.code, error.message));
 
 // The client adds the token to all its calls, and counts them.

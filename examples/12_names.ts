@@ -23,7 +23,7 @@ await using one = await pul.actorSystem({ addr: "127.0.0.1:0", logger });
 const two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [`${one.addr}`], logger });
 await one.spawnClass(Service, { name: "service", args: ["first"] });
 await two.spawnClass(Service, { name: "service", args: ["second"] });
-await one.resolve("service", { nodeId: two.nodeId, timeoutMs: 5_000 }); // `one` knows both now
+await one.resolve("service", { nodeId: two.nodeId }); // `one` knows both now
 
 // A lazy reference chooses an actor for each call. The policy decides how.
 const turns = one.resolving().policy(new pul.RoundRobinPolicy()).lazy("service").asType(Service);

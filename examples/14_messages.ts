@@ -29,7 +29,7 @@ await one.spawn({
   },
 }, { name: "desk" });
 
-const desk = await two.resolve("desk", { timeoutMs: 5_000 });
+const desk = await two.resolve("desk");
 const pong = await desk.ask(Message.pack("PingV1", [1, 2])) as Message;
 console.log(pong.type, JSON.stringify(pong.unpack()));
 

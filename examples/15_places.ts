@@ -49,7 +49,7 @@ class Sensor {
   }
 }
 const sensor = new Sensor(21);
-const found = await two.resolve("sensor", { timeoutMs: 5_000 });
+const found = await two.resolve("sensor");
 console.log("sensor:", sensor.read(), await found.asType(Sensor).read());
 one.unmount("sensor");
 

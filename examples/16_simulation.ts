@@ -15,7 +15,7 @@ const [one, two] = cluster.systems as [pul.ActorSystem, pul.ActorSystem];
 // A probe records its messages. `expect` lets simulated time pass until a message arrives.
 const probe = await TestProbe.spawn(one, { name: "probe" });
 probe.reply((message: unknown) => `heard ${message}`);
-const ref = await cluster.run(two.resolve("probe", { timeoutMs: 5_000 }));
+const ref = await cluster.run(two.resolve("probe"));
 const answer = ref.ask("hello");
 console.log("the probe got:", (await probe.expect("hello")).message);
 console.log("the answer:", await cluster.run(answer));

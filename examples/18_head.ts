@@ -23,7 +23,7 @@ await using one = await pul.actorSystem({ ...common, headAddr });
 await using two = await pul.actorSystem({ ...common, headAddr });
 
 await Greeter.spawn({ system: one, name: "greeter" });
-const greeter = await Greeter.resolve("greeter", { system: two, timeoutMs: 5_000 });
+const greeter = await Greeter.resolve("greeter", { system: two });
 console.log("through the head:", await greeter.greet("two"));
 console.log("the head knows:", head.allNamedActors().map(({ path }) => path).join());
 

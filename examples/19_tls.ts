@@ -29,7 +29,7 @@ await Greeter.spawn({ system: one, name: "greeter" });
 const seeds = [`${one.addr}`];
 
 const greet = async (system: pul.ActorSystem, name: string) => {
-  const greeter = await Greeter.resolve("greeter", { system, timeoutMs: 5_000 });
+  const greeter = await Greeter.resolve("greeter", { system });
   return await greeter.greet(name);
 };
 

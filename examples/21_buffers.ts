@@ -41,7 +41,7 @@ const logger = pul.silentLogger;
 await using one = await pul.actorSystem({ addr: "127.0.0.1:0", logger });
 await using two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [`${one.addr}`], logger });
 await Lab.spawn({ system: one, name: "lab" });
-const lab = await Lab.resolve("lab", { system: two, timeoutMs: 5_000 });
+const lab = await Lab.resolve("lab", { system: two });
 
 const pixels = new Uint8Array(1_000_000);
 console.log("copied:", await lab.size({ id: 1, pixels }), "and kept", pixels.length);

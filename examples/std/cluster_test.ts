@@ -32,7 +32,7 @@ async function addNode(caller: pul.ActorSystem) {
   const system = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [caller.addr ?? ""] });
   await Ruler.spawn({ system, name: "ruler" });
   const { nodeId } = system;
-  const ruler = await Ruler.resolve("ruler", { system: caller, nodeId, timeoutMs: 10_000 });
+  const ruler = await Ruler.resolve("ruler", { system: caller, nodeId });
   return { system, ruler, [Symbol.asyncDispose]: () => system.shutdown() };
 }
 

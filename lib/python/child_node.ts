@@ -73,7 +73,9 @@ function serve(system: pul.ActorSystem, { pid, version }: Request): void {
       await node.spawn(() => body, { ...options, className });
     },
     // Not a stop, which would wait for calls that the thread that asks may have to finish.
-    unmount: (path: string) => system.kill(path),
+    unmount: (path: string) => {
+      system.kill(path);
+    },
     shutdown: () => runInEnvelope(undefined, pul.shutdown),
   };
   const peerName = "the Python program";

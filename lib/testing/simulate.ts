@@ -71,7 +71,7 @@ let hasWarnedOfBun = false;
  * const series = simulate({ seeds: 1, timeline: false }, async (_seed, run) => {
  *   const cluster = await run.start(2, { onStart });
  *   const { system } = cluster.at(1);
- *   const counter = await Counter.resolve("counter", { system, timeoutMs: 5_000 });
+ *   const counter = await Counter.resolve("counter", { system });
  *   await counter.add(5);
  *   await run.chaos({ crash: true, delay: true, spare: [1] });
  *   assert.equal(await counter.$with({ timeoutMs: 5_000 }).add(0), 5);

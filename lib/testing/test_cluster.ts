@@ -43,7 +43,7 @@ import type { UntilOptions, WithinOptions } from "./time/wait_until.ts";
  * await using cluster = await TestCluster.start(3, { seed: 7 });
  * const [one, two] = cluster.systems;
  * await one!.spawn({ receive: (text: unknown) => `heard ${text}` }, { name: "ear" });
- * const ear = await two!.resolve("ear", { timeoutMs: 5_000 });
+ * const ear = await two!.resolve("ear");
  * assert.equal(await ear.ask("hello"), "heard hello");
  *
  * cluster.cut(1, 0);

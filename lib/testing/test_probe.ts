@@ -82,7 +82,7 @@ const MAX_KEPT = 100_000;
  * const probe = await TestProbe.spawn(one!, { name: "probe" });
  * probe.reply("pong");
  *
- * const ref = await cluster.run(two!.resolve("probe", { timeoutMs: 5_000 }));
+ * const ref = await cluster.run(two!.resolve("probe"));
  * const answer = ref.ask("ping");
  * await probe.expect("ping");
  * assert.equal(await cluster.run(answer), "pong");

@@ -182,7 +182,9 @@ test("a call through a stale reference leaves the link to the node that came aft
     await system.spawnClass(Waiting, { name: "subject" });
     await clock.advance(GOSSIP.gossipIntervalMs);
     // For one actor, where a reference by name would follow the name to the next node.
-    const [ref] = await one.resolving().list("subject");
+    const listed = one.resolving().list("subject");
+    await clock.settle();
+    const [ref] = await listed;
     assert.ok(ref);
     return { system, subject: ref.asType(Waiting) };
   };
@@ -349,7 +351,7 @@ test("the turns of a name end with the name", async () => {
     const cells = [];
     for (const node of [one, two]) cells.push(await node.spawn(Waiting, "actors/some"));
     await clock.advance(1_000);
-    choices.push((await one.cluster.names.resolve("actors/some")).nodeId);
+    choices.push(one.cluster.names.choose("actors/some")!.nodeId);
     await Promise.all(cells.map((cell) => cell.stop()));
     await clock.advance(1_000);
   }

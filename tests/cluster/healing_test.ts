@@ -60,7 +60,7 @@ test("a call finds the instance that was spawned anew on the same node", async (
   for (const [asking, serving] of [[0, 1], [1, 1]] as const) {
     await all.at(serving).spawnClass(Service, { name: "service" });
     await all.gossip();
-    const proxy = (await all.at(asking).resolve("service")).asType(Service);
+    const proxy = (await all.soon(all.at(asking).resolve("service"))).asType(Service);
     const first = proxy.$ref.actorId;
     await all.at(serving).stop("service");
     const gone = await all.failure(proxy.where());
@@ -85,7 +85,7 @@ test("a call finds the instance on another node", async () => {
   const Service = service(new Map());
   await all.at(1).spawnClass(Service, { name: "service" });
   await all.gossip();
-  const proxy = (await all.at(0).resolve("service")).asType(Service);
+  const proxy = (await all.soon(all.at(0).resolve("service"))).asType(Service);
   await all.at(2).spawnClass(Service, { name: "service" });
   await all.gossip();
   assert.equal(await all.soon(proxy.where()), all.at(1).nodeId);
@@ -105,7 +105,7 @@ test("queued calls move on exactly once, running ones fail and are not repeated"
     const options = { name: "service", concurrency: "sequential" } as const;
     await all.at(first).spawnClass(Service, options);
     await all.gossip();
-    const proxy = (await all.at(asking).resolve("service")).asType(Service);
+    const proxy = (await all.soon(all.at(asking).resolve("service"))).asType(Service);
     await all.at(second).spawnClass(Service, options);
     await all.gossip();
     const isKilled = round % 2 === 0;
@@ -140,7 +140,7 @@ test("an error that the actor passes on is no refusal, also on the call that ope
     const newcomer = await all.add(); // has no link to the second node yet
     const { nodeId } = all.at(1);
     for (const system of [newcomer, all.at(0), all.at(1)]) {
-      const proxy = (await system.resolve("service", { nodeId })).asType(Service);
+      const proxy = (await all.soon(system.resolve("service", { nodeId }))).asType(Service);
       const lazy = system.resolving().lazy("service").asType(Service);
       for (const one of [proxy, proxy, lazy, lazy]) {
         const before = runs.get("raise") ?? 0;
@@ -157,7 +157,7 @@ test("calls to a killed node fail with node-lost, the next one goes to another i
   const Service = service(runs);
   await all.at(1).spawnClass(Service, { name: "service" });
   await all.gossip();
-  const proxy = (await all.at(0).resolve("service")).asType(Service);
+  const proxy = (await all.soon(all.at(0).resolve("service"))).asType(Service);
   await all.at(2).spawnClass(Service, { name: "service" });
   await all.gossip();
   const running = proxy.hold("running");
@@ -180,7 +180,7 @@ test("a first call moves on when the node cannot be dialled", async () => {
   const { nodeId } = all.at(1);
   const refs = [];
   while (refs.length < 4) {
-    const ref = await newcomer.resolve("service");
+    const ref = await all.soon(newcomer.resolve("service"));
     if (ref.nodeId === nodeId) refs.push(ref);
   }
   await all.kill(1);
@@ -200,7 +200,7 @@ test("the deadline holds over all attempts, an abort stops the one under way", a
   const options = { name: "service", concurrency: "sequential" } as const;
   await all.at(1).spawnClass(Service, options);
   await all.gossip();
-  const proxy = (await all.at(0).resolve("service")).asType(Service);
+  const proxy = (await all.soon(all.at(0).resolve("service"))).asType(Service);
   await all.at(2).spawnClass(Service, options);
   await all.gossip();
   const controller = new AbortController();
@@ -230,7 +230,7 @@ test("a call that was given up while its node is dialled goes nowhere", async ()
   const Service = service(runs);
   await all.at(1).spawnClass(Service, { name: "service" });
   await all.gossip();
-  const proxy = (await all.at(0).resolve("service")).asType(Service);
+  const proxy = (await all.soon(all.at(0).resolve("service"))).asType(Service);
   await all.at(2).spawnClass(Service, { name: "service" });
   await all.gossip();
   await all.kill(1);
@@ -263,7 +263,7 @@ test("a call that moves on is still its sender's: caller, deadline and abort", a
     await all.at(first).spawnClass(Service, { name: "service" });
     await all.gossip();
     await all.soon(sender.find());
-    const direct = (await all.at(0).resolve("service")).asType(Service);
+    const direct = (await all.soon(all.at(0).resolve("service"))).asType(Service);
     await all.at(2).spawnClass(Service, { name: "service" });
     await all.gossip();
     await all.soon(direct.where());
@@ -291,7 +291,7 @@ test("a call with a stream in it is not sent twice, and the reference heals all 
   const Service = service(runs);
   await all.at(1).spawnClass(Service, { name: "service" });
   await all.gossip();
-  const proxy = (await all.at(0).resolve("service")).asType(Service);
+  const proxy = (await all.soon(all.at(0).resolve("service"))).asType(Service);
   await all.at(2).spawnClass(Service, { name: "service" });
   await all.gossip();
   let made = 0;
@@ -321,7 +321,7 @@ test("tells move on, are in order while nothing moves, and need not be looked at
   for (const [asking, first, second] of [[0, 1, 2], [0, 0, 1]] as const) {
     await all.at(first).spawn(ear(), { name: "ear" });
     await all.gossip();
-    const ref = await all.at(asking).resolve("ear");
+    const ref = await all.soon(all.at(asking).resolve("ear"));
     const told = Array.from({ length: 100 }, (_, n) => ref.tell(n));
     await all.soon(Promise.all(told));
     await all.clock.settle();
@@ -349,7 +349,7 @@ test("a tell moves on when its node cannot be reached", async () => {
   const ear = () => ({ receive: (message: unknown) => void heard.push(message) });
   await all.at(1).spawn(ear(), { name: "ear" });
   await all.gossip();
-  const ref = await all.at(0).resolve("ear");
+  const ref = await all.soon(all.at(0).resolve("ear"));
   await all.at(2).spawn(ear(), { name: "ear" });
   await all.gossip();
   await all.kill(1);
@@ -379,13 +379,18 @@ test("a reference of a name is passed on, watched and printed as its instance", 
   const far = await all.soon(all.at(2).spawnClass(Witness, { name: "far" }));
   await all.gossip();
   const { actorId, nodeId } = spawned.$ref;
-  for (const ref of [await all.at(0).resolve("service"), all.at(0).resolving().lazy("service")]) {
+  for (
+    const ref of [
+      await all.soon(all.at(0).resolve("service")),
+      all.at(0).resolving().lazy("service"),
+    ]
+  ) {
     assert.match(String(ref), /^actor:\/\/\/actors\/service$/);
-    const other = (await all.at(0).resolve("far")).asType(Witness);
+    const other = (await all.soon(all.at(0).resolve("far"))).asType(Witness);
     const seen = await all.soon(other.tell(ref));
     assert.deepEqual(seen, [actorId, nodeId, `actor:///actors/service@${nodeId}`]);
   }
-  const ref = await all.at(0).resolve("service");
+  const ref = await all.soon(all.at(0).resolve("service"));
   await witness.see(ref);
   await all.clock.settle();
   await all.at(1).stop("service");
@@ -418,7 +423,9 @@ test("many calls while instances come and go: nothing runs twice", async () => {
   for (const index of [1, 2, 3]) await all.at(index).spawnClass(Service, { name: "service" });
   await all.gossip();
   const proxies = [];
-  for (let i = 0; i < 4; i++) proxies.push((await all.at(0).resolve("service")).asType(Service));
+  for (let i = 0; i < 4; i++) {
+    proxies.push((await all.soon(all.at(0).resolve("service"))).asType(Service));
+  }
   proxies.push(all.at(0).resolving().lazy("service").asType(Service));
   let key = 0;
   let done = 0;

@@ -109,7 +109,9 @@ test("power of two: a slow instance gets few calls, and the counts return to 0",
   assert.ok(stuck.length > 0 && stuck.length <= 3, String(stuck.length));
   assert.equal(fast + stuck.length, 100);
   assert.equal(counts.at(-1), stuck.length);
-  await all.soon((await all.at(1).resolve("service", { nodeId: slow })).asType(Service).open());
+  await all.soon(
+    (await all.soon(all.at(1).resolve("service", { nodeId: slow }))).asType(Service).open(),
+  );
   await all.soon(Promise.all(stuck));
   await all.soon(Promise.allSettled([
     service.$any().noSuchMethod!(),
@@ -188,19 +190,22 @@ test("node, filterAlive and list choose among the instances", async () => {
   const resolving = all.at(0).resolving();
   const only = resolving.node(two!).lazy("service").asType(Service);
   for (let i = 0; i < 3; i++) assert.equal(await all.soon(only.where()), two);
-  assert.equal((await resolving.node(three!).resolve("service")).nodeId, three);
-  const refs = await resolving.list("service");
+  assert.equal((await all.soon(resolving.node(three!).resolve("service"))).nodeId, three);
+  const refs = await all.soon(resolving.list("service"));
   assert.deepEqual(refs.map((ref) => ref.nodeId), [one, two, three].sort());
   for (const ref of refs) assert.equal(await all.soon(ref.asType(Service).where()), ref.nodeId);
-  assert.deepEqual(await resolving.list("nobody"), []);
-  assert.deepEqual((await resolving.node(one!).list("service")).map((ref) => ref.nodeId), [one]);
+  assert.deepEqual(await all.soon(resolving.list("nobody")), []);
+  assert.deepEqual(
+    (await all.soon(resolving.node(one!).list("service"))).map((ref) => ref.nodeId),
+    [one],
+  );
   const elsewhere = await all.failure(resolving.node(all.at(0).nodeId).lazy("service").ask(1));
   assert.match(elsewhere.message, new RegExp(`on node ${all.at(0).nodeId}`));
   await all.kill(1);
   const status = () => all.at(0).members().find(({ nodeId }) => nodeId === one)?.status;
   assert.equal(status(), "suspect");
-  assert.equal((await resolving.list("service")).length, 3);
-  assert.equal((await resolving.filterAlive(true).list("service")).length, 2);
+  assert.equal((await all.soon(resolving.list("service"))).length, 3);
+  assert.equal((await all.soon(resolving.filterAlive(true).list("service"))).length, 2);
   const suspect = await all.failure(resolving.node(one!).filterAlive(true).resolve("service"));
   assert.ok(suspect.kind === "no-instance" && suspect.retryable);
   const alive = resolving.filterAlive(true).lazy("service").asType(Service);
@@ -216,7 +221,7 @@ test("resolve with a policy chooses once, and again when its actor is gone", asy
       return candidates.at(-1);
     },
   };
-  const ref = await all.at(0).resolving().policy(policy).resolve("service");
+  const ref = await all.soon(all.at(0).resolving().policy(policy).resolve("service"));
   assert.deepEqual(asked, [undefined]);
   const service = ref.asType(Service);
   const first = await all.soon(service.where());
@@ -234,9 +239,9 @@ test("a private name of this node is found by every form of resolving", async ()
   await all.gossip();
   const lazy = all.at(0).resolving().lazy("mine").asType(Service);
   assert.equal(await all.soon(lazy.where()), all.at(0).nodeId);
-  assert.equal((await all.at(0).resolving().list("mine")).length, 1);
-  assert.deepEqual(await all.at(1).resolving().list("mine"), []);
-  const found = (await all.at(0).resolve("mine")).asType(Service);
+  assert.equal((await all.soon(all.at(0).resolving().list("mine"))).length, 1);
+  assert.deepEqual(await all.soon(all.at(1).resolving().list("mine")), []);
+  const found = (await all.soon(all.at(0).resolve("mine"))).asType(Service);
   await all.at(0).stop("mine");
   await all.at(0).spawnClass(Service, { name: "mine", public: false });
   assert.equal(await all.soon(found.where()), all.at(0).nodeId);

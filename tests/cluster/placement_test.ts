@@ -45,7 +45,7 @@ test("remote: another node, the one with the fewest actors as gossip tells", asy
   for (let i = 0; i < 6; i++) await all.at(1).spawn({ receive: () => {} });
   await all.clock.advance(5_000);
   const asked = all.at(2);
-  const core = (await asked.resolve("system/core")).asType(pul.SystemActor);
+  const core = (await all.soon(asked.resolve("system/core"))).asType(pul.SystemActor);
   const before = (await core.metrics()).messagesTotal;
   for (let i = 0; i < 5; i++) {
     const placed = await all.soon(

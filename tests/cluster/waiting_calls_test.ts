@@ -112,7 +112,7 @@ test("a reference that has lost its actor waits for the next one of the name", a
   await using all = await NamedNodes.start(2);
   await all.at(1).spawnClass(Service, { name: "service" });
   await all.gossip();
-  const service = (await all.at(0).resolve("service")).asType(Service);
+  const service = (await all.soon(all.at(0).resolve("service"))).asType(Service);
   await all.at(1).stop("service");
   const call = service.$with({ timeoutMs: 5_000 }).where();
   await all.clock.advance(1_000);
@@ -181,12 +181,12 @@ test("refer finds the actor that has a name on another node, and not the one bef
   await using all = await NamedNodes.start(2);
   const first = await all.at(1).spawnClass(Service, { name: "service" });
   await all.gossip();
-  await all.at(0).refer(first.$ref.actorId);
+  await all.soon(all.at(0).refer(first.$ref.actorId));
   await all.at(1).stop("service");
   const second = await all.at(1).spawnClass(Service, { name: "service" });
   await all.gossip();
-  assert.equal((await all.at(0).refer(second.$ref.actorId)).nodeId, all.at(1).nodeId);
-  await assert.rejects(all.at(0).refer(first.$ref.actorId), { kind: "actor-not-found" });
+  assert.equal((await all.soon(all.at(0).refer(second.$ref.actorId))).nodeId, all.at(1).nodeId);
+  await assert.rejects(all.soon(all.at(0).refer(first.$ref.actorId)), { kind: "actor-not-found" });
 });
 
 test("an iterator keeps its items while its call waits", async () => {
@@ -202,7 +202,7 @@ test("an iterator keeps its items when its call moves on to an actor of this nod
   await using all = await NamedNodes.start(2);
   await all.at(1).spawnClass(Service, { name: "service" });
   await all.gossip();
-  const service = (await all.at(0).resolve("service")).asType(Service);
+  const service = (await all.soon(all.at(0).resolve("service"))).asType(Service);
   await all.at(0).spawnClass(Service, { name: "service" });
   await all.at(1).stop("service");
   assert.deepEqual(await all.soon(service.list({ items: [1, 2].values() })), [1, 2]);

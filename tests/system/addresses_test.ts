@@ -28,7 +28,7 @@ test("the address of a named actor leads to the actor of that name on that node"
   for (const at of [1, 2]) {
     const { nodeId } = all.at(at);
     const address = String(
-      await all.at(at).resolve("service", { nodeId }).then((ref) =>
+      await all.soon(all.at(at).resolve("service", { nodeId })).then((ref) =>
         all.soon(ref.asType(Service).self())
       ),
     );
@@ -36,12 +36,12 @@ test("the address of a named actor leads to the actor of that name on that node"
     for (const from of [0, 1, 2]) {
       const system = all.at(from);
       const found = [
-        (await system.resolve(address)).asType(Service),
-        (await system.resolve(address, { nodeId })).asType(Service),
-        await Declared.resolve(address, { system }),
-        (await system.resolving().resolve(address)).asType(Service),
+        (await all.soon(system.resolve(address))).asType(Service),
+        (await all.soon(system.resolve(address, { nodeId }))).asType(Service),
+        await all.soon(Declared.resolve(address, { system })),
+        (await all.soon(system.resolving().resolve(address))).asType(Service),
         system.resolving().lazy(address).asType(Service),
-        ...(await system.resolving().list(address)).map((ref) => ref.asType(Service)),
+        ...(await all.soon(system.resolving().list(address))).map((ref) => ref.asType(Service)),
       ];
       assert.equal(found.length, 6);
       for (const service of found) assert.equal(await all.soon(service.where()), nodeId);
@@ -51,12 +51,12 @@ test("the address of a named actor leads to the actor of that name on that node"
 
 test("the address of a reference that follows a name leads to any actor of the name", async () => {
   await using all = await served();
-  const address = String(await all.at(0).resolve("service"));
+  const address = String(await all.soon(all.at(0).resolve("service")));
   assert.equal(address, "actor:///actors/service");
   const nodes = new Set<string>();
-  for (let n = 0; n < 2; n++) nodes.add((await all.at(0).resolve(address)).nodeId);
+  for (let n = 0; n < 2; n++) nodes.add((await all.soon(all.at(0).resolve(address))).nodeId);
   assert.equal(nodes.size, 2);
-  assert.equal((await all.at(0).resolving().list(address)).length, 2);
+  assert.equal((await all.soon(all.at(0).resolving().list(address))).length, 2);
 });
 
 test("the address of an actor without a name leads to it on its own node", async () => {
@@ -64,10 +64,10 @@ test("the address of an actor without a name leads to it on its own node", async
   const { $ref } = await all.at(0).spawnClass(Service);
   const address = String($ref);
   assert.equal(address, `actor://${$ref.actorId}`);
-  assert.equal((await all.at(0).resolve(address)).actorId, $ref.actorId);
+  assert.equal((await all.soon(all.at(0).resolve(address))).actorId, $ref.actorId);
   assert.equal((await all.failure(all.at(1).resolve(address))).kind, "actor-not-found");
   assert.throws(() => all.at(0).resolving().lazy(address), /without a name, pass it to resolve/);
-  await assert.rejects(all.at(0).resolving().list(address), TypeError);
+  await assert.rejects(all.soon(all.at(0).resolving().list(address)), TypeError);
 });
 
 test("the global resolve takes an address as well", async () => {
@@ -87,8 +87,14 @@ test("an address that is malformed or contradicts the options is refused", async
   await using all = await served();
   const [system, { nodeId }, other] = [all.at(0), all.at(1), all.at(2)];
   const address = `actor:///actors/service@${nodeId}`;
-  await assert.rejects(system.resolve(address, { nodeId: other.nodeId }), /names another node/);
-  await assert.rejects(system.resolve("actor:///service"), /no namespace/);
-  await assert.rejects(system.resolve("actor://service"), /not 32 hex digits/);
-  await assert.rejects(system.resolve("actor:///actors/service@here"), /not 32 hex digits/);
+  await assert.rejects(
+    all.soon(system.resolve(address, { nodeId: other.nodeId })),
+    /names another node/,
+  );
+  await assert.rejects(all.soon(system.resolve("actor:///service")), /no namespace/);
+  await assert.rejects(all.soon(system.resolve("actor://service")), /not 32 hex digits/);
+  await assert.rejects(
+    all.soon(system.resolve("actor:///actors/service@here")),
+    /not 32 hex digits/,
+  );
 });

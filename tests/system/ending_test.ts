@@ -72,7 +72,7 @@ async function crossed<P>(proxy: P, from: pul.ActorSystem, to: pul.ActorSystem):
   return await (await to.resolve(name, { timeoutMs: 10_000 })).ask("fetch") as P;
 }
 
-test("stop and kill end an actor of another node by its id, and only warn of its name", async () => {
+test("stop and kill end an actor of another node by its id, and refuse its name", async () => {
   await using pair = await openPair();
   const { here, faults } = pair;
   const desk = await Desk.spawn({ system: here });
@@ -84,9 +84,8 @@ test("stop and kill end an actor of another node by its id, and only warn of its
   for (const [index, end] of ends.entries()) {
     const name = `clerk-${index}`;
     const clerk = await Clerk.spawn({ system: here, name, placement: "remote", args: [desk] });
-    await here.resolve(name, { timeoutMs: 10_000 });
-    await end(name);
-    assert.match(faults.splice(0).join("\n"), /^no actor was ended, because only other nodes/);
+    await assert.rejects(end(name), { kind: "unsupported", nodeId: clerk.$ref.nodeId });
+    assert.equal(faults.splice(0).length, index === 2 ? 1 : 0); // a kill need not be awaited
     assert.equal(await clerk.add(), 1);
     await end(clerk.$ref.actorId);
     await eventually(() => assert.rejects(clerk.$ref.target.ask("$methods", [])).then(() => true));

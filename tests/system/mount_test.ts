@@ -117,7 +117,7 @@ test("other nodes find a mounted object unless it is not public", async () => {
   all.at(0).mount(new Counter(), { name: "open" });
   all.at(0).mount(new Counter(), { name: "hidden", public: false });
   await all.gossip();
-  const proxy = (await all.at(1).resolve("open")).asType(Counter);
+  const proxy = (await all.soon(all.at(1).resolve("open"))).asType(Counter);
   assert.equal(await all.soon(proxy.incr(2)), 2);
   assert.equal((await all.failure(all.at(1).resolve("hidden"))).kind, "actor-not-found");
   all.at(0).unmount("open");

@@ -12,6 +12,9 @@ import { whenAborted } from "../../base/platform/when_aborted.ts";
 /** Called at a change. `paths` is `undefined` if members or any name may have changed. */
 export type ChangeListener = (paths?: readonly ActorPath[]) => void;
 
+/** How long to wait at most: a number of milliseconds, or until a promise has resolved. */
+export type WaitLimit = number | Promise<void>;
+
 /** Calls listeners at every change. */
 export class ChangeNotifier {
   readonly #clock: Clock;
@@ -71,7 +74,7 @@ export class ChangeNotifier {
    *
    * @param check Looks at the condition. It runs at once with each change, so that nothing can come
    * between the change and what the check does.
-   * @param timeoutMs How long to wait at most; then the check runs a last time.
+   * @param limit How long to wait at most; then the check runs a last time.
    * @param path The only name that the condition depends on. Changes of others skip the check.
    * @returns Whether the condition holds.
    * @throws The signal's reason if it aborts first.
@@ -79,16 +82,18 @@ export class ChangeNotifier {
    */
   until(
     check: () => boolean,
-    timeoutMs: number,
+    limit: WaitLimit,
     signal?: AbortSignal,
     path?: ActorPath,
   ): Promise<boolean> {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason);
+      let isOver = false;
       const stop = () => {
+        isOver = true;
         stopListening();
         this.#nameWaits.delete(onChange);
-        timer.cancel();
+        timer?.cancel();
         unlisten();
       };
       const look = (isLast: boolean) => {
@@ -102,7 +107,9 @@ export class ChangeNotifier {
         stop();
       };
       const onChange = () => look(false);
-      const timer = this.#clock.setTimer(() => look(true), timeoutMs);
+      const onLimit = () => isOver || look(true);
+      const timer = typeof limit === "number" ? this.#clock.setTimer(onLimit, limit) : undefined;
+      if (typeof limit !== "number") void limit.then(onLimit);
       const stopListening = this.listen(onChange, path);
       if (path !== undefined) this.#nameWaits.add(onChange);
       const unlisten = whenAborted(signal, () => {

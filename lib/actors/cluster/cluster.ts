@@ -41,7 +41,7 @@ import {
 } from "../link/handshake/node_record.ts";
 import type { Links } from "../link/links.ts";
 import type { NodeStanding } from "../link/remote_watches.ts";
-import { type ChangeListener, ChangeNotifier } from "./change_notifier.ts";
+import { type ChangeListener, ChangeNotifier, type WaitLimit } from "./change_notifier.ts";
 import type { RegistryEntry } from "./gossip/owned_names.ts";
 import { InitialSync } from "./joining/initial_sync.ts";
 import { HeadLink } from "./joining/head_link.ts";
@@ -50,6 +50,7 @@ import { isReachable, MAX_INCARNATION, memberOf, type MemberRecord } from "./mem
 import { judgePeer } from "./membership/peer_admission.ts";
 import { membersAt } from "./membership/shared_addresses.ts";
 import { type NamedCell, NameLookup } from "./name_lookup.ts";
+import { NameQuestions } from "./name_questions.ts";
 import type { GossipSettings } from "./settings.ts";
 import type { ClusterView } from "./views/cluster_view.ts";
 import { FollowerView } from "./views/follower_view.ts";
@@ -111,6 +112,7 @@ export class Cluster {
   /** Aborts when this node leaves. */
   readonly #left = new AbortController();
   readonly #driver: ViewDriver<ClusterView>;
+  readonly #questions: NameQuestions;
   readonly #warnings: RateLimitedWarnings;
   readonly #reach: ReachWarnings;
   #role: NodeRole | undefined;
@@ -131,7 +133,7 @@ export class Cluster {
     const changes = new ChangeNotifier(node.clock);
     this.#changes = changes;
     const { signal } = this.#left;
-    const names = new NameLookup({ changes, signal, view: () => this.#view });
+    const names = new NameLookup({ signal, view: () => this.#view });
     this.names = names;
     const initialSync = new InitialSync({
       clock: node.clock,
@@ -165,6 +167,7 @@ export class Cluster {
       onChange: () => changes.notify(this.#view.takeChangedPaths()),
       onTick: () => names.cleanUp(),
     });
+    this.#questions = new NameQuestions(node, links, this.#driver);
   }
 
   /** The role of this node in a cluster with a head. A visitor of such a cluster is a follower. */
@@ -200,11 +203,11 @@ export class Cluster {
   /** Waits for a change after which a condition holds; see {@link ChangeNotifier.until}. */
   until(
     check: () => boolean,
-    timeoutMs: number,
+    limit: WaitLimit,
     signal?: AbortSignal,
     path?: ActorPath,
   ): Promise<boolean> {
-    return this.#changes.until(check, timeoutMs, signal, path);
+    return this.#changes.until(check, limit, signal, path);
   }
 
   /**
@@ -264,6 +267,11 @@ export class Cluster {
   /** The live instances of one name as registry entries. */
   entriesOf(path: ActorPath): readonly RegistryEntry[] {
     return this.#view.instances(path);
+  }
+
+  /** Asks the other members, or one of them, for a path or an actor id; see `NameQuestions`. */
+  askFor(name: string, owner?: NodeId): Promise<void> {
+    return this.#questions.ask([name], owner);
   }
 
   /** Starts exchanging updates with other nodes, once the address of this node is known. */
@@ -418,12 +426,14 @@ export class Cluster {
     this.#node.logger.debug("link ended", { nodeId: link.nodeId, error });
     const trustsRefusal = this.#settings.trustRefusals ?? link.peer.isDirect;
     this.#driver.handle((view, now) => view.linkLost(link.nodeId, now, trustsRefusal));
+    this.#questions.linkLost(link.nodeId);
     this.#changes.notify(); // also if the member was suspect already, which is no change of the view
   }
 
   /** Handles a cluster message from another node. */
   receive(link: Pick<Link, "nodeId">, message: unknown): void {
     this.#driver.handle((view, now) => view.receive(link.nodeId, message, now));
+    this.#questions.receive(link.nodeId, message);
   }
 
   /** Tells all linked nodes that this one leaves, and ends waits for the cluster. */
@@ -434,6 +444,7 @@ export class Cluster {
       }),
     );
     this.#driver.stop();
+    this.#questions.stop();
     this.#changes.notify(); // wakes those who wait for a name
   }
 

@@ -1,17 +1,15 @@
 /**
  * Finds named actors anywhere in the cluster. It looks them up in this node's own copy of the
- * cluster's names (its view), and can wait for a name to appear. Several nodes may each have an
- * actor with the same name; these are its instances. `resolve` takes them in turn, and avoids those
- * that are restarting. The rest of the node uses it as `Cluster.names`.
+ * cluster's names (its view). Several nodes may each have an actor with the same name; these are
+ * its instances. `choose` takes them in turn, and avoids those that are restarting. The rest of the
+ * node uses it as `Cluster.names`.
  *
  * @module
  */
 
 import type { Metadata } from "../actor/metadata.ts";
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
-import { PulsingRuntimeError } from "../../base/errors.ts";
 import type { RemoteActor } from "../link/calls/remote_target.ts";
-import type { ChangeNotifier } from "./change_notifier.ts";
 import type { RegistryEntry } from "./gossip/owned_names.ts";
 import { Policies } from "./policies/policies.ts";
 import { isRestartMark, restartMarkOf } from "./restart_mark.ts";
@@ -23,12 +21,8 @@ type KnownNames = Pick<
   "revision" | "member" | "instances" | "entries" | "entryWithId"
 >;
 
-/** Which instance of a name to find, and how long to wait for it. */
-export interface ResolveRequest {
-  readonly nodeId?: NodeId;
-  readonly timeoutMs?: number | undefined;
-  readonly signal?: AbortSignal | undefined;
-}
+/** How long a node waits for a member that it has asked for a name (`name_questions.ts`). */
+export const ANSWER_MS = 1_000;
 
 /** One instance of a name. */
 export interface NamedInstance {
@@ -54,7 +48,6 @@ export interface LocatedActor extends RemoteActor {
 
 /** What looking up names depends on. */
 export interface NameLookupOptions {
-  readonly changes: ChangeNotifier;
   /** Aborts when the node leaves the cluster. */
   readonly signal: AbortSignal;
   /** The view at this moment. */
@@ -93,23 +86,16 @@ export class NameLookup {
   /**
    * Finds an instance of a name; if there are several, successive calls return them in turn.
    *
-   * @throws {PulsingRuntimeError} kind `"actor-not-found"`: there is none in time; kind
-   * `"shutdown"`: the node leaves the cluster.
-   * @throws The reason of the request's signal.
+   * @param nodeId The only node to look on.
+   * @throws {PulsingRuntimeError} Kind `"shutdown"`: there is none, and the node leaves the cluster.
    */
-  async resolve(path: ActorPath, request: ResolveRequest = {}): Promise<RemoteActor> {
-    const { changes, signal: left } = this.#options;
-    const { timeoutMs = 0, signal } = request;
-    let found: RemoteActor | undefined;
-    const look = () => {
-      found = this.#choose(path, request.nodeId);
-      if (found === undefined) left.throwIfAborted();
-      return found !== undefined;
-    };
-    signal?.throwIfAborted();
-    if (!look() && timeoutMs > 0) await changes.until(look, timeoutMs, signal, path);
-    if (found === undefined) throw notFound(path, request);
-    return found;
+  choose(path: ActorPath, nodeId?: NodeId): RemoteActor | undefined {
+    const view = this.#options.view();
+    const instances = view.instances(path)
+      .filter((entry) => nodeId === undefined || entry.nodeId === nodeId);
+    const chosen = this.#policies.choose(path, this.preferRunning(instances));
+    if (chosen === undefined) this.#options.signal.throwIfAborted();
+    return chosen === undefined ? undefined : located(chosen, view);
   }
 
   /** The instances of a name on reachable members, sorted by node id. */
@@ -152,14 +138,6 @@ export class NameLookup {
     }
     return this.#cached;
   }
-
-  #choose(path: ActorPath, nodeId: NodeId | undefined): RemoteActor | undefined {
-    const view = this.#options.view();
-    const instances = view.instances(path)
-      .filter((entry) => nodeId === undefined || entry.nodeId === nodeId);
-    const chosen = this.#policies.choose(path, this.preferRunning(instances));
-    return chosen === undefined ? undefined : located(chosen, view);
-  }
 }
 
 const NO_METADATA: Metadata = Object.freeze({});
@@ -179,15 +157,4 @@ function located(entry: RegistryEntry, view: KnownNames): LocatedActor {
   const { path, actorId, nodeId, className, metadata = NO_METADATA } = entry;
   const address = view.member(nodeId)?.addr || undefined; // empty if the node does not listen
   return { path, actorId, nodeId, className, metadata, address };
-}
-
-function notFound(path: ActorPath, { timeoutMs = 0, nodeId }: ResolveRequest): PulsingRuntimeError {
-  const where = nodeId === undefined ? "in the cluster" : `on node ${nodeId}`;
-  const waited = timeoutMs > 0 ? ` after ${timeoutMs} ms` : ", pass timeoutMs to wait for it";
-  return new PulsingRuntimeError(`Cannot resolve "${path}": not found ${where}${waited}`, {
-    kind: "actor-not-found",
-    retryable: true,
-    actor: path,
-    ...(nodeId !== undefined && { nodeId }),
-  });
 }

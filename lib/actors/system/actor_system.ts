@@ -105,7 +105,7 @@ export interface NamedActor {
  * await using one = await pul.actorSystem({ addr: "127.0.0.1:0" });
  * await using two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [one.addr!] });
  * await one.spawn({ receive: (text: unknown) => `heard ${text}` }, { name: "ear" });
- * const ear = await two.resolve("ear", { timeoutMs: 5_000 });
+ * const ear = await two.resolve("ear");
  * assert.equal(await ear.ask("hello"), "heard hello");
  * ```
  */
@@ -341,9 +341,10 @@ export class ActorSystem implements AsyncDisposable {
   /**
    * Stops a mounted actor without waiting for its end.
    *
-   * Does nothing if no actor was mounted under the name, but logs a warning if one was spawned.
+   * Does nothing if this node has no actor of the name.
    *
    * @param name The name that `mount` got.
+   * @throws {TypeError} The actor was spawned, not mounted.
    */
   unmount(name: string): void {
     this.#mounted.unmount(name);
@@ -406,7 +407,7 @@ export class ActorSystem implements AsyncDisposable {
   }
 
   /**
-   * Finds an actor by name, on this node or another one.
+   * Finds an actor by name, on this node or another one, as soon as its spawn has resolved.
    *
    * If several nodes have an actor of the name, successive calls of `resolve` return them in turn.
    * With a `timeoutMs` it passes over actors whose node is suspect or was not reached. If there are
@@ -479,7 +480,7 @@ export class ActorSystem implements AsyncDisposable {
    * Stops an actor: that of this node with a name, or any actor whose id `refer` finds.
    *
    * Running calls may finish, queued ones fail, then `onStop` runs and the name becomes free. Does
-   * nothing if there is no such actor, but logs a warning if only other nodes have the name.
+   * nothing if no node has such an actor.
    *
    * When the promise resolves, all queued messages have been refused, in their order. A stop does
    * not wait for the backoff of a restart.
@@ -487,7 +488,8 @@ export class ActorSystem implements AsyncDisposable {
    * @param name A name, a path, or an id.
    * @param options Whether the queued messages are handled first.
    * @returns Resolves when the actor has ended.
-   * @throws {PulsingRuntimeError} The same errors as {@link ProxyEnding.$stop}.
+   * @throws {PulsingRuntimeError} Kind `"unsupported"`: only other nodes have the name. Also the
+   * same errors as {@link ProxyEnding.$stop}.
    */
   stop(name: string, options?: StopOptions): Promise<void> {
     try {
@@ -501,15 +503,18 @@ export class ActorSystem implements AsyncDisposable {
   /**
    * Ends an actor at once: its running calls fail, and no hook runs.
    *
-   * Meant for actors that hang, for which `stop` would wait. It finds the same actors as `stop`. If
-   * another node cannot be told, that is only logged; {@link ProxyEnding.$kill} rejects instead.
+   * Meant for actors that hang, for which `stop` would wait. It finds the same actors as `stop`. An
+   * actor of this thread has ended when the call returns.
    *
    * @param name A name, a path, or an id.
+   * @returns Rejects as `stop` does. The error is also logged, so the promise need not be awaited.
    */
-  kill(name: string): void {
-    this.#parts.ending.endNamed(name, "kill").catch((error) => {
+  kill(name: string): Promise<void> {
+    const killed = this.#parts.ending.endNamed(name, "kill");
+    killed.catch((error) => {
       this.#node.logger.warn("an actor could not be killed", { actor: name, error });
     });
+    return killed;
   }
 
   /**
@@ -550,7 +555,7 @@ export class ActorSystem implements AsyncDisposable {
 
   /**
    * Adds a listener for what fails for good: a run, a job that becomes a dead letter, and an actor
-   * that ends by a failure, also in a worker thread.
+   * that ends by a failure or as the duplicate of a unique one, also in a worker thread.
    *
    * A failure is reported at most once, on the node that has stored it or has run the actor. So add
    * the listener on every node. Business errors and children count. Retried attempts, restarts,

@@ -92,6 +92,11 @@ export class ViewFeed {
     this.#send(this.#links, entries.length > 1 ? this.#changesOfMembers() : [], entries);
   }
 
+  /** Sends at once what has changed about the members and one name. */
+  flush(path: ActorPath): void {
+    this.#sendChangesOf([path]);
+  }
+
   #onChange(paths: readonly ActorPath[] | undefined): void {
     if (paths === undefined) this.#changedPaths = undefined;
     else for (const path of paths) this.#changedPaths?.add(path);

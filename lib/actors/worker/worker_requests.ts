@@ -92,8 +92,12 @@ export interface NodeRequests {
   has(actorId: ActorId): boolean;
   /** Whether the node has failed to reach another one; see `Links.retryIfFailing`. */
   retryIfFailing(nodeId: NodeId): Promise<boolean>;
+  /** Asks other members for a path or an actor id; answers after sending the worker the news. */
+  askFor(name: string, owner: NodeId | undefined): Promise<void>;
   /** Ends the actor with a name or id, as `system.stop` and `system.kill` do on the node. */
   endActor(name: string, mode: EndMode): Promise<void>;
+  /** Says that a named actor was stopped; answers when its name is free on the node. */
+  stopped(actorId: ActorId): Promise<void> | undefined;
   /** Says that an actor restarts within its worker. */
   restarted(actorId: ActorId): void;
   /** Says that an actor runs again after a restart within its worker. */

@@ -75,14 +75,20 @@ export class Offer {
   async withdraw(): Promise<void> {
     this.#isWithdrawn = true;
     if (this.#requests.size > 0) await this.#idle.promise;
-    await this.#host.system.stop(this.#path);
+    await this.#stop();
   }
 
   /** Gives the running requests some time, and then ends them. */
   async close(timeoutMs: number): Promise<void> {
     const { system } = this.#host;
     await endsWithin(hostOf(system).clock, this.withdraw(), timeoutMs);
-    await system.stop(this.#path);
+    await this.#stop();
+  }
+
+  /** Stops the actor if it still runs. Otherwise `stop` would ask the cluster for the name. */
+  async #stop(): Promise<void> {
+    const { system } = this.#host;
+    if (hostOf(system).node.cellAt(this.#path) !== undefined) await system.stop(this.#path);
   }
 
   /** Fails the requests that have no output yet, so that routers send them elsewhere. */

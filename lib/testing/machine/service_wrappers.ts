@@ -23,6 +23,8 @@ type Methods = Record<PropertyKey, AnyFunction>;
 
 /** The methods of a system that may wait for its clock or its network. */
 const SYSTEM_METHODS = ["spawn", "spawnClass", "resolve", "refer", "stop", "hold", "resume"];
+/** The methods of a `ResolveBuilder` that return another one. */
+const BUILDER_STEPS = ["node", "policy", "filterAlive", "wait"];
 /**
  * The methods of writers, readers, workers, jobs and dead letters that may wait for the clock or
  * the network.
@@ -42,7 +44,18 @@ export function wrapSystem(machine: VirtualMachine, system: ActorSystem): void {
     if (args[0] !== SYSTEM_ACTOR_PATH) recordFailure(machine, "call", what, result);
     return result;
   });
-  wrapEnds(machine, system, ["shutdown"]);
+  wrapEach(system, ["resolving"], (_, resolving) => wrapBuilder(machine, resolving()));
+  wrapEnds(machine, system, ["shutdown", "kill"]);
+}
+
+/** Watches the lookups of a `ResolveBuilder`, and of those that its methods return. */
+function wrapBuilder(machine: VirtualMachine, builder: unknown): unknown {
+  const methods = propertiesOf(builder);
+  wrapEach(methods, BUILDER_STEPS, (_, step, args) => wrapBuilder(machine, step(...args)));
+  wrapEach(methods, ["resolve", "list"], (name, inner, args) => {
+    return machine.perform(() => `${name}(${describe(args[0])})`, () => inner(...args));
+  });
+  return builder;
 }
 
 /** Watches everything that the queues or topics of a node open. */

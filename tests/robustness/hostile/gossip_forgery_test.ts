@@ -59,9 +59,9 @@ test("entries that are made up are as many as maxRegistryEntries, own names stay
   }
   await at.heard(peer);
   assert.ok(at.node.cluster.names.all().length <= 201);
-  assert.equal((await at.node.cluster.names.resolve("actors/own")).nodeId, at.node.node.nodeId);
+  assert.equal(at.node.cluster.names.choose("actors/own")?.nodeId, at.node.node.nodeId);
   await at.spawn(Own, "actors/more");
-  assert.equal((await at.node.cluster.names.resolve("actors/more")).nodeId, at.node.node.nodeId);
+  assert.equal(at.node.cluster.names.choose("actors/more")?.nodeId, at.node.node.nodeId);
 });
 
 test("nobody takes, moves or stops the names of a node but itself", async () => {
@@ -76,7 +76,7 @@ test("nobody takes, moves or stops the names of a node but itself", async () => 
   const list = { owner: self, floor: Number.MAX_SAFE_INTEGER, versions: [] };
   peer.send(controlOf({ kind: "names", lists: [list], answer: true }));
   await at.heard(peer);
-  assert.equal((await at.node.cluster.names.resolve("actors/own")).actorId, actorId);
+  assert.equal(at.node.cluster.names.choose("actors/own")?.actorId, actorId);
 });
 
 test("accusations of any incarnation are refuted by one that others can read", async () => {

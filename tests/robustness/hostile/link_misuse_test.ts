@@ -210,9 +210,11 @@ test("an entry of the highest version does not make our own name unreadable", as
   await at.sync();
   const worker = await (async () => {
     await at.client.links.dial(at.address);
-    return await at.client.cluster.names.resolve("actors/victim", { timeoutMs: 1_000 });
+    const find = () => at.client.cluster.names.choose("actors/victim");
+    if (find() === undefined) await at.client.cluster.until(() => find() !== undefined, 1_000);
+    return find();
   })();
-  assert.equal(worker.actorId, at.id);
+  assert.equal(worker?.actorId, at.id);
 }, { tier: "timed" });
 
 test("heads of announced messages are bounded", async () => {

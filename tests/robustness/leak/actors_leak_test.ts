@@ -215,7 +215,7 @@ test("resolving 2 000 names that never come leaves no timer and no listener", as
   const outcomes = Array.from(
     { length: 2_000 },
     (_, n) =>
-      node.cluster.names.resolve(`actors/${n}`, {
+      node.resolver.resolve(`actors/${n}`, {
         timeoutMs: n % 2 === 0 ? 10 : 60_000,
         signal: signal.signal,
       }).catch((error: unknown) => error),

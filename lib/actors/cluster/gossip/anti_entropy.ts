@@ -173,6 +173,16 @@ export function bucketOf(nodeId: NodeId): number {
   return wordOf(nodeId, 1);
 }
 
+/** A hash of the ids of some members for each bucket. */
+export function idHashesOf(members: readonly { readonly nodeId: NodeId }[]): number[] {
+  const hashes = new Array<number>(BUCKETS).fill(0);
+  for (const { nodeId } of members) {
+    const bucket = bucketOf(nodeId);
+    hashes[bucket] = (hashes[bucket] ?? 0) ^ mix(wordOf(nodeId, 8));
+  }
+  return hashes;
+}
+
 /** The first digits of an id as a number. */
 function wordOf(nodeId: NodeId, digits: number): number {
   // `parseInt` took 3 % of the time of a cluster of 100 nodes (`bench/simulation.ts`).

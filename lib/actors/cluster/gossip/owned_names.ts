@@ -123,6 +123,14 @@ export class OwnedNames {
     return removed;
   }
 
+  /** Marks an entry as stopped, unless a later change has replaced it. Returns whether it did. */
+  markStopped(entry: RegistryEntry): boolean {
+    if (this.#entries.get(entry.path) !== entry) return false;
+    if (entry.version <= this.#floor) this.#delete(entry);
+    else this.#set({ ...entry, state: "stopped" });
+    return true;
+  }
+
   /**
    * Removes stopped entries up to a number, to make room.
    *

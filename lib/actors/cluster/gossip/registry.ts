@@ -122,6 +122,17 @@ export class Registry {
     return this.#merge(this.#namesOf(entry.nodeId), entry);
   }
 
+  /** Marks live entries of other nodes as stopped, because their owners no longer have them. */
+  markStopped(entries: readonly RegistryEntry[]): void {
+    for (const entry of entries) {
+      const names = this.#owners.get(entry.nodeId);
+      const before = names?.size ?? 0;
+      if (!names?.markStopped(entry)) continue;
+      this.#size += names.size - before;
+      this.#unlist(entry.path, entry.nodeId);
+    }
+  }
+
   /**
    * Compares the names of an owner with another node's list, which has the numbers of the names
    * that are live there.

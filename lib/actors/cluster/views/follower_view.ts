@@ -59,6 +59,11 @@ export class FollowerView extends ViewTables implements ClusterView {
     this.#nextSyncAt = now + settings.pushPullIntervalMs;
   }
 
+  /** The head; `undefined` before the first link to one. */
+  get headId(): NodeId | undefined {
+    return this.#head?.nodeId;
+  }
+
   /** Sends an update to the head at the end of the event; a comparison finds what gets lost. */
   override broadcast(update: Update): void {
     if (this.#head !== undefined) this.#updates.push(update);

@@ -248,6 +248,9 @@ export class GossipView extends ViewTables implements ClusterView {
       case "names":
         if (!message.answer) this.fullComparisons.onNames(from, message.lists);
         return this.sendOverLink(from, this.antiEntropy.answerNames(message.lists, message.answer));
+      case "find":
+      case "found":
+        return; // see `../name_questions.ts`
     }
   }
 

@@ -174,7 +174,9 @@ export class HeadView extends ViewTables implements ClusterView {
       case "probe-for":
       case "nack":
       case "summary":
-        return; // needs no answer, or is not for a head
+      case "find":
+      case "found":
+        return; // needs no answer, or is not for the view of a head
     }
   }
 

@@ -104,13 +104,19 @@ export class ViewDriver<V extends ClusterView> {
     this.#afterEvent();
   }
 
+  /** Sends a message, in parts if it has many updates. */
+  send(link: Link, message: ClusterMessage): void {
+    this.#log.linked(link.nodeId);
+    this.#sender.send(link, message);
+  }
+
   /** Tells all linked nodes that this one leaves, and stops the timer. */
   stop(): void {
     this.#isStopped = true;
     this.#timer?.cancel();
     this.#sender.flush(); // a node that joins through this one still gets all names
     const message = this.#view.leave();
-    for (const link of this.#options.links.all) this.#send(link, message);
+    for (const link of this.#options.links.all) this.send(link, message);
     this.#afterEvent();
   }
 
@@ -179,22 +185,17 @@ export class ViewDriver<V extends ClusterView> {
   #deliver({ to, addr, message }: OutgoingMessage): void {
     const { links } = this.#options;
     const open = links.get(to);
-    if (open !== undefined) return this.#send(open, message);
+    if (open !== undefined) return this.send(open, message);
     if (addr === undefined) return;
     const link = links.probe(to, addr === "" ? undefined : addr);
-    if (!(link instanceof Promise)) return this.#send(link, message);
-    link.then((open) => this.#send(open, message), (error) => this.#unreachable(to, error));
+    if (!(link instanceof Promise)) return this.send(link, message);
+    link.then((open) => this.send(open, message), (error) => this.#unreachable(to, error));
   }
 
   #unreachable(nodeId: NodeId, error: unknown): void {
     if (this.#isStopped) return;
     this.#log.unlinked(nodeId, error);
     this.handle((view, now) => view.unreachable(nodeId, now, failureOf(error)));
-  }
-
-  #send(link: Link, message: ClusterMessage): void {
-    this.#log.linked(link.nodeId);
-    this.#sender.send(link, message);
   }
 }
 

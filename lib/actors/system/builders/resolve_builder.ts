@@ -39,7 +39,7 @@ export interface Resolving {
   /** Makes a reference that chooses an actor at each call. */
   lazy(name: string, steps: ResolveSteps): ActorRef;
   /** Finds all actors of a name. */
-  list(name: string, steps: ResolveSteps): readonly ActorRef[];
+  list(name: string, steps: ResolveSteps): Promise<readonly ActorRef[]>;
 }
 
 /**
@@ -128,10 +128,10 @@ export class ResolveBuilder {
    *
    * If there is none, a call with `timeoutMs` waits for one, and others fail with `"no-instance"`.
    *
-   * A deadline that a call only inherits from the message being handled does not make it wait. The
-   * call fails at once, so that the calling actor has time to react. This holds for any reference
-   * that follows a name. No call waits if the actor's node is unreachable, or if the reference is
-   * bound to a node that is gone.
+   * A deadline that a call only inherits from the message being handled does not make it wait, so
+   * that the calling actor has time to react. This holds for any reference that follows a name. No
+   * call waits if the actor's node is unreachable, or if the reference is bound to a node that is
+   * gone.
    *
    * @param name A name, a path or an `actor://` address with one. No actor needs to have it yet.
    * @throws {TypeError} The name is malformed.

@@ -12,7 +12,11 @@
 import type { CellNode } from "../../actor/cell/cell_node.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import type { ActorPath, NodeId } from "../../../base/address.ts";
-import { type ChangeListener, ChangeNotifier } from "../../cluster/change_notifier.ts";
+import {
+  type ChangeListener,
+  ChangeNotifier,
+  type WaitLimit,
+} from "../../cluster/change_notifier.ts";
 import type { RegistryEntry } from "../../cluster/gossip/owned_names.ts";
 import { memberOf, type MemberRecord } from "../../cluster/membership/member.ts";
 import { type NamedCell, NameLookup } from "../../cluster/name_lookup.ts";
@@ -41,9 +45,8 @@ export class LoneCluster implements NodeCluster {
     this.ownRecord = firstRecord(nodeId, undefined, traits);
     this.linkDown = linkDown;
     this.#members = [memberOf(this.ownRecord, "alive")];
-    const changes = new ChangeNotifier(clock);
-    this.#changes = changes;
-    this.names = new NameLookup({ changes, signal: this.#left.signal, view: () => this });
+    this.#changes = new ChangeNotifier(clock);
+    this.names = new NameLookup({ signal: this.#left.signal, view: () => this });
   }
 
   get revision(): number {
@@ -56,11 +59,11 @@ export class LoneCluster implements NodeCluster {
 
   until(
     check: () => boolean,
-    timeoutMs: number,
+    limit: WaitLimit,
     signal?: AbortSignal,
     path?: ActorPath,
   ): Promise<boolean> {
-    return this.#changes.until(check, timeoutMs, signal, path);
+    return this.#changes.until(check, limit, signal, path);
   }
 
   changedLocally(path?: ActorPath): void {
@@ -144,6 +147,10 @@ export class LoneCluster implements NodeCluster {
 
   actorsOf(): number {
     return 0;
+  }
+
+  askFor(): Promise<void> {
+    return Promise.resolve();
   }
 
   addressOf(): undefined {}

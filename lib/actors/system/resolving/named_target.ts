@@ -67,8 +67,9 @@ interface Attempt {
  * tell to another node is lost if the actor is gone by the time it arrives; later messages go to
  * the new actor as soon as this node knows of it.
  *
- * If no actor has the name, a call with a deadline waits for one. It does not wait for an actor
- * that has the name but cannot be reached: later calls would overtake it once the link is back.
+ * If no actor has the name, a call with a deadline waits for one. Any other message waits until the
+ * other members have been asked for the name. None waits for an actor that has the name but cannot
+ * be reached: later calls would overtake it once the link is back.
  */
 export class NamedTarget extends GatedTarget implements ActorTarget {
   /** The id of the first actor, or the name if a policy chooses an actor for each call. */
@@ -194,18 +195,22 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
     }
     if (target !== undefined) return this.#send(attempt, target);
     if (!this.#mayWait(attempt)) return refused(this.#noInstance(attempt), attempt.onRefused);
-    const tried = new Set([...attempt.tried].filter((actorId) => !attempt.unreached.has(actorId)));
-    return this.#askLater({ ...attempt, tried });
+    return this.#sendLater(attempt, (next, target) => this.#send(next, target));
   }
 
   #mayWait({ sender, unreached }: Attempt): boolean {
     const { path, steps } = this.#query;
-    return sender.timeLeft() !== Infinity && this.#resolver.canGetActor(path, steps) &&
+    const hasReason = sender.timeLeft() !== Infinity || this.#resolver.mayBeUnheard(path);
+    return hasReason && this.#resolver.canGetActor(path, steps) &&
       !this.#resolver.candidates(path, steps).some(({ actorId }) => unreached.has(actorId));
   }
 
-  /** Waits until an actor has the name, and sends the call to it. */
-  async #askLater(attempt: Attempt): Promise<unknown> {
+  /** Waits until an actor has the name, and sends the message to it. */
+  async #sendLater(
+    first: Attempt,
+    sendTo: (next: Attempt, target: ActorTarget) => Promise<unknown>,
+  ): Promise<unknown> {
+    const attempt = { ...first, tried: first.tried.difference(first.unreached) };
     if (attempt.options !== undefined) checkCallOptions(attempt.options);
     const { path, steps } = this.#query;
     const resolver = this.#resolver;
@@ -216,7 +221,7 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
       const target = resolver.candidates(path, steps).some(isNew) ? this.#next(attempt) : undefined;
       if (target === undefined) return false;
       const next = { ...attempt, copy: attempt.copy ?? copy, isFirst: false };
-      reply = attempt.sender.run(() => this.#send(next, target));
+      reply = attempt.sender.run(() => sendTo(next, target));
       reply.catch(() => {}); // awaited below, a few microtasks later
       return true;
     };
@@ -246,18 +251,27 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
   }
 
   #tell(attempt: Attempt): Promise<void> {
-    const { method, options, isFirst } = attempt;
     let target: ActorTarget | undefined;
     try {
       target = this.#next(attempt);
     } catch (error) {
       return rejectSoon(error); // thrown by the policy
     }
-    if (target === undefined) return rejectSoon(this.#noInstance(attempt));
+    if (target !== undefined) return this.#tellTo(attempt, target);
+    // A tell waits for the answers of the other members, but not for its timeout.
+    const options = { ...attempt.options, timeoutMs: Infinity };
+    const sender = attempt.sender.resume(() => new Sender(this.#resolver, options));
+    const untimed = { ...attempt, sender };
+    if (!this.#mayWait(untimed)) return rejectSoon(this.#noInstance(attempt));
+    return this.#sendLater(untimed, (next, target) => this.#tellTo(next, target)).then(() => {});
+  }
+
+  #tellTo(attempt: Attempt, target: ActorTarget): Promise<void> {
+    const { method, options, isFirst } = attempt;
     const { actorId } = target;
     const payload = isFirst
       ? attempt.payload
-      : this.#resolver.payloadFor(actorId, attempt.payload, undefined);
+      : this.#resolver.payloadFor(actorId, attempt.payload, attempt.copy);
     let isResent = false;
     const resend = async (error: unknown) => {
       if (isResent || !isActorGone(error)) return await rejectSoon(error);

@@ -8,6 +8,9 @@
  * its name. Otherwise they come from the registry, the cluster's gossiped list of names, and from
  * `SpawnedNames`, for actors that this node has spawned elsewhere and gossip has not brought yet.
  *
+ * The registry lags behind. So a lookup that finds nothing asks the other members before it fails,
+ * and one that finds an actor of another node asks that node whether it still has the name.
+ *
  * @module
  */
 
@@ -18,7 +21,8 @@ import {
   type NodeId,
   SYSTEM_ACTOR_PATH,
 } from "../../../base/address.ts";
-import type { LocatedActor, ResolveRequest } from "../../cluster/name_lookup.ts";
+import { ANSWER_MS, type LocatedActor } from "../../cluster/name_lookup.ts";
+import { isReachable, type MemberRecord } from "../../cluster/membership/member.ts";
 import { CacheAwarePolicy } from "../../cluster/policies/cache_aware.ts";
 import {
   type Candidate,
@@ -29,7 +33,8 @@ import {
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { RemoteActor } from "../../link/calls/remote_target.ts";
 import { hasEmptiedIterator } from "../../wire/drained_iterators.ts";
-import type { Clock } from "../../../base/platform/clock.ts";
+import { type Clock, endsWithin } from "../../../base/platform/clock.ts";
+import { untilAborted } from "../../../base/platform/when_aborted.ts";
 import type { ResolveSteps, Resolving } from "../builders/resolve_builder.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import { InFlightCalls } from "./in_flight_calls.ts";
@@ -55,6 +60,7 @@ export type Choice = RemoteActor & Candidate;
 interface Threads {
   has(actorId: ActorId): Promise<boolean>;
   retryIfFailing(nodeId: NodeId): Promise<boolean>;
+  askFor?(name: string, owner?: NodeId): Promise<void>;
 }
 
 /**
@@ -91,7 +97,7 @@ export class Resolver implements Resolving {
     this.spawned = new SpawnedNames(cluster);
     this.waitingCalls = new WaitingCalls({
       maxCalls: node.limits.maxPendingCalls,
-      until: (check, timeoutMs, signal, path) => cluster.until(check, timeoutMs, signal, path),
+      until: (check, timeoutMs, signal, path) => this.#until(check, timeoutMs, signal, path),
       copy: (message) => refs.copy(message),
     });
   }
@@ -157,6 +163,25 @@ export class Resolver implements Resolving {
   canGetActor(path: ActorPath, { nodeId }: ResolveSteps): boolean {
     if (this.#node.isClosed || path === SYSTEM_ACTOR_PATH) return false;
     return nodeId === undefined || this.#cluster.standing(nodeId) !== "gone";
+  }
+
+  /**
+   * Whether other members may have a name, or an actor id, of which this thread has not heard. The
+   * runtime's own names are left to gossip.
+   */
+  mayBeUnheard(name: string): boolean {
+    if (this.#node.isClosed || name.startsWith("system/")) return false;
+    const isOther = (one: MemberRecord) => one.nodeId !== this.#node.nodeId && isReachable(one);
+    return this.#threads?.askFor !== undefined || this.#cluster.members().some(isOther);
+  }
+
+  /**
+   * Resolves when this thread knows the actors that had a name or an id at the call. Never rejects.
+   *
+   * @param owner The only node to ask.
+   */
+  askFor(name: string, owner?: NodeId): Promise<void> {
+    return this.#threads?.askFor?.(name, owner) ?? this.#cluster.askFor(name, owner);
   }
 
   /** The node's observer, which captures the trace of a call for its later attempts. */
@@ -237,19 +262,13 @@ export class Resolver implements Resolving {
     if (place.kind === "actor") return await this.refer(place.actorId);
     const { path, steps } = place;
     const deadline = this.clock.now() + (steps.timeoutMs ?? 0);
-    const found = await this.#find(path, steps);
-    const isPlain = steps.policy === undefined && steps.filterAlive !== true;
-    if (isPlain && (!steps.timeoutMs || await this.#mayReach(found))) {
-      return this.refByName(path, steps, found);
+    const asked = new Set([this.#node.nodeId]);
+    while (true) {
+      const actor = await this.#choose(path, steps, deadline);
+      const isSure = asked.has(actor.nodeId) || await this.#confirm(actor, path, steps, deadline);
+      if (isSure) return this.refByName(path, steps, actor);
+      asked.add(actor.nodeId);
     }
-    const reachable = steps.timeoutMs ? await this.#untilReachable(path, steps, deadline) : [];
-    if (isPlain && reachable.length === 0) return this.refByName(path, steps, found);
-    const policy = steps.policy ??
-      (isPlain ? new RandomPolicy(this.#node.random) : new RoundRobinPolicy());
-    const choices = reachable.length > 0 ? reachable : this.choices(path, steps);
-    const chosen = chooseBy(policy, this.preferred(choices, steps), undefined);
-    if (chosen === undefined) throw noInstance(path, steps);
-    return this.refByName(path, steps, chosen);
   }
 
   lazy(name: string, steps: ResolveSteps): ActorRef {
@@ -257,8 +276,9 @@ export class Resolver implements Resolving {
     return this.refByName(place.path, place.steps);
   }
 
-  list(name: string, steps: ResolveSteps): readonly ActorRef[] {
+  async list(name: string, steps: ResolveSteps): Promise<readonly ActorRef[]> {
     const place = namedPlaceOf(name, steps);
+    if (this.mayBeUnheard(place.path)) await this.askFor(place.path, place.steps.nodeId);
     return this.candidates(place.path, place.steps).map((actor) => this.#refs.refTo(actor));
   }
 
@@ -277,6 +297,9 @@ export class Resolver implements Resolving {
       const { nodeId, address } = this.#node;
       return this.#refs.refTo({ actorId, nodeId, address, path: undefined, className: undefined });
     }
+    if (this.mayBeUnheard(actorId)) await this.askFor(actorId);
+    const asked = this.namedWithId(actorId);
+    if (asked !== undefined) return this.#refs.refTo(asked);
     throw new PulsingRuntimeError(`Cannot refer to actor "${actorId}": it was not found`, {
       kind: "actor-not-found",
       actor: actorId,
@@ -304,8 +327,63 @@ export class Resolver implements Resolving {
     return this.targetOf({ ...this.systemActorOf(nodeId), address });
   }
 
+  /** Chooses an actor of a name as the steps say. */
+  async #choose(path: ActorPath, steps: ResolveSteps, deadline: number): Promise<RemoteActor> {
+    const found = await this.#find(path, steps, deadline);
+    const isPlain = steps.policy === undefined && steps.filterAlive !== true;
+    if (isPlain && (!steps.timeoutMs || await this.#mayReach(found))) return found;
+    const reachable = steps.timeoutMs ? await this.#untilReachable(path, steps, deadline) : [];
+    if (isPlain && reachable.length === 0) return found;
+    const policy = steps.policy ??
+      (isPlain ? new RandomPolicy(this.#node.random) : new RoundRobinPolicy());
+    const choices = reachable.length > 0 ? reachable : this.choices(path, steps);
+    const chosen = chooseBy(policy, this.preferred(choices, steps), undefined);
+    if (chosen === undefined) throw noInstance(path, steps);
+    return chosen;
+  }
+
+  /**
+   * Whether an actor of another node still has a name, which may have passed to a new actor a
+   * moment ago. If its node does not answer, or is suspect, the registry counts.
+   */
+  async #confirm(
+    { actorId, nodeId }: RemoteActor,
+    path: ActorPath,
+    { timeoutMs, signal }: ResolveSteps,
+    deadline: number,
+  ): Promise<boolean> {
+    if (!this.mayBeUnheard(path) || !this.#cluster.isAlive(nodeId)) return true;
+    const answered = this.askFor(path, nodeId);
+    const leftMs = deadline - this.clock.now();
+    const limited = timeoutMs ? endsWithin(this.clock, answered, leftMs) : answered;
+    await untilAborted<unknown>(limited, signal);
+    return this.candidates(path).some((one) => one.actorId === actorId);
+  }
+
+  /**
+   * Waits until a condition holds for a name, and asks the other members for the name.
+   *
+   * @param timeoutMs With `undefined`, the wait ends with their answers. A long wait asks them only
+   * in its last second, since gossip brings the name sooner.
+   */
+  async #until(
+    check: () => boolean,
+    timeoutMs: number | undefined,
+    signal: AbortSignal | undefined,
+    path: ActorPath,
+  ): Promise<boolean> {
+    const ask = () => this.mayBeUnheard(path) ? this.askFor(path) : Promise.resolve();
+    if (timeoutMs === undefined) return await this.#cluster.until(check, ask(), signal, path);
+    const asking = this.clock.setTimer(ask, Math.max(0, timeoutMs - ANSWER_MS));
+    try {
+      return await this.#cluster.until(check, timeoutMs, signal, path);
+    } finally {
+      asking.cancel();
+    }
+  }
+
   /** Finds an actor of a name, in round-robin order, and waits for one if the request says so. */
-  async #find(path: ActorPath, request: ResolveRequest): Promise<RemoteActor> {
+  async #find(path: ActorPath, request: ResolveSteps, deadline: number): Promise<RemoteActor> {
     const { nodeId = this.#node.nodeId } = request;
     if (path === SYSTEM_ACTOR_PATH) {
       // A visitor, which uses the cluster without joining it, is not among the members, but it has
@@ -316,7 +394,16 @@ export class Resolver implements Resolving {
     }
     const own = nodeId === this.#node.nodeId ? this.#node.privateCellAt(path) : undefined;
     if (own !== undefined) return own;
-    return this.#findEarly(path, request) ?? await this.#cluster.names.resolve(path, request);
+    let found: RemoteActor | undefined;
+    const look = () => {
+      found = this.#findEarly(path, request) ?? this.#cluster.names.choose(path, request.nodeId);
+      return found !== undefined;
+    };
+    request.signal?.throwIfAborted();
+    const timeoutMs = request.timeoutMs ? deadline - this.clock.now() : undefined;
+    if (!look()) await this.#until(look, timeoutMs, request.signal, path);
+    if (found === undefined) throw notFound(path, request);
+    return found;
   }
 
   /**
@@ -357,9 +444,8 @@ export class Resolver implements Resolving {
    * Chooses an actor of a name, if this node has spawned or found one that is not in the registry
    * yet. Returns `undefined` otherwise.
    */
-  #findEarly(path: ActorPath, request: ResolveRequest): RemoteActor | undefined {
+  #findEarly(path: ActorPath, request: ResolveSteps): RemoteActor | undefined {
     if (this.spawned.at(path).length === 0) return undefined;
-    request.signal?.throwIfAborted();
     const known = this.candidates(path, request);
     this.#earlyResolves++;
     return known[this.#earlyResolves % known.length];
@@ -370,4 +456,15 @@ export class Resolver implements Resolving {
     if (own !== undefined) return [own];
     return this.spawned.addTo(path, this.#cluster.names.instances(path));
   }
+}
+
+function notFound(path: ActorPath, { timeoutMs = 0, nodeId }: ResolveSteps): PulsingRuntimeError {
+  const where = nodeId === undefined ? "in the cluster" : `on node ${nodeId}`;
+  const waited = timeoutMs > 0 ? ` after ${timeoutMs} ms` : ", pass timeoutMs to wait for it";
+  return new PulsingRuntimeError(`Cannot resolve "${path}": not found ${where}${waited}`, {
+    kind: "actor-not-found",
+    retryable: true,
+    actor: path,
+    ...(nodeId !== undefined && { nodeId }),
+  });
 }

@@ -2,8 +2,8 @@
  * Keeps the calls to a name that no actor has at the moment. Each waits until an actor gets the
  * name, or until its deadline passes.
  *
- * `named_target.ts` adds the calls, but only those that have a timeout. Their number is limited for
- * the whole system.
+ * `named_target.ts` adds the calls. One without a timeout waits only until the other members have
+ * been asked for the name. Their number is limited for the whole system.
  *
  * @module
  */
@@ -11,14 +11,21 @@
 import type { Sender } from "../../actor/current_call.ts";
 import type { ActorPath } from "../../../base/address.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
-import type { ChangeNotifier } from "../../cluster/change_notifier.ts";
 
 /** What waiting calls need of their node. */
 export interface WaitingCallsOptions {
   /** Maximum number of calls that wait at the same time. */
   readonly maxCalls: number;
-  /** Waits until a condition holds, which is checked at each change of the name. */
-  readonly until: ChangeNotifier["until"];
+  /**
+   * Waits until a condition holds, which is checked at each change of the name. Without a timeout,
+   * it waits for the answers of the other members.
+   */
+  until(
+    check: () => boolean,
+    timeoutMs: number | undefined,
+    signal: AbortSignal | undefined,
+    path: ActorPath,
+  ): Promise<boolean>;
   /**
    * Copies a message for an actor of another node.
    *
@@ -68,9 +75,10 @@ export class WaitingCalls {
     const { maxCalls, until } = this.#options;
     if (this.#size >= maxCalls) throw tooMany(path, maxCalls);
     const copy = this.copyOf(payload);
+    const timeoutMs = sender.timeLeft() === Infinity ? undefined : sender.timeLeft();
     this.#size++;
     try {
-      return await until(() => send(copy), sender.timeLeft(), sender.signal, path);
+      return await until(() => send(copy), timeoutMs, sender.signal, path);
     } finally {
       this.#size--;
     }

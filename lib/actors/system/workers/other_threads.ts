@@ -99,6 +99,8 @@ export interface OtherThreads {
   has(actorId: ActorId): Promise<boolean>;
   /** Calls `Links.retryIfFailing` in the node's main thread, which has the links to other nodes. */
   retryIfFailing(nodeId: NodeId): Promise<boolean>;
+  /** In a worker: calls `Cluster.askFor` on the node, and resolves when its news has arrived. */
+  askFor?(name: string, owner?: NodeId): Promise<void>;
   /** Called when an actor of this thread was stopped; settles when its name is free on the node. */
   onStopped(cell: ActorCell): void | Promise<void>;
   /** Ends an actor of another thread, by name or id. */

@@ -190,8 +190,13 @@ export class ParentNode implements OtherThreads {
     return this.#ask("retryIfFailing", [nodeId]);
   }
 
+  askFor(name: string, owner?: NodeId): Promise<void> {
+    // It fails only if this thread is ending.
+    return outsideCalls(() => this.#ask("askFor", [name, owner])).catch(() => {});
+  }
+
   onStopped({ actorId, path }: ActorCell): void | Promise<void> {
-    if (path !== undefined) return this.end(actorId, "stop");
+    if (path !== undefined) return this.#ask("stopped", [actorId]);
   }
 
   end(name: string, mode: EndMode): Promise<void> {

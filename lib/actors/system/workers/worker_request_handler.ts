@@ -57,7 +57,9 @@ export class WorkerRequestHandler {
       has: (actorId) =>
         (node.cellWithId(actorId) ?? this.#workers.addressee(actorId)) !== undefined,
       retryIfFailing: (nodeId) => workers.retryIfFailing(nodeId),
+      askFor: (name, owner) => workers.askForWorker(name, owner),
       endActor: (name, mode) => ending.endNamed(name, mode),
+      stopped: (actorId) => node.cellWithId(actorId) && ending.endNamed(actorId, "stop"),
       restarted: (actorId) => this.#restarted(actorId),
       recovered: (actorId) => workers.unmarkRestart(actorId),
       failed: (actorId, name, error) => this.#failed(actorId, name, error),

@@ -170,6 +170,13 @@ export class Workers implements OtherThreads {
     return Promise.resolve(this.#parts.links.retryIfFailing?.(nodeId) === true);
   }
 
+  /** Asks other members for a path or an actor id, and sends the workers what is known of it. */
+  async askForWorker(name: string, owner: NodeId | undefined): Promise<void> {
+    const { cluster } = this.#parts;
+    await cluster.askFor(name, owner);
+    this.#nodePool?.feed.flush(cluster.names.withId(name)?.path ?? name);
+  }
+
   onStopped(): void {}
 
   async end(name: string, mode: EndMode): Promise<void> {

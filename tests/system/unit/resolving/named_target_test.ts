@@ -68,6 +68,10 @@ class Names {
     this.revision++;
   }
 
+  mayBeUnheard(): boolean {
+    return false;
+  }
+
   candidates(): readonly RemoteActor[] {
     return this.#actors;
   }
