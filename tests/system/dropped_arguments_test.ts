@@ -117,13 +117,11 @@ test("pul.spawn of a class says how to spawn it", async () => {
   await assert.rejects(pul.spawn(class Plain {} as never), /call pul\.remote\(Plain\)\.spawn\(\)/);
 });
 
-test("unmount warns that it leaves a spawned actor running", async () => {
-  const { warnings, logger } = noting();
-  await using system = await pul.actorSystem({ logger });
+test("unmount refuses a spawned actor", async () => {
+  await using system = await pul.actorSystem();
   const counter = await Counter.spawn({ system, name: "counter" });
   system.unmount("nobody");
-  system.unmount("counter");
-  assert.deepEqual(warnings.map(([, fields]) => fields?.actor), ["actors/counter"]);
+  assert.throws(() => system.unmount("counter"), TypeError);
   assert.equal(await counter.incr(), 1);
 });
 
@@ -151,27 +149,16 @@ for (const [what, give] of Object.entries(NAMINGS)) {
   });
 }
 
-test("a factory in place of a transport is refused, and in place of a logger is warned of", async () => {
+test("a factory in place of a transport or a logger is refused", async () => {
   await assert.rejects(
     pul.actorSystem({ transport: pul.tcp as never }),
     /to a function: expected "tcp"/,
   );
-  const printed: string[] = [];
-  const original = Reflect.get(console, "warn");
-  Reflect.set(console, "warn", (line: string) => printed.push(line));
-  try {
-    const callable = Object.assign(() => {}, pul.silentLogger);
-    for (const logger of [callable, pul.consoleLogger as never]) {
-      await (await pul.actorSystem({ logger })).shutdown();
-    }
-  } finally {
-    Reflect.set(console, "warn", original);
-  }
-  assert.equal(printed.length, 1);
-  assert.match(printed[0]!, /"logger" is a function.*consoleLogger\(\)/);
+  await assert.rejects(pul.actorSystem({ logger: pul.consoleLogger as never }), TypeError);
+  await using _ = await pul.actorSystem({ logger: Object.assign(() => {}, pul.silentLogger) });
 });
 
-test("labels with a wrong separator or with quotes are kept, with a warning", async () => {
+test("labels with a wrong separator or with quotes are refused", async () => {
   const wrong = [
     "gpu=a100 zone=eu",
     "gpu=a100;zone=eu",
@@ -179,15 +166,12 @@ test("labels with a wrong separator or with quotes are kept, with a warning", as
     'gpu="a100"',
     "gpu='a'",
   ];
-  for (const text of [...wrong, "gpu=RTX 4090", "key=YQ==", 'screen=27"']) {
-    const { warnings, logger } = noting();
-    const environment = new Map([["PULSING_LABELS", text]]);
-    await using system = await pul.init({ environment, logger });
+  const start = (text: string) => pul.init({ environment: new Map([["PULSING_LABELS", text]]) });
+  for (const text of wrong) await assert.rejects(start(text), TypeError);
+  await assert.rejects(pul.actorSystem({ labels: { gpu: "a100 zone=eu" } }), TypeError);
+  for (const text of ["gpu=RTX 4090", "key=YQ==", 'screen=27"']) {
+    await using system = await start(text);
     assert.equal(Object.keys(system.members()[0]!.labels!).length, 1);
-    assert.deepEqual(
-      warnings.map(([, fields]) => fields?.label),
-      wrong.includes(text) ? [text] : [],
-    );
   }
 });
 

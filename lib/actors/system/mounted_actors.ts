@@ -2,8 +2,7 @@
  * Implements `mount` and `unmount`, which make an existing object a named actor of a node and stop
  * that actor again.
  *
- * `ActorSystem` calls it. `unmount` stops only what was mounted: for a spawned actor it logs a
- * warning.
+ * `ActorSystem` calls it. `unmount` stops only what was mounted, and refuses a spawned actor.
  *
  * @module
  */
@@ -62,8 +61,7 @@ export class MountedActors {
     const cell = this.#find(name);
     if (cell === undefined) return;
     if (!this.#cells.has(cell)) {
-      const advice = "unmount leaves a spawned actor running: call system.stop(name)";
-      return this.#logger.warn(advice, { actor: cell.path });
+      throw new TypeError(`Cannot unmount "${name}": it was spawned, call system.stop(name)`);
     }
     cell.stop().catch((error) => this.#logger.error("unmount failed", { error }));
   }

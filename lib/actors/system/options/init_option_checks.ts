@@ -6,7 +6,6 @@
 import { hostPortOf, isLoopbackHost, withListenHost } from "../../../base/address.ts";
 import { propertiesOf } from "../../../base/properties.ts";
 import { type Clock, machineOf, systemClock } from "../../../base/platform/clock.ts";
-import { warnOnConsole } from "../../../base/platform/console_warning.ts";
 import { resolveClusterSettings } from "../../cluster/settings.ts";
 import {
   checkExpanded,
@@ -142,18 +141,20 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
     throw new TypeError('Cannot set option "http" without "addr": the node would have no port');
   }
   const short = mailboxCapacity === undefined ? {} : { mailboxCapacity };
-  const logger = completeLogger(read.logger ?? variableLogger(environment));
   if (isUncalled(read.logger, "warn")) {
-    warnOnConsole(
-      'the option "logger" is a function, so nothing is logged: call it, as in consoleLogger()',
+    throw new TypeError(
+      'Cannot use a function as the option "logger": call it, as in consoleLogger()',
     );
   }
-  const earlyLogger = copyingLogger(logger, early);
-  for (const label of miswrittenLabels(labels)) {
-    earlyLogger.warn("a label's value has quotes or other labels: write gpu=a100,zone=eu", {
-      label,
-    });
+  const [miswritten] = miswrittenLabels(labels);
+  if (miswritten !== undefined) {
+    throw new TypeError(
+      `Cannot use the label ${JSON.stringify(miswritten)}: its value has quotes or other labels, ` +
+        "write gpu=a100,zone=eu",
+    );
   }
+  const logger = completeLogger(read.logger ?? variableLogger(environment));
+  const earlyLogger = copyingLogger(logger, early);
   const hasDenoTelemetry = /^(true|1)$/i.test(environment.get("OTEL_DENO") ?? "");
   const variables = zeroCopyVariables(environment, earlyLogger);
   const { gossip = hasStorageLinks(options) ? STORAGE_GOSSIP : undefined } = read;
