@@ -1,9 +1,9 @@
 /**
  * The listeners of `system.onFailure`, and what they are told. Each node has one set of them.
  *
- * Three places report to it: `ActorLifecycle` when an actor ends, `LoadedRun` when the failure of a
- * workflow run is stored, and `JobStates` when a dead letter is stored. A worker thread passes its
- * reports on to the node's main thread.
+ * `ActorLifecycle` reports to it when an actor ends, `DuplicateWatch` when a unique actor gives way,
+ * `LoadedRun` when the failure of a workflow run is stored, and `JobStates` when a dead letter is
+ * stored. A worker thread passes its reports on to the node's main thread.
  *
  * @module
  */

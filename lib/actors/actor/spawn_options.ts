@@ -55,7 +55,8 @@ export interface SpawnOptions extends SupervisionOptions {
    * the actor's own `onStart`, or a call that its drain waits for, depends on it. `timeoutMs` and
    * `signal` limit all these waits.
    *
-   * Each side of a partition can get an actor of its own.
+   * Each side of a partition can get an actor of its own. When the sides meet, all but the oldest
+   * stop after their waiting messages, and are reported to `onFailure`.
    *
    * Disposing the proxy stops nothing, since others share the actor. On a visitor the default
    * placement is `"remote"`. A child cannot be unique.

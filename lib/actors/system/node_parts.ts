@@ -166,10 +166,6 @@ export class NodeParts<N extends Network = Network> {
         telemetry,
         observed: this.#observed,
         links: () => this.links.all,
-        duplicates: () => {
-          const watch = duplicateCode.loaded?.DuplicateWatch;
-          return watch === undefined ? [] : this.services.service(watch).duplicates;
-        },
         measureWorkers: (record) => threads.measure?.(record),
       })
     );

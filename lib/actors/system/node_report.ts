@@ -417,13 +417,6 @@ export interface NodeReport extends ServiceFigures {
   readonly isProcessHeld?: true;
   /** Set while a restore into the node's storage has not finished. No hold can be lifted then. */
   readonly hasUnfinishedRestore?: true;
-  /** Up to 100 unique actors of the node that run on other nodes too; absent if there are none. */
-  readonly duplicates?: readonly {
-    /** The path of the actor. */
-    readonly path: ActorPath;
-    /** The other nodes. */
-    readonly others: readonly NodeId[];
-  }[];
   /** The node's process; absent in a simulation. */
   readonly process?: {
     /** For example `"deno 2.9.6"`. */

@@ -61,6 +61,8 @@ export interface ObservedNode {
   end(actorId: ActorId, mode: EndMode): Promise<void>;
   /** Whether a public name is in use on the node. */
   nameState(name: string): NameState;
+  /** Like `nameState`, for a node whose unique actor has the name too. */
+  contestName(name: string): NameState;
   /** Takes the node's lock for a name, yields once, and keeps the lock until the signal aborts. */
   lockName(name: string, signal: AbortSignal): AsyncGenerator<void>;
   /** Adds or lifts holds on the node. */
@@ -230,6 +232,16 @@ export class SystemActor {
   }
 
   /**
+   * Like `nameState`, for a node whose unique actor has the name too. From then on, the actor here
+   * counts as unique, and stops if an older one runs.
+   *
+   * @param name A name or path; without `/` it means `actors/<name>`.
+   */
+  contestName(name: string): NameState {
+    return this.#node.contestName(name);
+  }
+
+  /**
    * Takes the node's lock for a name, which keeps other spawns with `unique` waiting.
    *
    * @param name A name or path; without `/` it means `actors/<name>`.
@@ -297,6 +309,7 @@ export function observe(
     end,
     changeHolds,
     nameState: (name) => names.stateOf(name),
+    contestName: (name) => names.contest(name),
     lockName: (name, signal) => names.lock(name, signal),
     report: async (query) => (await monitor()).report(query),
     cancel: async (id) => (await monitor()).cancel(id),

@@ -77,7 +77,6 @@ export function alertsIn(snapshot: Snapshot, now: number): Alert[] {
   return [
     ...lostNodes(snapshot, now),
     ...failingStorages(snapshot, now),
-    ...duplicateActors(snapshot),
     ...blocked,
     ...hotActors(snapshot).filter((hot) =>
       !blocked.some(({ subject, addr }) => subject === hot.subject && addr === hot.addr)
@@ -144,24 +143,6 @@ function failingStorages({ nodes }: Snapshot, now: number): Alert[] {
       addr,
       lead: { kind: "log" },
     }];
-  });
-}
-
-/** One alert for each unique actor that runs on several nodes, however many of them report it. */
-function duplicateActors({ nodes }: Snapshot): Alert[] {
-  const reported = nodes.flatMap(({ nodeId, report }) =>
-    report?.duplicates?.map(({ path, others }) => ({ path, nodeIds: [nodeId, ...others] })) ?? []
-  );
-  const addrOf = (id: string) => nodes.find(({ nodeId }) => nodeId === id)?.addr ?? id;
-  return [...Map.groupBy(reported, ({ path }) => path)].map(([actor, all]) => {
-    const addrs = new Set(all.flatMap(({ nodeIds }) => nodeIds.map(addrOf)));
-    return {
-      title: "Duplicate actor",
-      tone: "bad",
-      subject: actorName(actor),
-      text: `is unique, but runs on ${[...addrs].join(" and ")}. Stop all but one.`,
-      lead: { kind: "actor", actor },
-    };
   });
 }
 

@@ -60,7 +60,6 @@ export interface MonitorParts {
   /** Whether to use OpenTelemetry. */
   readonly telemetry: boolean;
   links(): Iterable<Link>;
-  duplicates(): NonNullable<NodeReport["duplicates"]>;
   /** Has the workers send their measurements to `record`, or stop measuring. */
   measureWorkers(record: ((measurement: Measurement) => void) | undefined): void;
 }
@@ -130,7 +129,6 @@ export class NodeMonitor implements MeasurementSink {
     // The holds with which an operator keeps work from starting; see `node_holds.ts`.
     const { answer, list } = host.service(NodeHolds);
     const { holds, isProcessHeld } = answer;
-    const duplicates = this.#parts.duplicates();
     if (follow !== undefined) this.#following.follow(follow, now);
     return {
       nodeId: node.nodeId,
@@ -139,7 +137,6 @@ export class NodeMonitor implements MeasurementSink {
       ...(holds.length > 0 && { holds }),
       ...(isProcessHeld && { isProcessHeld }),
       ...(list.restore !== undefined && { hasUnfinishedRestore: true }),
-      ...(duplicates.length > 0 && { duplicates }),
       process: this.#loop && { ...processUsage(), loopDelayMs: this.#longestDelay(now) },
       metrics: { ...observed.metrics() },
       links: query.links ? this.#links() : [],
