@@ -337,6 +337,45 @@ const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
     const writer = await pul.queue.write("refusing");
     await expectCaller(() => writer.put({ value: stray }));
   },
+  async "a callback of a topic is its subscriber's, and not the publisher's"() {
+    const [subscriber, publisher] = [await supervised(), await supervised()];
+    await using reader = await pul.topic.read("signups");
+    await subscriber.run(() => reader.onMessage(stray));
+    await reader.start();
+    await publisher.runAndWait(async () => await (await pul.topic.write("signups")).publish(1));
+    await expectOwner(subscriber, 2);
+    assert.equal(await publisher.instance(), 1);
+  },
+  async "a callback for an eviction is its subscriber's"() {
+    const subscriber = await supervised();
+    await using reader = await pul.topic.read("evicting");
+    reader.onMessage(() => fail());
+    await subscriber.run(() => reader.onEvicted(stray));
+    await reader.start();
+    const writer = await pul.topic.write("evicting");
+    for (let count = 0; count < 3; count++) await writer.publish(count, { mode: "wait-all" });
+    await expectOwner(subscriber, 2);
+  },
+  async "a listener of onFailure belongs to the actor that has added it"() {
+    const listener = await supervised();
+    using _ = await listener.runAndWait(() => pul.getSystem().onFailure(stray)) as Disposable;
+    await assert.rejects((await supervised({}, { maxRestarts: 0 })).runAndWait(fail));
+    await expectOwner(listener, 2);
+  },
+  async "a loop over a subscription is its actor's"() {
+    const follower = await supervised();
+    await follower.run(async () => {
+      for await (const _ of pul.getSystem().subscribe("followed")) return stray();
+    });
+    await Callee.spawn({ name: "followed" });
+    await expectOwner(follower, 2);
+  },
+  async "a job's retryAfter is the job's"() {
+    await (await pul.queue.write("retried")).put({});
+    const retryAfter = () => (stray(), "never" as const);
+    await using _worker = await pul.queue.work("retried", () => fail(), { retryAfter });
+    assert.equal((await nextLogged())["queue"], "retried");
+  },
   async "an entity logs it and keeps its state"() {
     const account = Account.at("ann");
     assert.equal(await account.leave(), 1);

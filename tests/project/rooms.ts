@@ -93,6 +93,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/databases/sqlite",
   ],
   "lib/services/topic": [
+    "lib/actors/actor/stray_rejections.ts",
     "lib/actors/wire/class_rules.ts",
     "lib/actors/wire/codec_hooks.ts",
     "lib/actors/system",

@@ -15,6 +15,7 @@ import { inMicrotask } from "../../base/platform/microtask.ts";
 import type { ActorCell } from "./cell/actor_cell.ts";
 import { outsideCalls } from "./current_call.ts";
 import type { EntityKey } from "./entity_context.ts";
+import { keepOwner } from "./stray_rejections.ts";
 
 /**
  * A run, a job or an actor that has failed for good, as `system.onFailure` reports it.
@@ -78,7 +79,7 @@ export class FailureListeners {
 
   /** Adds a listener, until the result is disposed. */
   add(listener: Listener): Disposable {
-    const entry = { listener: checkArgument("listener", listener, callback) };
+    const entry = { listener: keepOwner(checkArgument("listener", listener, callback)) };
     this.#entries.add(entry);
     return {
       [Symbol.dispose]: () => {

@@ -64,18 +64,32 @@ export function runOwned<R>(
   return hasTaker ? scope.run({ owner, envelope, outer: inheritedEnvelope() }, body) : body();
 }
 
+/**
+ * Makes a callback that belongs to the owner of the running code, whoever calls it later. The
+ * library wraps each listener of the user in it.
+ */
+export function keepOwner<A, R>(callback: (argument: A) => R): (argument: A) => R {
+  const { owner, envelope } = runningCode();
+  if (owner === undefined) return (argument) => callback(argument);
+  return (argument) => runOwned(owner, () => callback(argument), envelope);
+}
+
 /** A handler of rejections that makes them those of the code that has added it. */
 export function rethrow(reason: unknown): never {
   throw reason;
 }
 
 function giveToOwner(reason: unknown): boolean {
-  const current = inheritedEnvelope();
-  const code = scope.get();
-  const isOwned = code !== undefined && code.outer === current;
-  const { owner, envelope } = isOwned ? code : { owner: current?.owner, envelope: current };
+  const { owner, envelope } = runningCode();
   // On a simulated node it is a mistake that the test has to show.
   if (owner === undefined || machineOf(owner.clock) !== undefined) return false;
   // A rejection that the logger leaves must not come back to the owner, to be logged for ever.
   return runOwned(undefined, () => owner.takeRejection(reason, envelope));
+}
+
+function runningCode(): Pick<OwnedCode, "owner" | "envelope"> {
+  const current = inheritedEnvelope();
+  const code = scope.get();
+  const isOwned = code !== undefined && code.outer === current;
+  return isOwned ? code : { owner: current?.owner, envelope: current };
 }

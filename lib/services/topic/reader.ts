@@ -15,6 +15,7 @@ import type {
   TopicReader,
   TopicWaitOptions,
 } from "../../base/contracts/topics.ts";
+import { keepOwner } from "../../actors/actor/stray_rejections.ts";
 import { WAIT_OPTIONS, within } from "../../actors/system/services/waiting.ts";
 import type { EvictionCause } from "./broker_protocol.ts";
 import type { Inbox, InboxOwner } from "./session/inbox.ts";
@@ -81,8 +82,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
 
   onMessage(callback: MessageCallback<T>): Disposable {
     checkArgument("callback", callback, aFunction);
-    // One callback may be added twice.
-    const own: MessageCallback<T> = (message) => callback(message);
+    const own = keepOwner(callback); // a new function, so one callback may be added twice
     this.#callbacks = [...this.#callbacks, own];
     return {
       [Symbol.dispose]: () => {
@@ -93,7 +93,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
 
   onEvicted(callback: (error: PulsingRuntimeError) => void): Disposable {
     checkArgument("callback", callback, aFunction);
-    const own = (error: PulsingRuntimeError) => callback(error);
+    const own = keepOwner(callback);
     this.#onEvicted = [...this.#onEvicted, own];
     return {
       [Symbol.dispose]: () => {

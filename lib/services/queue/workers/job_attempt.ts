@@ -74,7 +74,7 @@ export async function attempt<T>(
   } catch (thrown) {
     work?.end(thrown);
     if (postponed !== undefined) return postponed;
-    const delayMs = delayAfter(options, thrown, job);
+    const delayMs = runOwned(held.owner, () => delayAfter(options, thrown, job));
     const error = failureOf(thrown);
     if (postponed !== undefined) return postponed; // by `retryAfter`
     return delayMs === "never" ? { kind: "fail", error } : { kind: "retry", delayMs, error };
