@@ -74,7 +74,7 @@ export const MAX_TOPIC_OUTBOX_BYTES = 67_108_864;
 /**
  * Recent messages that a broker keeps for readers that come from another broker or a lost link.
  *
- * Older ones are dropped. While readers are known to be on their way, the broker keeps as many as
+ * Older ones are dropped, and all within a minute. While readers are known to be on their way, the broker keeps as many as
  * an outbox holds.
  */
 export const MAX_TOPIC_HISTORY = 1_024;

@@ -36,6 +36,11 @@ export interface PublishedBatch {
   readonly writerId?: string;
   /** The messages whose publishers wait for readers: their index in the batch, and their mode. */
   readonly awaited?: readonly (readonly [index: number, mode: PublishMode])[];
+  /**
+   * Set if the batch is sent again: how long ago a broker first accepted it, in milliseconds.
+   * Readers that have started since then get only its `awaited` messages.
+   */
+  readonly ageMs?: number;
 }
 
 /** A batch, as the broker sends it to readers. */

@@ -26,6 +26,8 @@ export class BatchLog {
   #gone = 0;
   #bytes = 0;
   #end = 0;
+  /** Batches that have arrived up to this time are no history any more. */
+  #expiredAt = -Infinity;
 
   /** The position of the next message. */
   get end(): number {
@@ -73,13 +75,24 @@ export class BatchLog {
   }
 
   /**
+   * Ends the history of the batches that have arrived up to a time, so that `release` deletes them.
+   *
+   * @returns When the newest batch arrived, if that was later.
+   */
+  expire(time: number): number | undefined {
+    this.#expiredAt = time;
+    const newest = this.#batches.at(-1)?.time;
+    return newest !== undefined && newest > time ? newest : undefined;
+  }
+
+  /**
    * Deletes the batches before a position, except for the most recent ones. That history is kept
    * for readers that come from another broker or after a lost connection.
    */
   release(position: number): void {
     for (let batch = this.#batches[this.#gone]; batch !== undefined;) {
       const isNeeded = batch.at + batch.count > position;
-      const isHistory = this.#end - batch.at <= MAX_TOPIC_HISTORY &&
+      const isHistory = batch.time > this.#expiredAt && this.#end - batch.at <= MAX_TOPIC_HISTORY &&
         this.#bytes - batch.bytesBefore <= MAX_TOPIC_HISTORY_BYTES;
       if (isNeeded || isHistory) break;
       this.#gone++;

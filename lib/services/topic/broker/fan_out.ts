@@ -148,6 +148,17 @@ export class FanOut {
     this.#release();
   }
 
+  /**
+   * Deletes the messages that are older than {@link HISTORY_MS}, as soon as no reader needs them.
+   *
+   * @returns In how many milliseconds all others will be that old; `undefined` if there are none.
+   */
+  expire(now: number): number | undefined {
+    const newest = this.#log.expire(now - HISTORY_MS);
+    this.#release();
+    return newest === undefined ? undefined : newest + HISTORY_MS - now;
+  }
+
   /** Removes a session. Its readers have failed to handle all messages that they had left. */
   detach(session: string): void {
     const state = this.sessions.get(session);
@@ -172,6 +183,7 @@ export class FanOut {
   finish(state: SessionState, reader: ReaderProgress): void {
     this.#advance(state, reader);
     this.leave(state, reader.key);
+    this.#release();
   }
 
   /** Removes a reader. */

@@ -12,7 +12,12 @@
  * @module
  */
 
-import { endsWithin, type Timer } from "../../../base/platform/clock.ts";
+import {
+  backgroundClock,
+  endsWithin,
+  systemClock,
+  type Timer,
+} from "../../../base/platform/clock.ts";
 import type { NodeId } from "../../../base/address.ts";
 import { isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
 import { randomId } from "../../../base/platform/random.ts";
@@ -66,6 +71,8 @@ class Broker {
   #owners: Disposable | undefined = undefined;
   /** Limits the wait for expected readers, or for the first session. */
   #timer: Timer | undefined = undefined;
+  /** Deletes old messages. It is set while there are recent ones. */
+  #expiry: Timer | undefined = undefined;
   /** Whether the broker only sends what it has, since another node owns the topic. */
   #isEnding = false;
   /** Resolves when the brokers of other nodes were contacted. */
@@ -97,6 +104,7 @@ class Broker {
       figures[Symbol.dispose]();
       for (const sender of this.#senders.values()) sender.end();
       this.#timer?.cancel();
+      this.#expiry?.cancel();
     });
     startInBackground(() => this.#meetOthers());
   }
@@ -154,6 +162,7 @@ class Broker {
     if (this.#isEnding) throw this.#notOwner();
     const reply = this.#fanOut.publish(state, batches, isForced, this.#host.clock.now());
     outsideCalls(this.#sendAll); // at once, so that the deliveries are written before the answer
+    this.#expiry ??= this.#expireIn(HISTORY_MS);
     return reply;
   }
 
@@ -223,6 +232,17 @@ class Broker {
       this.#sendSoon();
       this.#timer = clock.setTimer(() => this.#fanOut.forgetAbsent(), HISTORY_MS);
     }, GATHERING_MS);
+  }
+
+  /** Sets a timer that deletes old messages, and does not keep the process alive. */
+  #expireIn(delayMs: number): Timer {
+    const { clock } = this.#host;
+    const expire = () => {
+      const leftMs = this.#fanOut.expire(clock.now());
+      this.#expiry = leftMs === undefined ? undefined : this.#expireIn(leftMs);
+    };
+    const timers = clock === systemClock ? backgroundClock : clock;
+    return outsideCalls(() => timers.setTimer(expire, delayMs));
   }
 
   #stateOf(session: string): SessionState {

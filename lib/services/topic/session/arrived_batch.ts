@@ -27,6 +27,11 @@ export class ArrivedBatch {
    * send their recent messages again to the next one. Readers do not get them a second time.
    */
   readonly isRepeated: boolean;
+  /**
+   * If the batch was sent again, a time on this node's clock by which it had been published.
+   * Otherwise infinite: its position alone decides which readers get it.
+   */
+  readonly publishedBy: number;
   /** The decoded messages, the same objects for all readers; empty if the batch is repeated. */
   readonly messages: readonly unknown[];
   /** The error, if at least one message cannot be decoded. */
@@ -37,11 +42,12 @@ export class ArrivedBatch {
   /**
    * @throws {PulsingRuntimeError} kind `"not-decodable"`: the bytes cannot be split into messages.
    */
-  constructor(broker: string, batch: BrokerBatch, isRepeated: boolean) {
+  constructor(broker: string, batch: BrokerBatch, isRepeated: boolean, now: number) {
     this.broker = broker;
     this.at = batch.at;
     this.count = batch.count;
     this.isRepeated = isRepeated;
+    this.publishedBy = batch.ageMs === undefined ? Infinity : now - batch.ageMs;
     this.messages = [];
     try {
       if (!isRepeated) this.messages = readRecords(batch.bytes, 0, 0);

@@ -48,6 +48,8 @@ export class Inbox {
   begin: number | undefined = undefined;
   /** Messages that the reader failed to handle, until the broker is told. */
   failed: { readonly broker: string; readonly at: number }[] = [];
+  /** When the reader was started, on the clock of its node. */
+  readonly #startedAt: number;
   readonly #batches: ArrivedBatch[] = [];
   readonly #failures = new Set<string>();
   /** The position of the message that is being handled. */
@@ -61,9 +63,10 @@ export class Inbox {
    */
   #eviction: { readonly cause: EvictionCause; readonly at: number } | undefined = undefined;
 
-  constructor(key: string, owner: InboxOwner) {
+  constructor(key: string, owner: InboxOwner, startedAt: number) {
     this.key = key;
     this.owner = owner;
+    this.#startedAt = startedAt;
   }
 
   /** Whether there is something to do, and nothing running that does it. */
@@ -167,6 +170,7 @@ export class Inbox {
   /** Returns whether a message has failed. A repeated one has the result of the first time. */
   #handle(batch: ArrivedBatch, index: number): boolean | Promise<boolean> {
     if (batch.isRepeated) return this.#failures.has(batch.idOf(index));
+    if (batch.publishedBy < this.#startedAt && !batch.isAwaited(index)) return false;
     if (!batch.isDamaged(index)) return this.owner.handle(batch.messages[index]);
     this.owner.missedMessages(1);
     return true;

@@ -28,6 +28,8 @@ export class OutgoingBatch {
   end: number | undefined = undefined;
   /** One timer with the default timeout, shared by the messages that wait only for the broker. */
   timer: Timer | undefined = undefined;
+  /** When a broker first accepted the batch. */
+  #takenAt: number | undefined = undefined;
 
   constructor(writerId: string | undefined) {
     this.writerId = writerId;
@@ -41,8 +43,7 @@ export class OutgoingBatch {
   seal(bytes: Uint8Array): void {
     const { publications, writerId } = this;
     const first = publications[0]?.seq ?? 0; // a batch has at least one message
-    const awaited = publications.filter(({ isAwaited }) => isAwaited)
-      .map(({ seq, mode }) => [seq - first, mode] as const);
+    const awaited = this.#awaited(first);
     this.sealed = {
       seq: first,
       count: publications.length,
@@ -52,8 +53,16 @@ export class OutgoingBatch {
     };
   }
 
+  /** What to send now; `undefined` while the batch is open. */
+  contentAt(now: number): PublishedBatch | undefined {
+    const { sealed } = this;
+    if (sealed === undefined || this.#takenAt === undefined) return sealed;
+    return { ...sealed, awaited: this.#awaited(sealed.seq), ageMs: now - this.#takenAt };
+  }
+
   /** Notes that a broker has accepted the batch. */
-  taken(result: BatchResult): void {
+  taken(result: BatchResult, now: number): void {
+    this.#takenAt ??= now;
     this.end = result.end;
     for (const publication of this.publications) publication.taken(result);
   }
@@ -66,5 +75,11 @@ export class OutgoingBatch {
     for (const publication of this.publications) {
       if (!publication.isAwaited) publication.fail(lateError(topic, timeoutMs));
     }
+  }
+
+  /** The messages whose publishers still wait for readers. */
+  #awaited(first: number): NonNullable<PublishedBatch["awaited"]> {
+    return this.publications.filter(({ isAwaited, isOver }) => isAwaited && !isOver)
+      .map(({ seq, mode }) => [seq - first, mode] as const);
   }
 }

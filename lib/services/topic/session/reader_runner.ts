@@ -19,6 +19,7 @@ export class ReaderRunner {
   readonly readers: SessionReaders;
   /** Sends a report; `false` if there is no broker. */
   readonly #send: (progress: Progress) => Promise<boolean>;
+  readonly #clock: Clock;
   readonly #slice: TimeSlice;
   #isReporting = false;
   #hasProgress = false;
@@ -31,6 +32,7 @@ export class ReaderRunner {
   ) {
     this.readers = new SessionReaders(onDamaged);
     this.#send = send;
+    this.#clock = clock;
     this.#slice = new TimeSlice(clock);
   }
 
@@ -56,7 +58,7 @@ export class ReaderRunner {
    * comes from another broker than the one to which the session is attached.
    */
   accept(delivery: Delivery): boolean {
-    if (!this.readers.accept(delivery)) return false;
+    if (!this.readers.accept(delivery, this.#clock.now())) return false;
     startInBackground(() => {
       for (const inbox of this.readers.inboxes) if (inbox.hasWork) void this.#run(inbox);
       if (delivery.batches.length > 0) this.#report(); // even if no reader got them

@@ -120,7 +120,7 @@ export class SessionReaders {
    *
    * @returns `false` if it does not come from the broker to which the session is attached.
    */
-  accept({ broker, end, batches, missed, evicted, listeners }: Delivery): boolean {
+  accept({ broker, end, batches, missed, evicted, listeners }: Delivery, now: number): boolean {
     if (broker !== this.#broker) return false;
     for (const { key, cause, at } of evicted) this.#inboxes.get(key)?.evict(cause, at);
     for (const { key, count, at } of missed) { // for batches that no reader here gets as well
@@ -130,7 +130,7 @@ export class SessionReaders {
       if (batch.at < this.#received) continue; // sent twice, since the first answer was lost
       const last = batch.seq + batch.count - 1;
       const isRepeated = last <= (this.#lastSeqs.get(batch.from) ?? 0);
-      const arrived = new ArrivedBatch(broker, batch, isRepeated); // throws if it has no messages
+      const arrived = new ArrivedBatch(broker, batch, isRepeated, now); // throws if it is malformed
       if (arrived.damage !== undefined) this.#onDamaged(arrived.damage);
       if (!isRepeated) this.#remember(batch.from, last);
       const missing = missed.filter(({ at }) => at === batch.at).map(({ key }) => key);

@@ -253,7 +253,7 @@ class Node {
       missedMessages() {},
       ended() {},
     };
-    this.#readers.add(new Inbox(`k${index}`, owner));
+    this.#readers.add(new Inbox(`k${index}`, owner, 0));
   }
 
   async comeTo(fanOut: FanOut): Promise<void> {
@@ -283,7 +283,7 @@ class Node {
     const state = this.#state as SessionState; // it is attached
     const delivery: Delivery | undefined = this.#fanOut.next(state, false);
     if (delivery === undefined) return false;
-    assert.ok(this.#readers.accept(delivery));
+    assert.ok(this.#readers.accept(delivery, 0));
     if (!isLost) state.delivered(delivery);
     for (const inbox of this.#readers.inboxes) if (inbox.hasWork) await inbox.run(() => {});
     this.#fanOut.progress(state, this.#readers.progress());
@@ -297,3 +297,23 @@ class Node {
     this.#kept.push({ batch, end: results[0]?.end ?? 0 });
   }
 }
+
+test("FanOut deletes old messages, but not before their readers have handled them", () => {
+  const fanOut = new FanOut("b");
+  const state = attach(fanOut, "s", reader("r"));
+  const kept = () => {
+    const before = { broker: "b", received: 0, listeners: 0 };
+    const back = fanOut.attach({ session: "t", desk: 0, nodeId: "n", readers: [], before }, 0);
+    return fanOut.end - back.next;
+  };
+  for (const seq of [1, 2, 3]) fanOut.publish(state, [batch(seq)], false, seq * 1_000);
+  state.delivered(fanOut.next(state, false)!);
+  handled(fanOut, state, 1);
+  assert.equal(kept(), 3);
+  assert.equal(fanOut.expire(HISTORY_MS + 2_000), 1_000);
+  assert.equal(kept(), 2);
+  handled(fanOut, state, 3);
+  assert.equal(kept(), 1);
+  assert.equal(fanOut.expire(HISTORY_MS + 3_000), undefined);
+  assert.equal(kept(), 0);
+});

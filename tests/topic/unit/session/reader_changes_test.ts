@@ -14,7 +14,7 @@ function startReaders(...ids: readonly string[]) {
   const changes = new ReaderChanges(readers);
   const joined = ids.map((readerId) => {
     const owner = { readerId, capacity: 9, handle: () => false, missedMessages() {}, ended() {} };
-    const inbox = new Inbox(readerId, owner);
+    const inbox = new Inbox(readerId, owner, 0);
     return { inbox, started: changes.join(inbox) };
   });
   return { readers, changes, joined };
@@ -32,7 +32,7 @@ test("a message that a stopped reader has not handled does not count as handled"
   records.add("hello");
   const batch = { seq: 1, count: 1, bytes: records.take(), awaited: [[0, "wait-all"] as const] };
   fanOut.publish(state, [batch], false, 0);
-  readers.accept(fanOut.next(state, false)!);
+  readers.accept(fanOut.next(state, false)!, 0);
   await one!.inbox.stop();
   void changes.leave(one!.inbox);
   await other!.inbox.run(() => {});

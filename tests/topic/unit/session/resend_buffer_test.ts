@@ -140,3 +140,27 @@ test("ResendBuffer: the bytes that wait for a broker are bounded", async () => {
   buffer.close(new Error("over"));
   await Promise.allSettled(waiting);
 });
+
+test("ResendBuffer lets go of the memory of a large message once it is handled", () => {
+  const buffer = bufferAt(new ManualClock());
+  const memoryAfter = (message: unknown) => {
+    void buffer.add(message, undefined, {});
+    const batches = buffer.next();
+    buffer.taken(batches, { ...reply(1), settled: 1 });
+    return batches[0]!.sealed!.bytes.buffer.byteLength;
+  };
+  assert.ok(memoryAfter(new Uint8Array(200_000)) > 200_000);
+  assert.ok(memoryAfter("small") <= 16_384);
+});
+
+test("a batch that is sent again has its age, and awaits only what publishers still wait for", async () => {
+  const clock = new ManualClock();
+  const buffer = bufferAt(clock);
+  for (const message of "ab") void buffer.add(message, undefined, { mode: "wait-all" });
+  buffer.taken(buffer.next(), reply(2));
+  buffer.decided([{ seq: 1, subscriberCount: 1, delivered: 1, failedSubscribers: [] }]);
+  await clock.advance(700);
+  buffer.lost();
+  const { ageMs, awaited } = buffer.next()[0]!.contentAt(clock.now())!;
+  assert.deepEqual([ageMs, awaited], [700, [[1, "wait-all"]]]);
+});
