@@ -9,6 +9,7 @@
  */
 
 import { currentEnvelope } from "../current_call.ts";
+import { outerCall } from "./call_options.ts";
 import { Envelope } from "./envelope.ts";
 
 /** A promise that knows whether code waits for its value. */
@@ -77,7 +78,7 @@ export function unawaited(from: Envelope): Envelope {
   message.cell = from.cell;
   message.owner = from.owner;
   message.sentDuring(from);
-  if (from.isCancellable) {
+  if (from.isCancellable || outerCall(from) !== undefined) {
     message.allowCancel();
     message.deadline = from.deadline;
     from.whenCancelled((reason) => message.cancel(reason));

@@ -131,7 +131,7 @@ export function withCallOptions(
   if (signal?.aborted) return rejectSoon(signal.reason);
   const outer = outerCall(from);
   if (timeoutMs === undefined && signal === undefined && outer === undefined) return send(0).reply;
-  return new Promise((resolve, reject) => {
+  const answer = new Promise((resolve, reject) => {
     const now = clock.now();
     const inherited = outer?.deadline ?? 0;
     const inheritedMs = inherited === 0 ? Infinity : Math.max(0, inherited - now) + GRACE_MS;
@@ -140,6 +140,8 @@ export function withCallOptions(
     const values = hasTaker ? captureValues() : undefined;
     const giveUp = (reason: unknown) => {
       finish();
+      // As in `LocalAsk.giveUp`: only the end of an actor cancels such a message.
+      if (outer?.isCancelled && !outer.isCancellable) answer.catch(() => {});
       call.cancel(reason);
       runWithValues(values, () => reject(reason)); // as the caller, not as whoever has aborted
     };
@@ -171,6 +173,7 @@ export function withCallOptions(
       reject(isOvertaken ? ownTimeout() : error);
     });
   });
+  return answer;
 }
 
 /**
@@ -191,10 +194,14 @@ export function withDefaultTimeout(
   return isInherited ? options : { ...options, timeoutMs };
 }
 
-/** The message whose deadline and cancellation also apply to a call that its handler makes. */
+/**
+ * The message whose deadline and cancellation also apply to a call that its handler makes.
+ *
+ * The calls of hooks are bound to nothing: `onStop` may leave some behind on purpose.
+ */
 export function outerCall(from: Envelope | undefined): Envelope | undefined {
-  const isInherited = from !== undefined && from.isCancellable && !from.isCancelled && !from.isDone;
-  return isInherited ? from : undefined;
+  if (from === undefined || from.isDone || from.isCancelled) return undefined;
+  return from.isCancellable || from.cell?.runner.isOfHooks(from) === false ? from : undefined;
 }
 
 function isObject(value: unknown): boolean {
@@ -210,11 +217,12 @@ function earlier(one: number, other: number): number {
  * Makes the streams of an answer end when the call's signal aborts. They also end when `outer`, the
  * message whose handler has made the call, is cancelled.
  */
-function bindStreams(
+export function bindStreams(
   value: unknown,
   signal: AbortSignal | undefined,
   outer: Envelope | undefined,
 ): unknown {
+  if (typeof value !== "object") return value;
   const inside = value instanceof ReplyStream ? [] : answerStreamsOf(value);
   if (inside === undefined) return value;
   let bound = value;

@@ -15,6 +15,7 @@ import type { EntityScope } from "../entity_context.ts";
 import { type RejectionOwner, runOwned } from "../stray_rejections.ts";
 import type { WaitingActor } from "./ask_cycle.ts";
 import type { Wait } from "./await_detection.ts";
+import type { NestedAsk } from "./nested_calls.ts";
 import { TraceChain, type TracePoint } from "./trace_chain.ts";
 import { ReplyStream } from "../reply_stream.ts";
 import { type AsyncValues, runWithValues } from "../../../base/platform/async_scope.ts";
@@ -49,6 +50,9 @@ interface RareState {
 export const NOTES_HEADER = ":observed";
 
 let lastSerial = 0;
+
+/** The asks that {@link giveUpAsks} has yet to cancel, with their reasons; set while it runs. */
+let dueAsks: [NestedAsk, unknown][] | undefined;
 
 /**
  * Strings by name that travel with a call, for interceptors.
@@ -114,6 +118,8 @@ export class Envelope {
   values: AsyncValues | undefined = undefined;
   /** Whether the actor has finished with the message. */
   isDone = false;
+  /** The newest unanswered ask of the handler; see `nested_calls.ts`. */
+  lastAsk: NestedAsk | undefined = undefined;
   #chain: TraceChain | undefined = undefined;
   /** State that most messages do not need. Kept apart, so that a `tell` stays a small object. */
   #rare: RareState | undefined = undefined;
@@ -223,7 +229,7 @@ export class Envelope {
     return Object.keys(others).length === 0 ? undefined : others;
   }
 
-  /** Whether the caller may give up. Calls made by the handler are then cancelled, too. */
+  /** Whether the caller may give up. Without that, only the end of its actor cancels it. */
   get isCancellable(): boolean {
     return this.#rare !== undefined && this.#rare.isCancellable;
   }
@@ -334,6 +340,7 @@ export class Envelope {
     state.isCancelled = true;
     state.reason = reason;
     if (state.controller !== undefined) this.abortSignal(reason);
+    if (this.lastAsk !== undefined) giveUpAsks(this.lastAsk, reason);
     state.onCancel?.(reason);
     if (state.moreOnCancel === undefined) return;
     for (const callback of state.moreOnCancel) callback(reason);
@@ -365,7 +372,8 @@ export class Envelope {
    */
   abandon(error: () => Error): void {
     const state = this.#state;
-    const isObserved = (state.controller ?? state.onCancel ?? state.moreOnCancel) !== undefined;
+    const isObserved =
+      (state.controller ?? state.onCancel ?? state.moreOnCancel ?? this.lastAsk) !== undefined;
     if (!isObserved && !state.isCancelled) state.makeReason = error;
     this.cancel(isObserved ? error() : undefined);
     state.isAbandoned = true;
@@ -410,5 +418,19 @@ export class Envelope {
   /** Answers that no actor has handled the message and none will. */
   refuse(error: Error): void {
     this.fail(error);
+  }
+}
+
+/** Cancels a list of asks, and theirs in turn. A long chain of calls must not fill the stack. */
+function giveUpAsks(last: NestedAsk, reason: unknown): void {
+  const isRunning = dueAsks !== undefined;
+  const due = dueAsks ?? [];
+  for (let ask: NestedAsk | undefined = last; ask; ask = ask.earlier) due.push([ask, reason]);
+  if (isRunning) return;
+  dueAsks = due;
+  try {
+    for (const [ask, why] of due) if (ask.outer !== undefined) ask.giveUp(why);
+  } finally {
+    dueAsks = undefined;
   }
 }

@@ -8,7 +8,7 @@
 import type { Clock } from "../../../base/platform/clock.ts";
 import type { Random } from "../../../base/platform/random.ts";
 import type { ActorTarget } from "../actor_ref.ts";
-import { type CallOptions, NO_CALL_OPTIONS, withCallOptions } from "./call_options.ts";
+import { type CallOptions, NO_CALL_OPTIONS, outerCall, withCallOptions } from "./call_options.ts";
 import { currentEnvelope } from "../current_call.ts";
 import { changedOptions, type InterceptedCall, outgoingCall } from "./intercepted_call.ts";
 import type { Interceptors } from "./interceptors.ts";
@@ -46,9 +46,11 @@ export function askThrough(
   const call = outgoingCall(target, random, { kind: "ask", ...traced(message, observer) });
   const isLimited = options?.timeoutMs !== undefined || options?.signal !== undefined;
   if (!isLimited && from?.isCancellable !== true) {
-    return asAnswer(
-      interceptors.run(call, (last) => send(last.payload, changedOptions(options, last))),
-    );
+    const outer = outerCall(from);
+    return asAnswer(interceptors.run(call, (last) => {
+      if (outer?.isCancelled) throw outer.reason; // its actor has ended before it was sent
+      return send(last.payload, changedOptions(options, last));
+    }));
   }
   const operation = method ?? "ask";
   const wait = { clock, options: options ?? NO_CALL_OPTIONS, operation, target, from };

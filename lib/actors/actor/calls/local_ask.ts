@@ -8,13 +8,18 @@
 
 import { runWithValues } from "../../../base/platform/async_scope.ts";
 import { inMicrotask } from "../../../base/platform/microtask.ts";
+import { bindStreams } from "./call_options.ts";
 import { GATEWAY_HEADER } from "./call_user.ts";
 import { Envelope } from "./envelope.ts";
+import { type NestedAsk, unnest } from "./nested_calls.ts";
 import type { OnRefused } from "./refusal.ts";
 import { ObservedPromise } from "./await_detection.ts";
 
 /** A message whose answer settles a promise in this thread. */
-export class LocalAsk extends Envelope {
+export class LocalAsk extends Envelope implements NestedAsk {
+  outer: Envelope | undefined = undefined;
+  earlier: NestedAsk | undefined = undefined;
+  later: NestedAsk | undefined = undefined;
   #resolve: ((value: unknown) => void) | undefined = undefined;
   #reject: ((error: unknown) => void) | undefined = undefined;
   /** A field, not a subclass: V8 slows down code that sees more than four classes of envelopes. */
@@ -54,11 +59,21 @@ export class LocalAsk extends Envelope {
 
   override succeed(value: unknown): void {
     this.answered(value);
-    this.#resolve?.(value);
+    const { outer } = this;
+    if (outer === undefined) return this.#resolve?.(value);
+    unnest(this);
+    this.#resolve?.(bindStreams(value, undefined, outer));
+  }
+
+  giveUp(reason: unknown): void {
+    this.reply.catch(() => {}); // a kill must not end the process for a call that is awaited later
+    this.fail(reason);
+    this.cancel(reason);
   }
 
   /** Rejects as the sender, whose stray rejection it is if nobody handles it. */
   override fail(error: unknown): void {
+    unnest(this);
     runWithValues(this.values, () => this.#reject?.(error));
   }
 
@@ -72,6 +87,7 @@ export class LocalAsk extends Envelope {
    * are very slow on Deno (see `rejectSoon`).
    */
   override refuse(error: Error): void {
+    unnest(this);
     const { values } = this; // `done` clears them
     const reject = this.#reject;
     const fail = (reason: unknown) => runWithValues(values, () => reject?.(reason));

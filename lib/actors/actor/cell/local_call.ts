@@ -15,6 +15,7 @@ import {
   type CallOptions,
   checkCallOptions,
   NO_CALL_OPTIONS,
+  outerCall,
   withCallOptions,
 } from "../calls/call_options.ts";
 import type { CellNode, Clone } from "./cell_node.ts";
@@ -23,6 +24,7 @@ import { Envelope } from "../calls/envelope.ts";
 import { askThrough, type InterceptedMessage, tellThrough } from "../calls/intercepted_send.ts";
 import type { Interceptors } from "../calls/interceptors.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
+import { nest } from "../calls/nested_calls.ts";
 import type { OnRefused } from "../calls/refusal.ts";
 import { failedTell, refusedTell, WaitingTell } from "../calls/tell_promise.ts";
 import { captureValues } from "../../../base/platform/async_scope.ts";
@@ -62,6 +64,8 @@ export function askLocally(
   if (options !== undefined || from?.isCancellable === true) {
     return askWithin(inbox, envelope, options, from);
   }
+  const outer = from && outerCall(from);
+  if (outer !== undefined) nest(envelope, outer);
   inbox.post(envelope);
   return envelope.reply;
 }

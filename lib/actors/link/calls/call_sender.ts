@@ -17,10 +17,12 @@ import { rejectSoon } from "../../../base/platform/microtask.ts";
 import {
   type CallOptions,
   NO_CALL_OPTIONS,
+  outerCall,
   withCallOptions,
 } from "../../actor/calls/call_options.ts";
 import { noteAnswerStreams } from "../../actor/calls/answer_streams.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
+import { nestedAnswer } from "../../actor/calls/nested_calls.ts";
 import { type OnRefused, Refusal, refused } from "../../actor/calls/refusal.ts";
 import { failedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
@@ -106,6 +108,7 @@ export class CallSender {
     if (call.waiting.length > 0 && isWaiting(call)) {
       return this.#askWaiting(call, onRefused, from, message.className);
     }
+    if (from !== undefined) return this.#askNested(call, onRefused, from, message.className);
     return this.#ask(ids.next(), call, onRefused, from, message.className);
   }
 
@@ -219,9 +222,25 @@ export class CallSender {
     from: Envelope | undefined,
     className: string | undefined,
   ): Promise<unknown> {
-    const { host, ids } = this.#parts;
-    const send = (fallback: OnRefused) => this.#ask(ids.next(), call, fallback, from, className);
-    return askWaiting(send, onRefused, host.clock);
+    const outer = outerCall(from);
+    const send = (fallback: OnRefused) =>
+      outer?.isCancelled
+        ? rejectSoon(outer.reason)
+        : this.#askNested(call, fallback, from, className);
+    return askWaiting(send, onRefused, this.#parts.host.clock);
+  }
+
+  /** Asks for a handler. The ask is cancelled if the end of its actor interrupts the handler. */
+  #askNested(
+    call: OutboundCall,
+    onRefused: OnRefused | undefined,
+    from: Envelope | undefined,
+    className: string | undefined,
+  ): Promise<unknown> {
+    const callId = this.#parts.ids.next();
+    const outer = outerCall(from);
+    const answer = outer && nestedAnswer(outer, (reason) => this.#cancel(callId, reason));
+    return this.#ask(callId, call, onRefused, from, className, true, answer);
   }
 
   /** Asks with options, or with a caller that may give up: either can end the wait early. */
@@ -254,9 +273,10 @@ export class CallSender {
     from: Envelope | undefined,
     className: string | undefined,
     mayHurry = true,
+    answer: PromiseWithResolvers<unknown> = Promise.withResolvers(), // saves each call a closure
   ): Promise<unknown> {
     const { host, link } = this.#parts;
-    const { promise, resolve, reject } = Promise.withResolvers(); // saves each call a closure
+    const { promise, resolve, reject } = answer;
     try {
       if (!link.isOpen) refused(this.#parts.closedError(), onRefused).then(resolve, reject);
       else if (this.#pending.size >= host.limits.maxPendingCalls) {
