@@ -35,8 +35,53 @@ function simulated(name: string, scenario: Parameters<typeof simulate>[1]): void
   test(name, async () => void await simulate({ name: "keepOpen", seeds: 1 }, scenario));
 }
 
-test("keepOpen is the same function in the client", () => {
-  assert.equal(client.keepOpen, pul.keepOpen);
+simulated("keepOpen spreads the readers that have failed together", async (_, run) => {
+  await run.start(1);
+  for (const { keepOpen } of [pul, client]) {
+    const times = new Set<number>();
+    const began = performance.now();
+    await Promise.all(Array.from({ length: 20 }, () => {
+      let opens = 0;
+      const again = () => ReadableStream.from([times.add(Math.round(performance.now() - began))]);
+      return Array.fromAsync(keepOpen(() => opens++ === 0 ? Promise.reject(LOST) : again()));
+    }));
+    assert.ok(times.size > 5, `${[...times]}`);
+  }
+});
+
+simulated("keepOpen gives up an actor that has ended, but waits for a name", async (_, run) => {
+  const system = (await run.start(1)).nodes[0]!.system;
+  class News {
+    async *follow() {
+      yield "item";
+    }
+  }
+  const bound = await system.spawnClass(News, { name: "news" });
+  const named = (await system.resolve("news")).asType(News);
+  await bound.$stop();
+  const waiting = pul.keepOpen(() => named.follow()).next();
+  const began = performance.now();
+  await assert.rejects(pul.keepOpen(() => bound.follow()).next(), { kind: "actor-stopped" });
+  const waitedMs = performance.now() - began;
+  assert.ok(waitedMs >= 60_000 && waitedMs <= 65_000, `${waitedMs}`);
+  await pause(20_000);
+  await system.spawnClass(News, { name: "news" });
+  assert.equal((await waiting).value, "item");
+});
+
+simulated("keepOpen follows a quiet stream that is stopped again and again", async (_, run) => {
+  await run.start(1);
+  const moved = new pul.PulsingRuntimeError("Cannot read: moved", {
+    kind: "actor-stopped",
+    retryable: true,
+  });
+  let opens = 0;
+  const stream = pul.keepOpen(async function* () {
+    await pause(10_000);
+    if (++opens < 10) throw moved;
+    yield "item";
+  });
+  assert.deepEqual(await Array.fromAsync(stream), ["item"]);
 });
 
 simulated("keepOpen pauses from 100 ms to 5 s, and anew after an item", async (_, run) => {
@@ -50,7 +95,8 @@ simulated("keepOpen pauses from 100 ms to 5 s, and anew after an item", async (_
   });
   assert.deepEqual(await Array.fromAsync(stream), ["item", "last"]);
   const pauses = times.slice(1).map((time, index) => Math.round(time - times[index]!));
-  assert.deepEqual(pauses, [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000, 100, 200, 400]);
+  const longest = [100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000, 100, 200, 400];
+  assert.ok(longest.every((ms, at) => pauses[at]! >= ms / 2 && pauses[at]! <= ms), `${pauses}`);
 });
 
 simulated("keepOpen opens only for a reader that has taken all earlier items", async (_, run) => {

@@ -13,8 +13,9 @@ import {
   checkOptions,
   duration,
 } from "../../base/options.ts";
-import { backoffMs } from "../../base/platform/backoff.ts";
-import { sleep, systemClock, systemTimers } from "../../base/platform/clock.ts";
+import { Backoff } from "../../base/platform/backoff.ts";
+import { sleep, systemTimers } from "../../base/platform/clock.ts";
+import { mathRandom } from "../../base/platform/random.ts";
 import { eitherSignal, untilAborted, whenAborted } from "../../base/platform/when_aborted.ts";
 import { isUndecided } from "../../base/undecided_errors.ts";
 import { iteratorOf, ReplyStream, type StreamSource } from "./reply_stream.ts";
@@ -25,6 +26,16 @@ const LONGEST_PAUSE_MS = 5_000;
 
 /** Long enough for a dead node to be replaced, or for a server to restart. */
 const RETRY_FOR_MS = 60_000;
+
+/** A stream that fails later than this after its call was open, and was not refused. */
+const REFUSAL_MS = 1_000;
+
+/**
+ * Adds a callback for the case that the work is aborted which the running code is a part of.
+ *
+ * @returns Removes the callback.
+ */
+export type WhenWorkIsAborted = (callback: (reason: unknown) => void) => () => void;
 
 /**
  * Options of {@link keepOpen}.
@@ -40,9 +51,11 @@ export interface KeepOpenOptions {
  * Reads a stream, and opens it again after each retryable error, for as long as that takes.
  *
  * `open` is first called when reading begins. It is called again only after the reader has taken
- * all earlier items, so it can ask for the next index. The pause before that doubles from 100 ms to
- * 5 s, and starts anew after an item. The result ends when a stream ends, and passes on every error
- * that is not a retryable `PulsingError`. Leaving it cancels the open stream, even a quiet one.
+ * all earlier items, so it can ask for the next index. The pause before that doubles from at most
+ * 100 ms to at most 5 s, and starts anew after an item. The result ends when a stream ends, and
+ * passes on every error that is not a retryable `PulsingError`. It also throws `"actor-stopped"`
+ * once a stopped actor has refused every attempt for a minute. Leaving it cancels the open stream,
+ * even a quiet one.
  *
  * A failure of a gateway's `allow` counts as retryable here, even in a call that `open` awaits.
  *
@@ -52,40 +65,44 @@ export interface KeepOpenOptions {
  * @throws {TypeError} `open` is no function, or an option is wrong.
  * @category Streams
  *
- * @example Follow a list, wherever its entity moves
+ * @example Follow a list, also over a restart of the gateway
  * ```ts
  * import * as pul from "@pulsing/core";
+ * import { connect, keepOpen } from "@pulsing/core/client";
+ * import { gateway } from "@pulsing/core/gateway";
  * import assert from "node:assert/strict";
  *
- * const Room = pul.entity(class Room {
- *   messages = pul.storedList<string>();
- *   say(text: string) {
- *     this.messages.push(text);
- *   }
+ * class News {
  *   async *follow(from: number) {
- *     yield* this.messages.follow(from);
+ *     yield* ["a", "b"].slice(from);
  *   }
- * });
- * await pul.init({ storage: "memory" });
- * const room = Room.at("lobby");
- * await room.say("hello");
- * await room.say("bye");
- * const messages: string[] = [];
- * for await (const message of pul.keepOpen(() => room.follow(messages.length))) {
- *   messages.push(message);
- *   if (message === "bye") break;
  * }
- * assert.deepEqual(messages, ["hello", "bye"]);
- * await pul.shutdown();
+ * const app = gateway({ actors: { news: ["follow"] } });
+ * await using system = await pul.actorSystem({ addr: "127.0.0.1:0", http: app.fetch });
+ * await system.spawnClass(News, { name: "news" });
+ * await using cluster = await connect(`http://${system.addr}`);
+ * const news = await cluster.resolve<typeof News>("news");
+ * const items: string[] = [];
+ * for await (const item of keepOpen(() => news.follow(items.length))) items.push(item);
+ * assert.deepEqual(items, ["a", "b"]);
  * ```
  */
 export function keepOpen<T>(
   open: () => AsyncIterable<T> | PromiseLike<AsyncIterable<T>>,
   options: KeepOpenOptions = {},
 ): ReplyStream<T> {
+  return keepOpenWithin(undefined, open, options);
+}
+
+/** {@link keepOpen}, which also ends when the work that begins to read it is aborted. */
+export function keepOpenWithin<T>(
+  whenWorkIsAborted: WhenWorkIsAborted | undefined,
+  open: () => AsyncIterable<T> | PromiseLike<AsyncIterable<T>>,
+  options: KeepOpenOptions,
+): ReplyStream<T> {
   checkArgument("open", open, callback);
   checkOptions("keepOpen", options, { signal: abortSignal });
-  return new ReplyStream(new ReopeningSource<T>(open, options.signal));
+  return new ReplyStream(new ReopeningSource<T>(open, options.signal, whenWorkIsAborted));
 }
 
 /**
@@ -144,24 +161,43 @@ export function keepTrying<T>(
 
 /** {@link keepTrying}, which also ends when the work that it is part of is aborted. */
 export async function keepTryingWithin<T>(
-  outer: AbortSignal | undefined,
+  whenWorkIsAborted: WhenWorkIsAborted | undefined,
   call: () => T | PromiseLike<T>,
   options: KeepTryingOptions,
 ): Promise<T> {
   checkArgument("call", call, callback);
   checkOptions("keepTrying", options, { retryForMs: duration, signal: abortSignal });
   const { retryForMs = RETRY_FOR_MS } = options;
-  const signal = eitherSignal(options.signal, outer);
+  const work = new AbortController();
+  const unbind = whenWorkIsAborted?.((reason) => work.abort(reason));
+  try {
+    return await tryFor(retryForMs, call, eitherSignal(options.signal, unbind && work.signal));
+  } finally {
+    unbind?.();
+  }
+}
+
+/** The last pause is cut short, so that the last attempt begins when the time is over. */
+async function tryFor<T>(
+  retryForMs: number,
+  call: () => T | PromiseLike<T>,
+  signal: AbortSignal | undefined,
+): Promise<T> {
+  const pauses = newPauses();
   let giveUpAt: number | undefined;
-  for (let pauses = 0;; pauses++) {
+  let isLast = false;
+  while (true) {
     signal?.throwIfAborted();
     try {
       return await untilAborted(Promise.resolve(call()), signal);
     } catch (error) {
-      giveUpAt ??= systemClock.now() + retryForMs;
-      if (!isWorthRetrying(error) || systemClock.now() >= giveUpAt) throw error;
+      giveUpAt ??= systemTimers.now() + retryForMs;
+      if (!isWorthRetrying(error) || isLast || systemTimers.now() >= giveUpAt) throw error;
     }
-    await pause(pauses, signal);
+    const leftMs = giveUpAt - systemTimers.now();
+    const pauseMs = pauses.next();
+    isLast = pauseMs >= leftMs; // the clock would not tell, since a timer may fire a little early
+    await sleep(systemTimers, Math.min(pauseMs, leftMs), signal);
   }
 }
 
@@ -170,8 +206,9 @@ function isWorthRetrying(error: unknown): boolean {
   return isPulsingError(error) && (error.retryable || isUndecided(error));
 }
 
-function pause(earlierPauses: number, signal: AbortSignal | undefined): Promise<void> {
-  return sleep(systemTimers, backoffMs(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, earlierPauses), signal);
+/** The jitter spreads the callers of a lost node, which have all failed at the same moment. */
+function newPauses(): Backoff {
+  return new Backoff(FIRST_PAUSE_MS, LONGEST_PAUSE_MS, { random: mathRandom, share: 0.5 });
 }
 
 /**
@@ -182,19 +219,27 @@ function pause(earlierPauses: number, signal: AbortSignal | undefined): Promise<
 class ReopeningSource<T> implements StreamSource<T> {
   readonly #open: () => unknown;
   readonly #signal: AbortSignal | undefined;
+  readonly #whenWorkIsAborted: WhenWorkIsAborted | undefined;
   readonly #items = this.#read();
-  /** Aborts when the reader has left, by its signal or by `cancel`. */
+  /** Aborts when the reader has left, by its signal, with its work, or by `cancel`. */
   readonly #left = new AbortController();
-  readonly #onAbort = (): void => {
-    this.#leave(this.#signal?.reason).catch(() => {}); // the reader gets the reason instead
+  readonly #abort = (reason: unknown): void => {
+    this.#leave(reason).catch(() => {}); // the reader gets the reason instead
   };
   #unlisten: (() => void) | undefined = undefined;
+  /** Since when every attempt has been refused by a stopped actor. */
+  #stoppedSince: number | undefined = undefined;
   #isCancelled = false;
   #iterator: AsyncIterator<unknown> | Iterator<unknown> | undefined = undefined;
   /** Set while a read waits for the stream to open, or for its next item. */
   #failRead: ((reason: unknown) => void) | undefined = undefined;
 
-  constructor(open: () => unknown, signal: AbortSignal | undefined) {
+  constructor(
+    open: () => unknown,
+    signal: AbortSignal | undefined,
+    whenWorkIsAborted: WhenWorkIsAborted | undefined,
+  ) {
+    this.#whenWorkIsAborted = whenWorkIsAborted;
     this.#open = open;
     this.#signal = signal;
   }
@@ -213,30 +258,56 @@ class ReopeningSource<T> implements StreamSource<T> {
   }
 
   async *#read(): AsyncGenerator<T, undefined> {
-    this.#unlisten = whenAborted(this.#signal, this.#onAbort);
-    if (this.#signal?.aborted) this.#onAbort();
+    this.#listen();
+    const pauses = newPauses();
     try {
-      for (let pauses = 0;; pauses++) {
+      while (true) {
+        const beganAt = systemTimers.now();
         try {
           await this.#unlessLeft(() => this.#openStream());
           while (true) {
             const result = await this.#unlessLeft(() => this.#iterator?.next());
             if (result === undefined || result.done) return;
-            pauses = 0;
+            pauses.reset();
+            this.#stoppedSince = undefined;
             yield result.value as T; // the type of the items of `open`
           }
         } catch (error) {
-          if (!isWorthRetrying(error)) throw error;
+          if (!isWorthRetrying(error) || this.#hasEndedForGood(error, beganAt)) throw error;
         } finally {
           this.#iterator = undefined;
         }
-        await pause(pauses, this.#left.signal);
+        await sleep(systemTimers, pauses.next(), this.#left.signal);
       }
     } catch (error) {
       if (!this.#isCancelled) throw error;
     } finally {
       this.#unlisten?.();
     }
+  }
+
+  #listen(): void {
+    const signal = this.#signal;
+    const unlisten = whenAborted(signal, () => this.#abort(signal?.reason));
+    const unbind = this.#whenWorkIsAborted?.(this.#abort);
+    this.#unlisten = () => {
+      unlisten();
+      unbind?.();
+    };
+    if (signal?.aborted) this.#abort(signal.reason);
+  }
+
+  /**
+   * Notes a failed attempt, and tells whether `open` keeps calling an actor that has ended.
+   *
+   * One such error does not show that: an entity that moves ends its streams with it too, and
+   * `open` may soon find a replacement. A name without an actor gives another error.
+   */
+  #hasEndedForGood(error: unknown, beganAt: number): boolean {
+    const now = systemTimers.now();
+    const isRefused = isPulsingError(error, "actor-stopped") && now - beganAt < REFUSAL_MS;
+    this.#stoppedSince = isRefused ? this.#stoppedSince ?? now : undefined;
+    return now - (this.#stoppedSince ?? now) >= RETRY_FOR_MS;
   }
 
   async #openStream(): Promise<void> {

@@ -31,6 +31,9 @@ const idWords: DataView = /* @__PURE__ */ new DataView(idBytes.buffer);
  */
 export const systemRandom: Random = createSystemRandom();
 
+/** The numbers of `Math.random`, for code that knows no node. A simulation makes them repeatable. */
+export const mathRandom: Random = { next: () => Math.floor(Math.random() * 2 ** 32) };
+
 /**
  * Creates a repeatable source: equal seeds give equal sequences on every runtime. Not for secrets.
  *

@@ -16,6 +16,8 @@ import { AsyncScope } from "../../base/platform/async_scope.ts";
 export interface ScopedWork {
   /** Whether it has not ended. */
   readonly isRunning: boolean;
+  /** Returns its signal, if it can be aborted. It is made on demand. */
+  readonly signal?: (() => AbortSignal) | undefined;
 }
 
 interface WorkScope {
@@ -50,6 +52,13 @@ export function runWithinWork<R>(work: ScopedWork, body: () => R): R {
 export function leaveWork(work: ScopedWork): void {
   const scope = current.get();
   if (scope?.work === work) current.enter(scope.outer);
+}
+
+/** The innermost work with a signal that the running code is a part of. */
+export function abortableWork(): ScopedWork | undefined {
+  let scope = current.get();
+  while (scope !== undefined && scope.work.signal === undefined) scope = scope.outer;
+  return scope?.envelope === currentEnvelope() ? scope?.work : undefined;
 }
 
 /** Whether the running code is a part of the work. */

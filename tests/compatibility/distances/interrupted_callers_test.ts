@@ -23,6 +23,7 @@ const WORK: Record<string, (callee: Target) => PromiseLike<unknown>> = {
   "a call": (callee) => callee.wait(),
   "a call with options": (callee) => callee.$with({ headers: { a: "b" } }).wait(),
   "a stream": (callee) => Array.fromAsync(callee.follow()),
+  "a kept stream": (callee) => Array.fromAsync(pul.keepOpen(() => callee.follow())),
   "a call of a call": (callee) => callee.passOn(callee),
   "some of many calls": (callee) =>
     Promise.all([callee.seen(), callee.wait(), callee.seen(), callee.wait(), callee.seen()]),

@@ -21,7 +21,7 @@ import { runInBackground } from "../../hosting/run_outside_call.ts";
 import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
 import type { ObservedWork, ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { WAIT_OPTIONS, within } from "../../../actors/system/services/waiting.ts";
-import { isWithinWork, runWithinWork } from "../../hosting/within_work.ts";
+import { isWithinWork, runWithinWork, type ScopedWork } from "../../hosting/within_work.ts";
 import { abortAfter } from "../../../base/platform/clock.ts";
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
 import { untilAborted } from "../../../base/platform/when_aborted.ts";
@@ -37,6 +37,12 @@ import { type Permit, StartPermits } from "./start_permits.ts";
 
 /** A worker keeps one job that must run alone. It gives further ones back for this time. */
 const NEXT_SOLO_MS = 1_000;
+
+/** One attempt, as the work that its handler's code is a part of. */
+interface JobScope extends ScopedWork {
+  isRunning: boolean;
+  signal: (() => AbortSignal) | undefined;
+}
 
 /** What a worker needs. It closes the source. */
 export interface JobWorkerOptions<T> extends Omit<AttemptOptions<T>, "timeouts" | "warnings"> {
@@ -201,7 +207,7 @@ export class JobWorker<T> implements QueueWorker {
   }
 
   async #run(job: HeldJob): Promise<void> {
-    const scope = { isRunning: true };
+    const scope: JobScope = { isRunning: true, signal: () => job.lost.signal };
     this.#running.add(scope);
     this.#solos.add(job);
     const work = this.#observe(job);
@@ -211,6 +217,7 @@ export class JobWorker<T> implements QueueWorker {
     if (this.#permits === undefined) this.#options.source.pace.note(clock.now() - beganAt);
     const settled = job.settle(outcome);
     scope.isRunning = false;
+    scope.signal = undefined; // what the handler leaves behind must not keep the job's record
     this.#running.delete(scope);
     this.#jobEnded.notify();
     const isAccepted = await settled;
