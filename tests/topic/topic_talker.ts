@@ -17,6 +17,9 @@ class TalkerActor {
     const { system, signal } = pul.context();
     yield* await system.topic.read(topic, { signal });
   }
+  block(durationMs: number): void {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs);
+  }
   heard(): unknown[] {
     return this.#heard;
   }

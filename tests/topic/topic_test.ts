@@ -434,7 +434,7 @@ test("topics that nobody uses any more leave a bounded number of actors", async 
     const { reader } = await started(system, `topic ${count}`);
     await reader.stop();
   }
-  await eventually(async () => (await core.metrics()).actors <= 2 * 1_024 + 1);
+  await eventually(async () => (await core.metrics()).actors <= 2 * 1_024 + 2);
 }, { tier: "slow" });
 
 test("unused topics end when their readers leave, although no other topic is opened", async () => {
@@ -471,7 +471,7 @@ test("unused topics are ended beside topics that are read, and those go on", asy
     await (await system.topic.write(`topic ${count}`)).publish(count);
   }
   const sessions = 1_024 + 2 * 101;
-  await eventually(async () => (await core.metrics()).actors <= 2 * sessions + 1);
+  await eventually(async () => (await core.metrics()).actors <= 2 * sessions + 2);
   await writer.publish("read", { mode: "wait-all" });
   assert.deepEqual(seen, ["read"]);
 }, { tier: "slow" });

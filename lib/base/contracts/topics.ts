@@ -24,9 +24,8 @@ import type { PulsingRuntimeError } from "../errors.ts";
  * - `"wait-any"`: until one reader has handled the message, or all have failed. At the timeout it
  *   rejects.
  *
- * Only readers that have reached the broker count. After a node has joined or died, a topic may get
- * a new broker, which waits about a second for them at most. A reader that comes later still gets
- * the recent messages, but `publish` has neither waited for it nor counted it.
+ * This includes the readers that are still on their way to a new broker, after a node has joined,
+ * left or died.
  *
  * @category Topics
  */
@@ -73,10 +72,7 @@ export interface PublishResult {
    * With `"best-effort"` late readers count as well.
    */
   readonly failed: number;
-  /**
-   * Readers that the broker knew of. Just after a node has joined or died, some may be missing, see
-   * {@link PublishMode}.
-   */
+  /** All readers; with `"fire-and-forget"`, those that had reached the broker. */
   readonly subscriberCount: number;
   /** The ids of the failed readers. */
   readonly failedSubscribers: readonly string[];

@@ -23,6 +23,9 @@ import type { NodeId } from "../../base/address.ts";
 import type { ActorContext } from "../../actors/system/actor_system.ts";
 import type { PublishMode } from "../../base/contracts/topics.ts";
 
+/** What a roster asks a session. The answer is a boolean; see `broker/roster.ts`. */
+export const HAS_READERS = "has-readers";
+
 /** A batch of messages, as a session publishes it. */
 export interface PublishedBatch {
   /** The number of the first message among all messages of the session, from 1 on. */
@@ -90,6 +93,8 @@ export interface Attached {
   readonly next: number;
   /** The position from which on new readers get all messages. */
   readonly end: number;
+  /** How many messages the broker has dropped while it waited for this session; absent: none. */
+  readonly missed?: number;
 }
 
 /** What happened to a published batch. */

@@ -59,8 +59,8 @@ export class AwaitedMessages {
   #isGathering = false;
 
   /**
-   * Whether this broker has taken the topic over, and still expects the readers of the former
-   * broker. Until they are here, publishers are not told that all readers have a result. Only a
+   * Whether the topic may have readers that are not attached to this broker, as after a move.
+   * Until they are here, publishers are not told that all readers have a result. Only a
    * success in the mode `"wait-any"` is answered.
    */
   set isGathering(isGathering: boolean) {

@@ -14,8 +14,13 @@
  * @module
  */
 
-import { DEFAULT_TOPIC_OUTBOX, MAX_TOPIC_OUTBOX_BYTES } from "../../../base/fixed_limits.ts";
-import { ExpectedSessions, type FormerReaders } from "./expected_sessions.ts";
+import {
+  DEFAULT_TOPIC_OUTBOX,
+  MAX_TOPIC_HISTORY,
+  MAX_TOPIC_HISTORY_BYTES,
+  MAX_TOPIC_OUTBOX_BYTES,
+} from "../../../base/fixed_limits.ts";
+import { ExpectedSessions, type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
 import { AwaitedMessages } from "./awaited_messages.ts";
 import { BatchLog } from "./batch_log.ts";
 import type {
@@ -53,6 +58,10 @@ export class FanOut {
   /** The messages whose publishers wait until readers have handled them. */
   readonly #awaited = new AwaitedMessages();
   readonly #expected = new ExpectedSessions(this.sessions);
+  /** Whether publishers wait for the sessions in `#expected`. */
+  #isGathering = false;
+  /** Set while there may be readers elsewhere, see {@link FanOut.openRoll}. */
+  #roll: { readonly from: number; readonly slowUntil: number } | undefined = undefined;
 
   constructor(id: string) {
     this.id = id;
@@ -79,7 +88,9 @@ export class FanOut {
    * message that they would get.
    */
   get settled(): number {
-    return this.hasAbsent ? Math.min(this.#handled, this.#log.start) : this.#handled;
+    const { start } = this.#log;
+    const held = this.hasAbsent ? start : Math.max(start, this.#roll?.from ?? Infinity);
+    return Math.min(this.#handled, held);
   }
 
   get #handled(): number {
@@ -122,12 +133,34 @@ export class FanOut {
   }
 
   /**
+   * Notes that the topic may have readers that are not attached, since this broker is new or is
+   * being replaced. Until {@link FanOut.closeRoll}, their messages are kept, and no publisher is
+   * told that all readers have a result.
+   */
+  openRoll(now: number): void {
+    this.#roll = { from: this.#roll?.from ?? this.settled, slowUntil: now + GATHERING_MS };
+    this.#setGathering(this.#isGathering);
+  }
+
+  /** Notes that all readers of the topic are attached. */
+  closeRoll(): void {
+    this.#roll = undefined;
+    this.#setGathering(this.#isGathering);
+    this.#release();
+  }
+
+  /** How many messages were dropped before a session came, although they were kept for it. */
+  missedBy({ next }: SessionState): number {
+    return Math.max(0, next - (this.#roll?.from ?? Infinity));
+  }
+
+  /**
    * Expects the readers of the topic's former broker, after the topic has moved to this node. A
    * publisher that waits until readers have handled its message also waits for these.
    */
   gather(former: FormerReaders): void {
     this.#expected.expect(former);
-    if (this.hasAbsent) this.#awaited.isGathering = true;
+    if (this.hasAbsent) this.#setGathering(true);
     else this.forgetAbsent();
   }
 
@@ -138,13 +171,13 @@ export class FanOut {
 
   /** Answers publishers without the readers that are not here yet. */
   answerWithoutAbsent(): void {
-    this.#awaited.isGathering = false;
+    this.#setGathering(false);
   }
 
   /** Expects no readers any more. */
   forgetAbsent(): void {
     this.#expected.clear();
-    this.#awaited.isGathering = false;
+    this.#setGathering(false);
     this.#release();
   }
 
@@ -259,9 +292,22 @@ export class FanOut {
     return this.#awaited.giveUp(state, seq);
   }
 
+  #setGathering(isGathering: boolean): void {
+    this.#isGathering = isGathering;
+    this.#awaited.isGathering = isGathering || this.#roll !== undefined;
+  }
+
+  /** Whether a burst has to wait a moment, or it would fill the outboxes of readers on their way. */
+  #isEarly(now: number): boolean {
+    if (this.#roll === undefined || now >= this.#roll.slowUntil) return false;
+    const { from } = this.#roll;
+    return this.#log.end - from >= MAX_TOPIC_HISTORY ||
+      this.#log.bytesFrom(from) >= MAX_TOPIC_HISTORY_BYTES;
+  }
+
   /**
    * Adds a batch for all readers that have room, that is, fewer unhandled messages than their
-   * capacity. Returns `undefined` if all readers are full and the batch is not forced.
+   * capacity. Returns `undefined` if it is early, or all readers are full and it is not forced.
    */
   #accept(
     state: SessionState,
@@ -269,6 +315,7 @@ export class FanOut {
     isForced: boolean,
     now: number,
   ): BatchResult | undefined {
+    if (this.#isEarly(now)) return undefined;
     const readers: Subscriber[] = [];
     const full: (readonly [SessionState, Subscriber])[] = [];
     for (const other of this.sessions) {
@@ -337,7 +384,8 @@ export class FanOut {
    */
   #release(): void {
     const { start, end } = this.#log;
-    const isKept = this.hasAbsent && this.#log.bytesFrom(start) < MAX_TOPIC_OUTBOX_BYTES;
+    const isExpecting = this.hasAbsent || this.#roll !== undefined;
+    const isKept = isExpecting && this.#log.bytesFrom(start) < MAX_TOPIC_OUTBOX_BYTES;
     const oldest = isKept ? end - DEFAULT_TOPIC_OUTBOX : end;
     this.#log.release(Math.min(this.#handled, this.sessions.next, oldest));
   }

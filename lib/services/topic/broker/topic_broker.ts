@@ -51,6 +51,7 @@ import type {
 import { FanOut, HISTORY_MS } from "./fan_out.ts";
 import { DELIVERY_BYTES, type SessionState } from "./session_state.ts";
 import { meetOthers } from "./other_brokers.ts";
+import { callRoll } from "./roster.ts";
 import { type DeliveryReceiver, DeliverySender } from "./delivery_sender.ts";
 import { notAttached, notOwner } from "../topic_errors.ts";
 import { brokerPath, topicKey } from "../broker_address.ts";
@@ -75,6 +76,8 @@ class Broker {
   #expiry: Timer | undefined = undefined;
   /** Whether the broker only sends what it has, since another node owns the topic. */
   #isEnding = false;
+  /** Ends the roll call. It is made once each time that this broker gets the topic. */
+  #rollCall: AbortController | undefined = undefined;
   /** Resolves when the brokers of other nodes were contacted. */
   readonly #met = Promise.withResolvers<void>();
   readonly #sendAll = (): void => {
@@ -105,6 +108,7 @@ class Broker {
       for (const sender of this.#senders.values()) sender.end();
       this.#timer?.cancel();
       this.#expiry?.cancel();
+      this.#rollCall?.abort();
     });
     startInBackground(() => this.#meetOthers());
   }
@@ -112,7 +116,7 @@ class Broker {
   /** Sends the last messages before the node ends. */
   async onStop(): Promise<void> {
     this.#owners?.[Symbol.dispose]();
-    this.#isEnding = true;
+    this.#end();
     const sent = Promise.all([...this.#senders.values()].map((sender) => sender.send()));
     await endsWithin(this.#host.clock, sent, PASS_ON_MS);
   }
@@ -125,14 +129,22 @@ class Broker {
       this.#stopIfUnused();
       throw this.#notOwner();
     }
-    const { session } = attachment;
+    const { session, before } = attachment;
+    this.#callRoll();
     this.#senders.get(session)?.end();
     const state = this.#fanOut.attach(attachment, this.#host.clock.now());
     this.#senders.set(session, this.#senderOf(state, attachment));
     this.#timer?.cancel();
     if (this.#fanOut.hasAbsent) this.#awaitAbsent();
     this.#sendSoon();
-    return { broker: this.#fanOut.id, next: state.next, end: this.#fanOut.end };
+    const { id, end } = this.#fanOut;
+    const hasMoved = before !== undefined && before.broker !== id;
+    return {
+      broker: id,
+      next: state.next,
+      end,
+      missed: hasMoved ? this.#fanOut.missedBy(state) : 0,
+    };
   }
 
   /**
@@ -220,6 +232,31 @@ class Broker {
     this.#met.resolve();
   }
 
+  /** Makes publishers wait for all readers of the topic, see `roster.ts`. */
+  #callRoll(): void {
+    if (this.#rollCall !== undefined) return;
+    this.#rollCall = new AbortController();
+    const { signal } = this.#rollCall;
+    const isAttached = (session: string) => this.#senders.has(session);
+    const close = () => {
+      if (signal.aborted) return;
+      this.#fanOut.closeRoll();
+      this.#sendAll();
+    };
+    this.#fanOut.openRoll(this.#host.clock.now());
+    startInBackground(() =>
+      callRoll(this.#host, this.#topic, isAttached, signal).then(close, close)
+    );
+  }
+
+  /** Begins to send the sessions away. The next broker answers the publishers that still wait. */
+  #end(): void {
+    this.#isEnding = true;
+    this.#rollCall?.abort();
+    this.#rollCall = undefined;
+    this.#fanOut.openRoll(this.#host.clock.now());
+  }
+
   /**
    * Limits how long publishers wait for readers that have not attached yet: those of the former
    * broker, or of a lost session. The messages for those readers are kept beyond that time.
@@ -264,8 +301,13 @@ class Broker {
       if (nodes.has(sender.nodeId)) sender.isMember = true;
       else if (sender.isMember) this.#drop(session);
     }
-    this.#isEnding = ownerOf(host, topicKey(this.#topic)) !== host.nodeId;
-    if (this.#isEnding) this.#sendSoon();
+    if (ownerOf(host, topicKey(this.#topic)) === host.nodeId) {
+      this.#isEnding = false;
+      if (this.#senders.size > 0) this.#callRoll();
+    } else {
+      this.#end();
+      this.#sendSoon();
+    }
   }
 
   #drop(session: string): void {

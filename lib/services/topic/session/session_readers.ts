@@ -94,10 +94,14 @@ export class SessionReaders {
   }
 
   /** Notes that the session is attached to a broker, which may be the last one. */
-  attached({ broker, next, end }: Attached, readers: readonly ReaderEntry[]): void {
+  attached({ broker, next, end, missed = 0 }: Attached, readers: readonly ReaderEntry[]): void {
     if (broker !== this.#broker) {
       this.#attached = next;
-      for (const inbox of this.#inboxes.values()) if (inbox.begin !== undefined) inbox.begin = next;
+      for (const inbox of this.#inboxes.values()) {
+        if (inbox.begin === undefined) continue;
+        inbox.begin = next;
+        if (missed > 0) inbox.owner.missedMessages(missed);
+      }
     } else if (next > this.#received) {
       // The same broker has deleted these messages while the session was away.
       for (const { owner } of this.#inboxes.values()) owner.missedMessages(next - this.#received);
