@@ -87,6 +87,11 @@ export class Call implements Exchange {
     );
     const { maxBodyBytes } = connection.limits;
     if (body.length > maxBodyBytes) return this.#fail(tooLarge(body.length, maxBodyBytes));
+    try {
+      for (const upload of this.#uploads) upload.take();
+    } catch (error) {
+      return this.#fail(error);
+    }
     this.#connection = connection;
     connection.add(this.#id, this);
     // The wait for a run counts as a stream. It must not hold back the event that ends the run.

@@ -11,6 +11,7 @@ import {
   IteratorSource,
   type StreamSource,
 } from "../actors/actor/reply_stream.ts";
+import { useUp } from "../actors/actor/sent_streams.ts";
 import { tooLarge } from "./error_conversion.ts";
 import type { Connection } from "./single_connection.ts";
 import { Frame } from "./protocol/frames.ts";
@@ -20,14 +21,28 @@ import { decode, encode } from "./protocol/values.ts";
 /** The sending side of an upload. */
 export class Upload {
   readonly #id: number;
-  readonly #source: StreamSource<unknown>;
-  readonly #isWebStream: boolean;
+  readonly #stream: object;
+  /** Set by {@link Upload.take}. */
+  #source: StreamSource<unknown> | undefined = undefined;
   #detach: (() => void) | undefined = undefined;
 
   constructor(id: number, stream: object) {
     this.#id = id;
-    this.#source = new IteratorSource(iteratorOf(stream) ?? [].values());
-    this.#isWebStream = isWebStream(stream);
+    this.#stream = stream;
+  }
+
+  /**
+   * Takes the stream over, because its call is sent. Until then it stays its owner's, who can send
+   * it again if no gateway is reached. Idempotent.
+   *
+   * @throws The stream is locked, or has been sent before.
+   */
+  take(): StreamSource<unknown> {
+    if (this.#source === undefined) {
+      useUp(this.#stream);
+      this.#source = new IteratorSource(iteratorOf(this.#stream) ?? [].values());
+    }
+    return this.#source;
   }
 
   /** @param onError The source has failed, or an item cannot be sent. */
@@ -55,17 +70,19 @@ export class Upload {
 
   cancel(): void {
     this.detach();
-    this.#source.cancel().catch(() => {}); // the call has its own outcome
+    this.#source?.cancel().catch(() => {}); // the call has its own outcome
   }
 
   async *#encoded(maxBytes: number): AsyncGenerator<Uint8Array> {
+    const source = this.take();
+    const canSplit = isWebStream(this.#stream);
     while (true) {
-      const next = await this.#source.pull();
+      const next = await source.pull();
       if (next.done) return;
       let { value } = next;
       // The browser chooses the size of the chunks of a file.
       const step = Math.ceil(maxBytes / 2);
-      while (this.#isWebStream && value instanceof Uint8Array && value.length > step) {
+      while (canSplit && value instanceof Uint8Array && value.length > step) {
         yield encode(value.subarray(0, step));
         value = value.subarray(step);
       }

@@ -138,6 +138,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
   "lib/client": [
     "lib/actors/wire",
     "lib/actors/actor/keep_open.ts",
+    "lib/actors/actor/sent_streams.ts",
     "lib/actors/actor/reply_stream.ts",
     "lib/actors/actor/classes/proxy.ts",
     "lib/services/workflow/workflow_types.ts",

@@ -8,6 +8,7 @@
 
 import { runWithValues } from "../../../base/platform/async_scope.ts";
 import { inMicrotask } from "../../../base/platform/microtask.ts";
+import { useUpStreamsIn } from "../sent_streams.ts";
 import { bindStreams } from "./call_options.ts";
 import { GATEWAY_HEADER } from "./call_user.ts";
 import { Envelope } from "./envelope.ts";
@@ -74,7 +75,13 @@ export class LocalAsk extends Envelope implements NestedAsk {
   /** Rejects as the sender, whose stray rejection it is if nobody handles it. */
   override fail(error: unknown): void {
     unnest(this);
+    this.useUpStreams();
     runWithValues(this.values, () => this.#reject?.(error));
+  }
+
+  /** Called when the call fails. If its method has begun, it may have read from those streams. */
+  useUpStreams(): void {
+    if (this.cell !== undefined) useUpStreamsIn(this.payload);
   }
 
   override get hasFallback(): boolean {

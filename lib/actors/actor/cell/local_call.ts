@@ -18,6 +18,7 @@ import {
   outerCall,
   withCallOptions,
 } from "../calls/call_options.ts";
+import { mayRepeatStream, usedStreamError } from "../sent_streams.ts";
 import type { CellNode, Clone } from "./cell_node.ts";
 import { currentEnvelope } from "../current_call.ts";
 import { Envelope } from "../calls/envelope.ts";
@@ -54,6 +55,8 @@ export function askLocally(
   options: CallOptions | undefined,
   onRefused: OnRefused | undefined,
 ): Promise<unknown> {
+  const repeated = mayRepeatStream ? usedStreamError(payload) : undefined;
+  if (repeated !== undefined) return rejectSoon(repeated);
   const { clone } = inbox.node;
   const copy = clone === undefined ? payload : copyOf(clone, method, payload);
   if (clone !== undefined && copy instanceof CopyFailure) return rejectSoon(copy.error);
@@ -140,7 +143,11 @@ function askWithin(
     envelope.allowCancel();
     envelope.deadline = deadline;
     inbox.post(envelope);
-    return { reply: envelope.reply, cancel: (reason) => envelope.cancel(reason) };
+    const cancel = (reason: unknown) => {
+      envelope.useUpStreams();
+      envelope.cancel(reason);
+    };
+    return { reply: envelope.reply, cancel };
   });
 }
 

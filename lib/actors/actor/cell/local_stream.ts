@@ -138,7 +138,7 @@ export class LocalStream implements StreamSource<unknown> {
   fail(error: Error): void {
     if (this.#isOver) return;
     this.#failure = error;
-    this.#envelope.observed?.failed(error);
+    this.#noteFailure(error);
     void this.cancel(error);
   }
 
@@ -212,12 +212,17 @@ export class LocalStream implements StreamSource<unknown> {
     // In an entity (an actor with stored state), an error about its frozen state gets a clearer
     // text.
     const error = this.#cell.entity?.explain(thrown) ?? thrown;
-    this.#envelope.observed?.failed(error);
+    this.#noteFailure(error);
     const failure = callErrorOf(this.#cell, this.#envelope, error);
     noteError(this.#cell, this.#envelope, error, failure);
     this.#finish();
     this.#runner.failed(this.#envelope, error);
     return failure;
+  }
+
+  #noteFailure(error: unknown): void {
+    this.#envelope.observed?.failed(error);
+    if (this.#envelope instanceof LocalAsk) this.#envelope.useUpStreams();
   }
 
   /** Copies an item if the node copies all messages between its actors, with its `clone`. */

@@ -14,6 +14,7 @@ import { actorStopped } from "../../actor/cell/stopped_target.ts";
 import { type ActorPath, isId } from "../../../base/address.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
 import { type AsyncValues, runWithValues } from "../../../base/platform/async_scope.ts";
+import { expectRepeatedStream } from "../../actor/sent_streams.ts";
 import type { Sent } from "../body_writer.ts";
 import { CallTable } from "./call_table.ts";
 
@@ -52,6 +53,7 @@ export class PendingCalls extends CallTable<PendingCall> {
     const call = this.take(callId);
     if (call === undefined) return false;
     call.sent.transfer?.drop();
+    if (call.sent.streams !== undefined) expectRepeatedStream();
     for (const stream of call.sent.streams ?? []) stream.fail(reason);
     return call.sent.transfer?.isWithheld !== true;
   }
@@ -72,9 +74,10 @@ export class PendingCalls extends CallTable<PendingCall> {
 
 /** Rejects a call as its caller. */
 export function fail(
-  { reject, values }: Pick<PendingCall, "reject" | "values">,
+  { reject, values, sent }: Pick<PendingCall, "reject" | "values" | "sent">,
   error: unknown,
 ): void {
+  if (sent.streams !== undefined) expectRepeatedStream();
   runWithValues(values, () => reject(error));
 }
 

@@ -1,0 +1,85 @@
+/**
+ * Refuses to send a stream a second time. What is left of it would arrive as if it were complete,
+ * so a repeated upload would store an empty file and succeed.
+ *
+ * A stream is used up once it is handed to a link or to a gateway. Within a thread it passes by
+ * reference, and may go from actor to actor. There it is used up when a call with it has failed.
+ * An iterable that begins anew for each reader is never used up.
+ *
+ * @module
+ */
+
+import { PulsingRuntimeError } from "../../base/errors.ts";
+import { isNodeReadable } from "../../base/platform/stream_iterators.ts";
+
+/** How many values of a message within a thread are looked at, the outermost first. */
+const MAX_SEARCHED = 64;
+
+const used = /* @__PURE__ */ new WeakSet<object>();
+
+/** False until a call with a stream has failed, so that other calls only pay for this flag. */
+export let mayRepeatStream = false;
+
+/**
+ * Marks a stream as used up, because it is sent.
+ *
+ * @throws {PulsingRuntimeError} kind `"stream-closed"`: it is used up already.
+ */
+export function useUp(stream: object): void {
+  if (used.has(stream)) throw usedUp();
+  if (isReadOnce(stream)) used.add(stream);
+}
+
+/** Notes that a call over a link has failed with streams in it. It may be repeated in this thread. */
+export function expectRepeatedStream(): void {
+  mayRepeatStream = true;
+}
+
+/** Marks the streams in the message of a call that has failed within this thread. */
+export function useUpStreamsIn(message: unknown): void {
+  for (const stream of streamsIn(message)) {
+    used.add(stream);
+    mayRepeatStream = true;
+  }
+}
+
+/** The error for a message within this thread, if it has a stream that is used up. */
+export function usedStreamError(message: unknown): Error | undefined {
+  return streamsIn(message).some((stream) => used.has(stream)) ? usedUp() : undefined;
+}
+
+/** Looks into arrays and plain objects, and runs no getters. */
+function streamsIn(message: unknown): readonly object[] {
+  const streams: object[] = [];
+  const values = [message];
+  for (const value of values) {
+    if (typeof value !== "object" || value === null) continue;
+    const room = MAX_SEARCHED - values.length;
+    try {
+      if (isReadOnce(value)) streams.push(value);
+      else if (Array.isArray(value)) values.push(...value.slice(0, room));
+      else if (Object.getPrototypeOf(value) === Object.prototype) {
+        for (const key of Object.keys(value).slice(0, room)) {
+          values.push(Object.getOwnPropertyDescriptor(value, key)?.value);
+        }
+      }
+    } catch {
+      continue; // a revoked proxy is no stream
+    }
+  }
+  return streams;
+}
+
+function isReadOnce(value: object): boolean {
+  if (Symbol.asyncIterator in value) {
+    return "next" in value || "getReader" in value || isNodeReadable(value);
+  }
+  return Symbol.iterator in value && "next" in value && typeof value.next === "function";
+}
+
+function usedUp(): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    "Cannot send stream: it has been sent before, make a new one for each call or attempt",
+    { kind: "stream-closed" },
+  );
+}
