@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import process from "node:process";
 import * as pul from "../../mod.ts";
 import { STRAY_REJECTION } from "../../lib/actors/actor/stray_rejections.ts";
+import { ManualClock } from "../../lib/testing/mod.ts";
 import { checkReplay } from "../../lib/testing/check_replay.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -191,6 +192,30 @@ const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
     const actor = await supervised({ everyStart: stray });
     for (let start = 0; start < 4; start++) await nextLogged();
     await assert.rejects(actor.instance(), { kind: "actor-stopped" });
+  },
+  async "a poller that works between its rejections does not run out of restarts"() {
+    const clock = new ManualClock();
+    const system = await pul.actorSystem({ clock, logger });
+    let poll = Promise.withResolvers<void>();
+    class Poller {
+      onStart() {
+        poll = Promise.withResolvers();
+        void poll.promise.then(stray);
+      }
+      ping() {
+        return "alive";
+      }
+    }
+    const poller = await system.spawnClass(Poller, QUICK);
+    for (let round = 0; round < 6; round++) {
+      await clock.advance(1_000);
+      poll.resolve();
+      await nextLogged();
+      await clock.settle();
+    }
+    const answer = poller.ping();
+    await clock.settle();
+    assert.equal(await answer, "alive");
   },
   async "onTerminated restarts its actor"() {
     const actor = await supervised({ onTerminated: stray });

@@ -322,6 +322,7 @@ export class ActorLifecycle {
     const started = this.#start.run();
     if (started !== undefined) return this.#awaitStart(started);
     this.#hasStarted = true;
+    this.#restarts?.started();
     this.#start = undefined;
     return undefined;
   }
@@ -330,6 +331,7 @@ export class ActorLifecycle {
     try {
       await started;
       this.#hasStarted = true;
+      this.#restarts?.started();
     } finally {
       this.#start = undefined;
     }

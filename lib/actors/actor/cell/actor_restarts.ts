@@ -15,6 +15,12 @@ import type { ActorCell } from "./actor_cell.ts";
 
 const NO_RESTARTS: readonly number[] = Object.freeze([]);
 
+/**
+ * An object that has run for this long has started well, even if work that it began then fails.
+ * An actor that only polls handles no message that could show this.
+ */
+const STEADY_MS = 1_000;
+
 /** The steps of a restart, implemented by the actor's lifecycle. */
 export interface RestartSteps {
   /** Ends the user's object. */
@@ -40,6 +46,8 @@ export class ActorRestarts {
    * The times of the restarts that count towards `maxRestarts`: those after consecutive failures.
    */
   #times: readonly number[] = NO_RESTARTS;
+  /** When the start of the newest object succeeded. */
+  #startedAt = Infinity;
   #endBackoff: (() => void) | undefined = undefined;
 
   constructor(cell: ActorCell, policy: Supervision) {
@@ -61,11 +69,18 @@ export class ActorRestarts {
     }
   }
 
+  /** Notes that the start of an object has succeeded. */
+  started(): void {
+    this.#startedAt = this.#cell.node.clock.now();
+  }
+
   /** Begins a restart, which goes on in the background. */
   begin(cause: RestartCause, failure: Error | undefined, steps: RestartSteps): void {
     // If the old object has handled a message without failing, the failures were not consecutive.
     if (this.#cell.runner.hasHandledMessage) this.#times = NO_RESTARTS;
-    this.current = this.#restart(cause, failure, steps).then(() => {
+    const isSteady = this.#cell.node.clock.now() - this.#startedAt >= STEADY_MS;
+    const counted = cause === "failed-start" && isSteady ? "failure" : cause;
+    this.current = this.#restart(counted, failure, steps).then(() => {
       this.current = undefined;
       steps.onOver();
     });
