@@ -35,6 +35,7 @@ export interface DiallerWorld {
   readonly random: Random;
   /** The window or the worker. Node's global object has no events. */
   readonly page: {
+    readonly document?: { readonly hidden: boolean };
     addEventListener?(type: string, listener: () => void, options: { signal: AbortSignal }): void;
   };
 }
@@ -146,11 +147,9 @@ export class Dialler {
     this.#world.page.addEventListener?.(type, listener, { signal: this.closed });
   }
 
-  /** A mere switch of tabs tests nothing, since a gateway that is only busy would fail the test. */
   #onWake(type: string): void {
-    for (const connection of this.#connections) {
-      if (type === "online" || connection.isOverdue) connection.probe();
-    }
+    if (type === "visibilitychange" && this.#world.page.document?.hidden) return;
+    for (const connection of this.#connections) connection.probe();
   }
 
   #onHide(): void {

@@ -71,8 +71,6 @@ export class Connection {
   #probeTimer: Timer | undefined = undefined;
   #silentBeats = 0;
   #sentAt = 0;
-  /** By the wall clock, which goes on while a device sleeps. */
-  #heardAt = 0;
   #onUnusable: ((reason?: unknown) => void) | undefined = undefined;
 
   constructor(url: string, open: OpenChannel, host: ConnectionHost, token: string | undefined) {
@@ -116,11 +114,6 @@ export class Connection {
     this.#exchanges.delete(id);
     this.unanswered.delete(id);
     if (this.state === "leaving" && this.#exchanges.size === 0) this.#lose("was closed");
-  }
-
-  /** Whether three heartbeats are missing. Only a page that was asleep has not given up by then. */
-  get isOverdue(): boolean {
-    return this.#host.clock.wallTime() - this.#heardAt > 3 * this.limits.heartbeatMs;
   }
 
   /**
@@ -179,7 +172,6 @@ export class Connection {
 
   #onBytes(bytes: Uint8Array): void {
     this.#silentBeats = 0;
-    this.#heardAt = this.#host.clock.wallTime();
     this.#probeTimer?.cancel();
     this.#probeTimer = undefined;
     try {

@@ -18,6 +18,7 @@ export const NO_HEARTBEAT = { heartbeatMs: 1e9 } as const;
 export interface Page extends AsyncDisposable {
   readonly cluster: Client;
   readonly clock: ManualClock;
+  readonly document: { hidden: boolean };
   /** Fires an event of the window, or one of the document that has bubbled to it. */
   fire(type: string): void;
   /** Lets the page's time run until a condition holds. */
@@ -26,7 +27,7 @@ export interface Page extends AsyncDisposable {
 
 export async function openPage(url: string, options: ConnectOptions): Promise<Page> {
   const clock = new ManualClock();
-  const page = new EventTarget();
+  const page = Object.assign(new EventTarget(), { document: { hidden: false } });
   const world = { clock, pauseClock: clock, random: seededRandom(1), page };
   const cluster = await connectIn(world, url, { reconnectMs: 300_000, ...options });
   const until = async (condition: () => unknown) => {
@@ -37,6 +38,7 @@ export async function openPage(url: string, options: ConnectOptions): Promise<Pa
   return {
     cluster,
     clock,
+    document: page.document,
     fire: (type) => page.dispatchEvent(new Event(type)),
     until,
     async [Symbol.asyncDispose]() {

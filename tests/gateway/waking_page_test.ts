@@ -32,7 +32,6 @@ for (const transport of TRANSPORTS) {
       await eventually(() => seen.items.length === 1);
       relay.mute();
       await site.score.add();
-      if (type !== "online") page.clock.jump(3 * NO_HEARTBEAT.heartbeatMs + 1);
       page.fire(type);
       await page.clock.advance(9_999);
       assert.equal(page.cluster.state, "connected");
@@ -56,13 +55,13 @@ for (const transport of TRANSPORTS) {
     assert.equal(await (await page.cluster.resolve("desk")).add(1, 2), 3);
   });
 
-  test(`client by ${transport}: a switch of tabs does not give up a silent gateway`, async () => {
+  test(`client by ${transport}: a page that is hidden does not give up a silent gateway`, async () => {
     await using site = await start();
     await using relay = await startRelay(site.addr);
     await using page = await openPage(relay.url, { transport });
     relay.mute();
+    page.document.hidden = true;
     page.fire("visibilitychange");
-    page.fire("pageshow");
     await page.clock.advance(60_000);
     assert.equal(page.cluster.state, "connected");
     relay.cut();
