@@ -168,7 +168,8 @@ export interface QueueReadOptions extends QueueStorageOptions, LeaseOptions {
   /**
    * Ends the wait for the queue; opening it then rejects with the signal's reason.
    *
-   * It does not close the open reader. To end a wait for records, pass it to `get` or `take` too.
+   * It does not close the open reader. A wait for records ends with the method or step that waits,
+   * or with the signal of `get` or `take`.
    */
   readonly signal?: AbortSignal | undefined;
 }

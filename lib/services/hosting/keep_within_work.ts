@@ -5,8 +5,6 @@
  * @module
  */
 
-import { outerCall } from "../../actors/actor/calls/call_options.ts";
-import { currentEnvelope } from "../../actors/actor/current_call.ts";
 import {
   type KeepOpenOptions,
   keepOpenWithin,
@@ -15,7 +13,7 @@ import {
 } from "../../actors/actor/keep_open.ts";
 import type { ReplyStream } from "../../actors/actor/reply_stream.ts";
 import { whenAborted } from "../../base/platform/when_aborted.ts";
-import { abortableWork } from "./within_work.ts";
+import { abortableCall, abortableWork } from "./within_work.ts";
 
 /**
  * Reads a stream, and opens it again after each retryable error, for as long as that takes.
@@ -118,7 +116,7 @@ function whenWorkIsAborted(callback: (reason: unknown) => void): () => void {
   const job = abortableWork();
   const signal = job?.signal?.();
   const unlisten = whenAborted(signal, () => job?.isRunning && callback(signal?.reason));
-  const unbind = outerCall(currentEnvelope())?.whenCancelled(callback);
+  const unbind = abortableCall()?.whenCancelled(callback);
   return () => {
     unlisten();
     unbind?.();

@@ -8,6 +8,7 @@
  * @module
  */
 
+import { outerCall } from "../../actors/actor/calls/call_options.ts";
 import type { Envelope } from "../../actors/actor/calls/envelope.ts";
 import { currentEnvelope } from "../../actors/actor/current_call.ts";
 import { AsyncScope } from "../../base/platform/async_scope.ts";
@@ -19,6 +20,9 @@ export interface ScopedWork {
   /** Returns its signal, if it can be aborted. It is made on demand. */
   readonly signal?: (() => AbortSignal) | undefined;
 }
+
+/** A method's call or a step's attempt, as far as code that ends with it has to know it. */
+export type AbortableCall = Pick<Envelope, "isCancelled" | "reason" | "signal" | "whenCancelled">;
 
 interface WorkScope {
   readonly work: ScopedWork;
@@ -52,6 +56,14 @@ export function runWithinWork<R>(work: ScopedWork, body: () => R): R {
 export function leaveWork(work: ScopedWork): void {
   const scope = current.get();
   if (scope?.work === work) current.enter(scope.outer);
+}
+
+/**
+ * The method or step that the running code is a part of. There is none in a hook, after the answer,
+ * or after an abort, when the code is cleaning up.
+ */
+export function abortableCall(): AbortableCall | undefined {
+  return outerCall(currentEnvelope());
 }
 
 /** The innermost work with a signal that the running code is a part of. */

@@ -21,7 +21,7 @@ import type { RecordLoops } from "./record_loops.ts";
 export class ReaderClosing {
   readonly #host: ServiceHost;
   readonly #buckets: ReaderBuckets;
-  readonly #loops: RecordLoops<unknown>;
+  readonly #loops: RecordLoops;
   readonly #closed = new AbortController();
   /** Commits that are under way. */
   readonly #commits = new Set<Promise<void>>();
@@ -29,7 +29,7 @@ export class ReaderClosing {
   readonly #work: Disposable | undefined = undefined;
   #ending: Promise<void> | undefined = undefined;
 
-  constructor(host: ServiceHost, buckets: ReaderBuckets, loops: RecordLoops<unknown>) {
+  constructor(host: ServiceHost, buckets: ReaderBuckets, loops: RecordLoops) {
     this.#host = host;
     this.#buckets = buckets;
     this.#loops = loops;

@@ -16,21 +16,19 @@ import { TimeSlice } from "../../../base/platform/time_slice.ts";
 type Next<T> = () => T | undefined | Promise<T | undefined>;
 
 /** Starts loops, and waits for their ends. */
-export class RecordLoops<T> {
+export class RecordLoops {
   /** Loops that wait for a record, or run their body. */
   readonly running: Set<ScopedWork> = new Set();
   /** Records of this node come without I/O, so a long loop would hold up timers and sockets. */
   readonly slice: TimeSlice;
   readonly #host: ServiceHost;
-  readonly #next: Next<T>;
   #ended: PromiseWithResolvers<void> | undefined = undefined;
   /** Makes a shutdown of the system wait for the loops. */
   #work: Disposable | undefined = undefined;
 
-  constructor(host: ServiceHost, next: Next<T>) {
+  constructor(host: ServiceHost) {
     this.slice = new TimeSlice(host.clock);
     this.#host = host;
-    this.#next = next;
   }
 
   /** Whether the running code belongs to the body of one of the loops. */
@@ -44,8 +42,8 @@ export class RecordLoops<T> {
   }
 
   /** Makes the iterator of a loop. */
-  start(): AsyncIterableIterator<T, void> {
-    return new RecordLoop(this, this.#next);
+  start<T>(next: Next<T>): AsyncIterableIterator<T, void> {
+    return new RecordLoop(this, next);
   }
 
   /** Adds a loop that has begun. */
@@ -73,14 +71,14 @@ export class RecordLoops<T> {
 
 /** One loop. Several callers may share its iterator, each with a body of its own. */
 class RecordLoop<T> implements AsyncIterableIterator<T, void>, ScopedWork {
-  readonly #loops: RecordLoops<T>;
+  readonly #loops: RecordLoops;
   readonly #next: Next<T>;
   /** How many callers wait for a record or handle one, and how many of them handle one. */
   #callers = 0;
   #handling = 0;
   #isOver = false;
 
-  constructor(loops: RecordLoops<T>, next: Next<T>) {
+  constructor(loops: RecordLoops, next: Next<T>) {
     this.#loops = loops;
     this.#next = next;
   }

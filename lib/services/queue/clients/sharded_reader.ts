@@ -12,7 +12,7 @@
  */
 
 import { abortAfter, type Timer } from "../../../base/platform/clock.ts";
-import { untilAborted } from "../../../base/platform/when_aborted.ts";
+import { eitherSignal, untilAborted } from "../../../base/platform/when_aborted.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { TakenRecord } from "../../../base/contracts/jobs.ts";
 import type { QueueGetOptions, QueueWaitOptions } from "../../../base/contracts/queue_options.ts";
@@ -26,6 +26,7 @@ import {
   integer,
   type OptionTable,
 } from "../../../base/options.ts";
+import { type AbortableCall, abortableCall } from "../../hosting/within_work.ts";
 import type { BucketCursor } from "./bucket_cursor.ts";
 import { BucketWatches } from "./bucket_watches.ts";
 import { DEFAULT_TIMEOUT_MS } from "./default_timeout.ts";
@@ -72,7 +73,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   readonly #startOffsets = new Map<number | undefined, number>();
   /** Buckets that did not answer within {@link SLOW_BUCKET_MS}, and have not answered since. */
   readonly #late = new WeakSet<BucketCursor>();
-  readonly #loops: RecordLoops<T>;
+  readonly #loops: RecordLoops;
   readonly #end: ReaderClosing;
   /** The long polls that wait for new records. */
   readonly #watches: BucketWatches;
@@ -94,7 +95,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     this.#handle = handle;
     this.#buckets = buckets;
     this.#host = host;
-    this.#loops = new RecordLoops(host, () => this.#next());
+    this.#loops = new RecordLoops(host);
     this.#end = new ReaderClosing(host, buckets, this.#loops);
     const { clock, draining, ended } = this.#host;
     this.#watches = new BucketWatches(clock, AbortSignal.any([this.#end.closed, draining, ended]));
@@ -109,10 +110,11 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   }
 
   async get(options: QueueGetOptions = {}): Promise<T[]> {
-    const { limit = 100, wait = false, timeoutMs = Infinity, signal } = options;
+    const { limit = 100, wait = false, timeoutMs = Infinity } = options;
     this.#check("get", options);
     this.#buckets.readsOn();
     if (!this.#filled.have(limit)) {
+      const signal = signalOf(options);
       const pause = this.#loops.slice.step();
       if (pause !== undefined) await pause;
       const { draining, ended } = this.#host;
@@ -145,7 +147,7 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
     if (this.#group === undefined) throw inNoGroup("take", this.queue);
     this.#host.draining.throwIfAborted();
     this.#taker ??= this.#openTaker();
-    const records = await this.#taker.take(options);
+    const records = await this.#taker.take({ ...options, signal: signalOf(options) });
     this.#received(records.length);
     return records;
   }
@@ -205,12 +207,18 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
   }
 
   [Symbol.asyncIterator](): AsyncIterableIterator<T, void> {
-    return this.#loops.start();
+    const outer = abortableCall();
+    return this.#loops.start(() => this.#next(outer));
   }
 
-  /** The next record for a loop; `undefined` if the reader gives out no more. */
-  #next(): T | undefined | Promise<T | undefined> {
+  /**
+   * The next record for a loop; `undefined` if the reader gives out no more.
+   *
+   * @param outer The call whose method has begun the loop. The loop throws once that is cancelled.
+   */
+  #next(outer: AbortableCall | undefined): T | undefined | Promise<T | undefined> {
     if (this.#end.hasBegun) return undefined;
+    if (outer?.isCancelled) throw outer.reason;
     this.#buckets.readsOn();
     const filled = this.#filled;
     const index = filled.next(this.#firstIndex);
@@ -338,4 +346,9 @@ export class ShardedReader<T extends object> implements QueueReader<T> {
       kind: "stream-closed",
     });
   }
+}
+
+/** A wait for records also ends when the method or step that waits is aborted, as its calls do. */
+function signalOf({ wait, signal }: QueueGetOptions): AbortSignal | undefined {
+  return wait ? eitherSignal(signal, abortableCall()?.signal) : signal;
 }
