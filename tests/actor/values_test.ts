@@ -142,7 +142,9 @@ test("null as a whole message arrives as null on another node, and undefined as 
   await using nodes = await two();
   await nodes.one.spawn({ receive: (message) => String(message) }, { name: "text" });
   await nodes.clock.advance(1_000);
-  const ref = await nodes.other.resolve("text");
+  const found = nodes.other.resolve("text");
+  await nodes.clock.settle();
+  const ref = await found;
   for (const message of [null, undefined, 0, ""]) {
     const answer = ref.ask(message);
     await nodes.clock.settle();

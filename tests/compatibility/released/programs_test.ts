@@ -14,6 +14,7 @@ import { LAST_RELEASE, releaseFolder, test } from "./release.ts";
 const REMOVED: readonly string[] = [
   "CertificateRequest.formerSeeds",
   "Credentials.formerKeyIds",
+  "NodeReport.duplicates",
   "Trust.trusted-former",
   "stop",
 ];
