@@ -90,3 +90,21 @@ test("a new broker does not wait for readers that have stopped, or whose visitor
   await cluster.stop(1);
   assert.deepEqual(await publish(cluster.at(2).system), none);
 });
+
+test("a message that a broker accepts just before it leaves is sent to the next one", async () => {
+  await using all = await start("visitor");
+  const { cluster } = all;
+  const { system } = cluster.at(2);
+  await all.publish(system);
+  // For an actor, the node waits for its peers. Their answers then arrive together with messages.
+  await cluster.at(0).system.spawn({ receive() {} });
+  cluster.delay({ minMs: 1, maxMs: 1 });
+  const published = [];
+  for (let ms = 0; ms < 12; ms++) {
+    if (ms === 4) void cluster.at(0).system.shutdown();
+    published.push(all.publish(system));
+    await cluster.advance(1);
+  }
+  const results = (await Promise.all(published)).flat();
+  assert.equal(results.length, published.length * TOPICS.length);
+});
