@@ -89,7 +89,7 @@ test("a tell that waits for a place rejects when the actor stops, and is not sai
   const ref = await system.spawn({ receive }, { name: "full", mailboxCapacity: 2 });
   const tells = Promise.allSettled(Array.from({ length: 10 }, (_, n) => ref.tell(n)));
   await eventually(() => handled === 1);
-  const stopped = system.stop("full");
+  const stopped = system.stop("full", { drain: false });
   open();
   await stopped;
   const refused = (await tells).filter((tell) => tell.status === "rejected");

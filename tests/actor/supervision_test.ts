@@ -440,7 +440,7 @@ test("stop during the backoff is prompt, frees the name and leaves no timer", as
   await assert.rejects(subject.fail());
   await clock.advance(5_000);
   const queued = outcomeOf(subject.incr());
-  await system.stop("s");
+  await system.stop("s", { drain: false });
   assert.equal(clock.pendingTimers, 0);
   assert.ok(pul.isPulsingError(await queued, "actor-stopped"));
   assert.deepEqual(await observer.reasons(), ["stopped"]);

@@ -55,7 +55,7 @@ class ClerkClass {
   }
   async endItself(how: "stop" | "drain" | "kill"): Promise<void> {
     const self = pul.context().self.asAny();
-    await (how === "kill" ? self.$kill() : self.$stop({ drain: how === "drain" }));
+    await (how === "kill" ? self.$kill() : self.$stop(how === "drain" ? { drain: true } : {}));
   }
   leave(): void {
     void pul.context().self.asAny().$stop({ drain: true });
@@ -103,13 +103,35 @@ function outcomeOf(call: Promise<unknown>): Promise<unknown> {
 
 /** What holds at every distance. */
 export const CASES: Readonly<Record<string, (scene: Scene) => Promise<void>>> = {
-  async "$stop lets the running call finish, refuses the waiting one, and runs onStop"(
+  async "a stop handles all that was sent before it, large messages too"({ clerk, desk }) {
+    await clerk.add();
+    const held = clerk.hold();
+    await desk.reached();
+    for (let tell = 0; tell < 20; tell++) await pul.tell(clerk).add();
+    const told = pul.tell(clerk).add(new Uint8Array(4 * 2 ** 20));
+    const stopped = clerk.$stop();
+    await desk.open();
+    await Promise.all([held, told, stopped]);
+    assert.deepEqual(await desk.notes(), ["stopped at 22"]);
+  },
+  async "a stop fails a stream that holds up the waiting messages"({ clerk, desk }) {
+    const items = clerk.subscribe()[Symbol.asyncIterator]();
+    await items.next();
+    const next = outcomeOf(items.next());
+    await pul.tell(clerk).add();
+    const stopped = clerk.$stop();
+    assert.equal(await next, "actor-stopped");
+    await desk.open();
+    await stopped;
+    assert.deepEqual(await desk.notes(), ["stopped at 1"]);
+  },
+  async "drain: false lets the running call finish, refuses the waiting one, and runs onStop"(
     { clerk, desk },
   ) {
     const held = clerk.hold();
     await desk.reached();
     const waiting = outcomeOf(clerk.add());
-    const stopped = clerk.$stop();
+    const stopped = clerk.$stop({ drain: false });
     assert.equal(await waiting, "actor-stopped");
     await desk.open();
     await stopped;
@@ -145,7 +167,7 @@ export const CASES: Readonly<Record<string, (scene: Scene) => Promise<void>>> = 
     const held = clerk.hold();
     await desk.reached();
     const waiting = outcomeOf(clerk.add());
-    assert.equal(await outcomeOf(clerk.$with({ timeoutMs: 1 }).$stop()), "timeout");
+    assert.equal(await outcomeOf(clerk.$with({ timeoutMs: 1 }).$stop({ drain: false })), "timeout");
     assert.equal(await waiting, "actor-stopped");
     await desk.open();
     await held;

@@ -64,6 +64,26 @@ for (const caller of ["local", "worker"] as const) {
   }
 }
 
+test("a stop whose time is over rejects after the actor has ended, at every distance", async () => {
+  const limits = { shutdownTimeoutMs: 300 };
+  const options = { addr: "127.0.0.1:0", limits, logger: pul.silentLogger };
+  await using there = await pul.actorSystem(options);
+  await using here = await pul.actorSystem({ ...options, seeds: [there.addr!] });
+  for (const system of [here, there]) {
+    for (const [place, placement, clerks] of PLACES) {
+      const spawned = await Office.spawn({ system, placement, args: [clerks] });
+      const desk = await Desk.spawn({ system: here });
+      const clerk = await (await crossed(spawned, system, here)).hire(desk, {});
+      const held = clerk.hold().catch((error) => error.kind);
+      await desk.reached();
+      await pul.tell(clerk).add();
+      await assert.rejects(clerk.$stop(), { kind: "limit-exceeded" }, place);
+      assert.deepEqual([await held, await desk.notes()], ["call-interrupted", ["stopped at 0"]]);
+      await desk.open();
+    }
+  }
+}, { tier: "timed", timeoutMs: 60_000 });
+
 /** Returns a proxy as another system gets it in a message. */
 async function crossed<P>(proxy: P, from: pul.ActorSystem, to: pul.ActorSystem): Promise<P> {
   if (from === to) return proxy;

@@ -131,7 +131,11 @@ export interface CellContext<System = unknown> extends EntityContext {
   watch(actor: ActorRef | object): void;
   /** Undoes {@link CellContext.watch}. */
   unwatch(actor: ActorRef | object): void;
-  /** Stops the actor after the current message. Does not wait for the end. */
+  /**
+   * Stops the actor after the current message. Does not wait for the end.
+   *
+   * The actor handles no further message: waiting calls fail, and waiting tells are logged as lost.
+   */
   stop(): void;
 }
 

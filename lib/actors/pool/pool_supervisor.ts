@@ -12,6 +12,7 @@
 
 import type { ActorRef } from "../actor/actor_ref.ts";
 import { outsideCalls } from "../actor/current_call.ts";
+import type { EndMode } from "../actor/stop_options.ts";
 import type { Watcher } from "../actor/termination_notice.ts";
 import { type NodeId, SYSTEM_ACTOR_PATH } from "../../base/address.ts";
 import { asError, isPulsingError } from "../../base/errors.ts";
@@ -153,7 +154,7 @@ export class PoolSupervisor {
   }
 
   /** Ends all members. It never rejects: a member that is out of reach ends through its anchor. */
-  async close(mode: "stop" | "kill", reason: unknown): Promise<void> {
+  async close(mode: Exclude<EndMode, "drain">, reason: unknown): Promise<void> {
     this.#closed.abort(reason);
     this.#opening?.reject(reason);
     for (const { index } of this.members) this.#change(index, { member: undefined });

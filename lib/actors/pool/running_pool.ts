@@ -15,8 +15,9 @@ import type { CallOptions } from "../actor/calls/call_options.ts";
 import { type AnyProxy, anyProxy, typedProxy } from "../actor/classes/proxy.ts";
 import type { Sender } from "../actor/current_call.ts";
 import { ReplyStream, whenStreamEnds } from "../actor/reply_stream.ts";
-import type { EndMode } from "../actor/stop_options.ts";
+import { type EndMode, messagesDiscarded } from "../actor/stop_options.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
+import { endsWithin } from "../../base/platform/clock.ts";
 import { untilAborted, whenAborted } from "../../base/platform/when_aborted.ts";
 import { isPython } from "../system/placement/placed_class.ts";
 import type { Placement, PlacementParts } from "../system/placement/placement.ts";
@@ -69,8 +70,8 @@ export class RunningPool {
   }
 
   /**
-   * Ends the members; `"drain"` first waits for all running and queued calls. A kill also cuts
-   * short a stop that has begun.
+   * Ends the members. `"drain"` first waits for all running and queued calls, and `"stop"` does so
+   * for a limited time if calls are queued. A kill also cuts short a stop that has begun.
    */
   async end(mode: EndMode): Promise<void> {
     const error = new PulsingRuntimeError(`Cannot use "${this.label}": it is stopped`, {
@@ -78,14 +79,17 @@ export class RunningPool {
       actor: this.label,
     });
     this.refusal ??= error;
-    if (mode === "drain") {
+    const { clock, stopTime } = this.parts.node;
+    if (mode === "drain" || mode === "stop" && this.queue.waiting > 0) {
       this.#drained ??= this.queue.whenIdle();
-      await this.#drained;
+      await (mode === "drain" ? this.#drained : endsWithin(clock, this.#drained, stopTime.callsMs));
       // A replacement whose start was answered in this turn becomes a member first, so that its end
       // is awaited too.
-      await new Promise<void>((resolve) => this.parts.node.clock.defer(resolve));
+      await new Promise<void>((resolve) => clock.defer(resolve));
     }
-    await this.#close(mode === "kill" ? "kill" : "stop", error);
+    const discards = mode === "stop" && this.queue.waiting > 0;
+    await this.#close(mode === "drain" ? "stop" : mode, error);
+    if (discards) throw messagesDiscarded(this.label);
   }
 
   /**
@@ -145,7 +149,7 @@ export class RunningPool {
     return asOneWait(this.parts.node.clock, () => `${this.label}.${operation}`, begin);
   }
 
-  #close(mode: "stop" | "kill", error: Error): Promise<void> {
+  #close(mode: Exclude<EndMode, "drain">, error: Error): Promise<void> {
     this.#unlisten?.();
     this.refusal ??= error;
     this.queue.close(error);

@@ -479,14 +479,14 @@ export class ActorSystem implements AsyncDisposable {
   /**
    * Stops an actor: that of this node with a name, or any actor whose id `refer` finds.
    *
-   * Running calls may finish, queued ones fail, then `onStop` runs and the name becomes free. Does
+   * It finishes its running and queued calls, then `onStop` runs and the name becomes free. Does
    * nothing if no node has such an actor.
    *
-   * When the promise resolves, all queued messages have been refused, in their order. A stop does
-   * not wait for the backoff of a restart.
+   * When the promise settles, all queued messages have been handled or refused, in their order. A
+   * stop waits for the backoff of a restart only if messages are queued.
    *
    * @param name A name, a path, or an id.
-   * @param options Whether the queued messages are handled first.
+   * @param options How long the queued messages may take; by default `limits.shutdownTimeoutMs`.
    * @returns Resolves when the actor has ended.
    * @throws {PulsingRuntimeError} Kind `"unsupported"`: only other nodes have the name. Also the
    * same errors as {@link ProxyEnding.$stop}.

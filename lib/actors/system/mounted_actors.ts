@@ -63,7 +63,7 @@ export class MountedActors {
     if (!this.#cells.has(cell)) {
       throw new TypeError(`Cannot unmount "${name}": it was spawned, call system.stop(name)`);
     }
-    cell.stop().catch((error) => this.#logger.error("unmount failed", { error }));
+    cell.finish().catch((error) => this.#logger.error("unmount failed", { error }));
   }
 }
 

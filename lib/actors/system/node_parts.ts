@@ -147,7 +147,7 @@ export class NodeParts<N extends Network = Network> {
     this.services = host;
     const resolver = new Resolver(node, refs, cluster, threads);
     this.resolver = resolver;
-    const ending = new Ending({ node, cluster, threads, resolver });
+    const ending = new Ending({ node, cluster, links, threads, resolver });
     this.ending = ending;
     threads.open({ node, refs, spawning, cluster, links, options, ending, host });
     this.placement = new Placement({ node, spawning, threads, resolver, cluster }, system);

@@ -167,11 +167,13 @@ export interface PoolOperations<T> extends AsyncDisposable {
   /** Returns the same pool with options for its calls. A timeout includes the wait for a member. */
   $with(options: CallOptions): Pool<T>;
   /**
-   * Stops the members. Running calls may finish, and waiting ones fail with `"actor-stopped"`.
+   * Stops the members. Running calls may finish, and waiting ones get `limits.shutdownTimeoutMs`.
    *
    * Disposing the pool does the same.
    *
-   * @param options Whether the waiting calls are handled first.
+   * @param options How long the waiting calls may take.
+   * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: calls still waited after that time. They
+   * have failed with `"actor-stopped"`, and the members have ended.
    */
   $stop(options?: StopOptions): Promise<void>;
   /** Ends the members at once: their running calls fail, and no hook runs. */

@@ -205,7 +205,7 @@ export class SystemActor {
    * Stops an actor of the node, as `$stop` does. Does nothing if the node has no such actor.
    *
    * @param actorId 32 hex digits.
-   * @param options Whether the waiting messages are handled first.
+   * @param options How long the waiting messages may take.
    * @throws {PulsingRuntimeError} Kind `"unsupported"`: the actor belongs to the runtime.
    */
   async stop(actorId: ActorId, options?: StopOptions): Promise<void> {

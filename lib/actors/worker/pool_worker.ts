@@ -14,6 +14,7 @@ import { FLUSH } from "../actor/classes/methods.ts";
 import { outsideCalls } from "../actor/current_call.ts";
 import type { Terminated } from "../actor/termination_notice.ts";
 import type { ActorId } from "../../base/address.ts";
+import { endsWithin } from "../../base/platform/clock.ts";
 import type { Link } from "../link/link.ts";
 import type { CurrentActor } from "./current_actor.ts";
 import { ANSWERED, type ProbeState } from "./probe_state.ts";
@@ -175,12 +176,31 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
 
   /** Stops an actor in the worker after the messages that were sent to it. */
   async drain(actorId: ActorId): Promise<void> {
-    this.onSend();
-    // Flush first, since the drain request could overtake large messages to the actor. `FLUSH` is
-    // answered on arrival, which proves that they are there. The flush fails if the actor has ended
-    // already, which does not matter here.
-    await this.link.calls.ask({ target: actorId, method: FLUSH, payload: [] }).catch(() => {});
+    await this.#flush(actorId);
     await this.ask("drain", [actorId]);
+  }
+
+  /**
+   * Stops an actor in the worker.
+   *
+   * @param drainMs The time for the messages that were sent to it; absent: they are discarded.
+   * @returns Whether that time was too short.
+   */
+  async stop(actorId: ActorId, reason: "stopped" | "shutdown", drainMs?: number): Promise<boolean> {
+    if (drainMs === undefined) return await this.ask("stop", [actorId, reason]);
+    const { clock, hasUnsent } = this.link;
+    const endsAt = clock.now() + drainMs;
+    const isLate = hasUnsent && !await endsWithin(clock, this.#flush(actorId), drainMs);
+    return await this.ask("stop", [actorId, reason, Math.max(0, endsAt - clock.now())]) || isLate;
+  }
+
+  /**
+   * Waits until the messages to an actor have arrived, since a request could overtake large ones.
+   * `FLUSH` is answered on arrival. It fails if the actor has ended, which does not matter here.
+   */
+  async #flush(actorId: ActorId): Promise<void> {
+    this.onSend();
+    await this.link.calls.ask({ target: actorId, method: FLUSH, payload: [] }).catch(() => {});
   }
 
   /**

@@ -136,9 +136,11 @@ export class RelayBody implements ActorBody, RelayedActor {
     const worker = this.#worker;
     if (this.#isOver || worker === undefined) return;
     const why = reason === "shutdown" ? reason : "stopped";
-    await worker.ask("stop", [this.#actorId, why]).catch((error) => {
+    const { draining } = this.#host.cellOf(this.#actorId)?.lifecycle ?? {};
+    const hasDiscarded = await worker.stop(this.#actorId, why, draining?.leftMs).catch((error) => {
       if (worker.link.isOpen) throw error; // otherwise the instance has ended with its thread
     });
+    if (hasDiscarded && draining !== undefined) draining.hasDiscarded = true;
     this.#isOver = true;
     worker.relayed.delete(this.#actorId);
   }

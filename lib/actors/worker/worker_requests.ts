@@ -51,8 +51,13 @@ export interface Reservation {
 export interface WorkerRequests {
   /** Spawns an actor; answers when it has started. */
   spawn(actorId: ActorId, order: SpawnOrder): Promise<Metadata>;
-  /** Stops an actor; answers when it has stopped. */
-  stop(actorId: ActorId, reason: "stopped" | "shutdown"): Promise<void>;
+  /**
+   * Stops an actor; answers when it has stopped.
+   *
+   * @param drainMs The time for its waiting messages; absent: they are discarded.
+   * @returns Whether that time was too short.
+   */
+  stop(actorId: ActorId, reason: "stopped" | "shutdown", drainMs?: number): Promise<boolean>;
   /** Stops an actor after its waiting messages; answers when it has stopped. */
   drain(actorId: ActorId): Promise<void>;
   /** Kills an actor. */

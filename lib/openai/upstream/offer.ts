@@ -88,7 +88,8 @@ export class Offer {
   /** Stops the actor if it still runs. Otherwise `stop` would ask the cluster for the name. */
   async #stop(): Promise<void> {
     const { system } = this.#host;
-    if (hostOf(system).node.cellAt(this.#path) !== undefined) await system.stop(this.#path);
+    if (hostOf(system).node.cellAt(this.#path) === undefined) return;
+    await system.stop(this.#path, { drain: false });
   }
 
   /** Fails the requests that have no output yet, so that routers send them elsewhere. */

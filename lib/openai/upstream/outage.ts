@@ -35,7 +35,7 @@ export class OutageNotice {
     if (JSON.stringify(outage) === JSON.stringify(before?.outage)) return;
     // The metadata of a name is read once, so another reason needs another actor.
     this.#current = outage && { path: await this.#spawn(outage), outage };
-    if (before !== undefined) await this.#system.stop(before.path);
+    if (before !== undefined) await this.#system.stop(before.path, { drain: false });
   }
 
   async #spawn(outage: Outage): Promise<ActorPath> {

@@ -433,6 +433,21 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return SETTLED;
   }
 
+  /**
+   * Like {@link ActorCell.stop}, but the waiting messages are handled first, within a time.
+   * {@link ActorCell.hasDiscarded} then says whether that was too short.
+   */
+  finish(waiter?: Envelope, timeoutMs?: number): Promise<void> {
+    // The worker of an actor has another mailbox.
+    if (this.#mailbox.length === 0 && !this.#runner.isInWorker) return this.stop("stopped", waiter);
+    return this.lifecycle.drain(waiter, timeoutMs ?? this.node.stopTime.callsMs);
+  }
+
+  /** Whether messages still waited when the time of {@link ActorCell.finish} was over. */
+  get hasDiscarded(): boolean {
+    return this.#lifecycle?.draining?.hasDiscarded === true;
+  }
+
   /** Ends the actor at once: no hook runs, and running calls fail. */
   kill(): void {
     this.lifecycle.kill();

@@ -245,11 +245,16 @@ export class ActorLifecycle {
     return this.#waitFor(this.#stopped, waiter);
   }
 
-  /** Like {@link ActorLifecycle.stop}, but the waiting messages are handled first. */
-  drain(waiter?: Envelope): Promise<void> {
+  /**
+   * Like {@link ActorLifecycle.stop}, but the waiting messages are handled first.
+   *
+   * @param timeoutMs How long they may take; absent: any time.
+   */
+  drain(waiter?: Envelope, timeoutMs?: number): Promise<void> {
     const { state } = this.#cell;
     if (state === "stopping" || state === "stopped") return this.#cell.stop("stopped", waiter);
     this.draining ??= new ActorDrain(this.#cell);
+    if (timeoutMs !== undefined) this.draining.limit(timeoutMs);
     this.draining.check();
     return this.#waitFor(this.draining.ended, waiter);
   }
@@ -260,7 +265,8 @@ export class ActorLifecycle {
     const broken = unlessInCycle(stopped, wait, this.#cell);
     // For an actor in a worker, only the worker knows which calls are running and can detect a call
     // cycle. So every wait is recorded, to be sent there with the drain.
-    const isForWorker = this.draining !== undefined && this.#cell.runner.isInWorker;
+    const isForWorker = this.draining !== undefined && this.draining.leftMs === undefined &&
+      this.#cell.runner.isInWorker;
     if (broken !== undefined && !isForWorker) return broken;
     this.#waits ??= [];
     this.#waits.push(wait);
@@ -390,7 +396,8 @@ export class ActorLifecycle {
     const { runner } = this.#cell;
     if (failure !== undefined) runner.interruptCalls("failed in another call", failure);
     // Always awaited, so that a handler that has caused the end returns first.
-    await (failure === undefined && !runner.isInWorker ? runner.finishCalls() : undefined);
+    const waitsForCalls = failure === undefined && !runner.isInWorker;
+    await (waitsForCalls ? runner.finishCalls(this.draining?.callsMs) : undefined);
     if (this.#hasChildren) await this.#stopChildren(reason);
     await this.#endIdleRunner(reason);
   }

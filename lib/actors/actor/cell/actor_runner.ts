@@ -331,16 +331,21 @@ export class ActorRunner implements RejectionOwner {
     return this.#body?.drain?.();
   }
 
-  /** Waits for the running calls, and fails those that take too long. */
-  finishCalls(): Promise<void> | undefined {
-    return this.#running && this.#finish(this.#running);
+  /** Fails the open streams, and those that running calls still return, because the actor stops. */
+  failStreams(): void {
+    this.#running?.failStreams(() => this.cell.stoppedError());
   }
 
-  async #finish(running: RunningCalls): Promise<void> {
+  /** Waits for the running calls, and fails those that take too long. */
+  finishCalls(timeoutMs?: number): Promise<void> | undefined {
+    return this.#running && this.#finish(this.#running, timeoutMs);
+  }
+
+  async #finish(running: RunningCalls, timeoutMs: number | undefined): Promise<void> {
     const { node, label } = this.cell;
-    running.failStreams(() => this.cell.stoppedError());
+    this.failStreams();
     const error = () => this.#interrupted("was stopped");
-    const left = await running.finish(node.clock, node.stopTime.callsMs, error);
+    const left = await running.finish(node.clock, timeoutMs ?? node.stopTime.callsMs, error);
     if (left === 0) return;
     const text = "calls did not end within shutdownTimeoutMs of a stop, and were given up";
     node.logger.warn(text, { actor: label, calls: left });

@@ -23,14 +23,15 @@ export class Children {
   }
 
   /**
-   * Stops the children one after the other, the last started one first.
+   * Stops the children one after the other, the last started one first. Each handles its waiting
+   * messages first, unless the node shuts down, which has given them their time already.
    *
    * @param waiter The message whose handler waits for the stop.
    */
   async stop(reason: TerminationReason, waiter?: Envelope): Promise<void> {
     while (this.#cells.size > 0) { // a child may be added while others stop
       for (const child of this.#lastFirst()) {
-        const stopped = child.stop(reason, waiter);
+        const stopped = reason === "shutdown" ? child.stop(reason, waiter) : child.finish(waiter);
         if (child.state !== "stopped") await stopped;
         this.#cells.delete(child.actorId);
       }

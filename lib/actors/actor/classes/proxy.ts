@@ -118,14 +118,16 @@ export interface ProxyOperations<Self> {
  */
 export interface ProxyEnding extends AsyncDisposable {
   /**
-   * Stops the actor: running calls may finish, waiting ones fail, and `onStop` runs.
+   * Stops the actor: it handles its waiting messages and finishes its calls, and `onStop` runs.
    *
    * A cycle through an interleaved actor of another thread or node is not detected. A stop then
    * waits for `limits.shutdownTimeoutMs`, and a drain forever.
    *
-   * @param options Whether the waiting messages are handled first.
+   * @param options How long the waiting messages may take; by default `limits.shutdownTimeoutMs`.
    * @returns Resolves when the actor has ended and its name is free on its node. Also resolves if
    * the actor had ended before, or its node has left or is declared dead.
+   * @throws {PulsingRuntimeError} Kind `"limit-exceeded"`: the actor has ended, but messages still
+   * waited when the time was over, and were discarded.
    * @throws {PulsingRuntimeError} Kind `"call-cycle"`: the actor cannot end before the caller's own
    * method has returned. It ends after that. Kind `"node-unreachable"` or `"node-lost"`: the actor
    * may still run. Kind `"unsupported"`: it is an entity, or belongs to the runtime.
@@ -135,7 +137,7 @@ export interface ProxyEnding extends AsyncDisposable {
    * Ends the actor at once: its running calls fail, and no hook runs.
    *
    * @returns Resolves as {@link ProxyEnding.$stop} does.
-   * @throws {PulsingRuntimeError} The same errors, except for `"call-cycle"`.
+   * @throws {PulsingRuntimeError} The same errors, except for `"limit-exceeded"` and `"call-cycle"`.
    */
   $kill(): Promise<void>;
 }

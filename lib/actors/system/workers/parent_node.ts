@@ -267,9 +267,13 @@ export class ParentNode implements OtherThreads {
   get #requests(): WorkerRequests {
     return {
       spawn: (actorId, order) => this.#spawn(actorId, order),
-      stop: async (actorId, reason) => {
+      stop: async (actorId, reason, drainMs) => {
         if (reason === "shutdown") this.#shutdown?.deadline.beginStop();
-        await this.#parts.node.cellWithId(actorId)?.stop(reason, currentEnvelope());
+        const cell = this.#parts.node.cellWithId(actorId);
+        if (drainMs === undefined || reason === "shutdown") {
+          await cell?.stop(reason, currentEnvelope());
+        } else await cell?.finish(currentEnvelope(), drainMs);
+        return cell?.hasDiscarded === true;
       },
       drain: async (actorId) => {
         await this.#parts.node.cellWithId(actorId)?.lifecycle.drain(currentEnvelope());

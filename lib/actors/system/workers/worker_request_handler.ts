@@ -59,7 +59,7 @@ export class WorkerRequestHandler {
       retryIfFailing: (nodeId) => workers.retryIfFailing(nodeId),
       askFor: (name, owner) => workers.askForWorker(name, owner),
       endActor: (name, mode) => ending.endNamed(name, mode),
-      stopped: (actorId) => node.cellWithId(actorId) && ending.endNamed(actorId, "stop"),
+      stopped: (actorId) => node.cellWithId(actorId) && ending.endNamed(actorId, "discard"),
       restarted: (actorId) => this.#restarted(actorId),
       recovered: (actorId) => workers.unmarkRestart(actorId),
       failed: (actorId, name, error) => this.#failed(actorId, name, error),

@@ -18,7 +18,7 @@ import type { ActorRef, ActorTarget } from "../../actor/actor_ref.ts";
 import type { ActorCell } from "../../actor/cell/actor_cell.ts";
 import type { Metadata } from "../../actor/metadata.ts";
 import { cellOptionsOf, type SpawnedClass } from "../../actor/spawn_options.ts";
-import type { EndMode } from "../../actor/stop_options.ts";
+import { type EndMode, messagesDiscarded } from "../../actor/stop_options.ts";
 import { StoppedTarget } from "../../actor/cell/stopped_target.ts";
 import { type ActorId, isId, type NodeId } from "../../../base/address.ts";
 import { endsWithin, systemClock, type Timer } from "../../../base/platform/clock.ts";
@@ -183,7 +183,10 @@ export class Workers implements OtherThreads {
     const worker = isId(name) ? this.#openPool?.workerOf(name) : undefined;
     if (mode === "kill") worker?.kill(name);
     else if (mode === "drain") await worker?.drain(name);
-    else await worker?.ask("stop", [name, "stopped"]);
+    else {
+      const drainMs = mode === "stop" ? this.#parts.node.stopTime.callsMs : undefined;
+      if (await worker?.stop(name, "stopped", drainMs)) throw messagesDiscarded(name);
+    }
   }
 
   refuseInWorker(): void {}
