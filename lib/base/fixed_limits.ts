@@ -87,7 +87,7 @@ export const MAX_TOPIC_HISTORY_BYTES = 1_048_576;
  *
  * Above it `publish` fails with `"limit-exceeded"`, retryable.
  */
-export const MAX_WAITING_PUBLICATIONS = 16_384;
+export const MAX_WAITING_PUBLICATIONS = 1_048_576;
 
 /**
  * The limit in bytes that goes with {@link MAX_WAITING_PUBLICATIONS}.

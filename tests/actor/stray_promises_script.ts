@@ -276,6 +276,15 @@ const CASES: Record<string, Case> = {
     await writer.close();
     return () => writer.publish(1, { mode: "wait-all" });
   },
+  async "a fire-and-forget publish of a value that cannot be sent"() {
+    const writer = await pul.topic.write(newName());
+    return () => writer.publish(() => {});
+  },
+  async "a fire-and-forget publish to a closed writer"() {
+    const writer = await pul.topic.write(newName());
+    await writer.close();
+    return () => writer.publish(1);
+  },
   async "a publish that takes too long"() {
     const name = newName();
     const reader = await pul.topic.read(name);

@@ -128,8 +128,10 @@ export class ThreadShutdown {
    */
   #deliver(): Promise<unknown> | undefined {
     const timeoutMs = this.deadline.hookMs / 2;
-    const pending = this.#host.runPhase("deliver", timeoutMs);
-    return pending && endsWithin(this.#node.clock, pending, timeoutMs);
+    const phases = ["deliver", "flush"] as const;
+    const pending = phases.flatMap((phase) => this.#host.runPhase(phase, timeoutMs) ?? []);
+    if (pending.length === 0) return undefined;
+    return endsWithin(this.#node.clock, Promise.all(pending), timeoutMs);
   }
 
   #running(): readonly Promise<unknown>[] {

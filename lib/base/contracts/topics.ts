@@ -14,8 +14,9 @@ import type { PulsingRuntimeError } from "../errors.ts";
 /**
  * What `publish` waits for. Without readers every mode succeeds at once.
  *
- * - `"fire-and-forget"`: until the broker has the message. If you do not await `publish`, its
- *   rejection is not reported as unhandled.
+ * - `"fire-and-forget"`: until the broker has the message. You need not await `publish`: a
+ *   timeout or a shutdown is logged, and its rejection counts as handled. A mistake of the sender,
+ *   such as a value that cannot be encoded, is an ordinary rejection.
  * - `"best-effort"`: until all readers have handled the message or failed. At the timeout it
  *   resolves, and late readers count as failed. If the broker does not answer at all, it rejects
  *   half a second after the timeout.
@@ -185,7 +186,7 @@ export interface TopicWriter<T = unknown> extends AsyncDisposable {
    * @returns How many readers got it.
    * @throws {PulsingTimeoutError} The timeout has passed. Readers may still get the message.
    * @throws {PulsingRuntimeError} In every mode. Kind `"not-encodable"`. Kind `"limit-exceeded"`,
-   * retryable: too many messages of this node wait to be published, or 64 MiB of them.
+   * retryable: about a million messages of this node wait to be published, or 64 MiB of them.
    */
   publish(message: T, options?: PublishOptions): Promise<PublishResult>;
   /** Asks the broker what it has counted. */

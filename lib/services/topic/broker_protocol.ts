@@ -163,6 +163,8 @@ export interface Delivery {
   readonly listeners: number;
   /** Whether the broker stops after this delivery, since another node owns the topic. */
   readonly isLast: boolean;
+  /** In the last delivery: see {@link PublishReply.settled}. */
+  readonly settled?: number;
   /** The next broker. The session may not know its node yet. */
   readonly successor?: ActorContext["self"];
 }

@@ -20,6 +20,7 @@ import { WAIT_OPTIONS, within } from "../../actors/system/services/waiting.ts";
 import type { EvictionCause } from "./broker_protocol.ts";
 import type { Inbox, InboxOwner } from "./session/inbox.ts";
 import { MessageIterator } from "./message_iterator.ts";
+import { logLost } from "./topic_errors.ts";
 import { MAX_FAILURES } from "./broker/subscriber.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { ObservedWork, ServiceHost } from "../../actors/system/services/service_host.ts";
@@ -186,6 +187,7 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
 
   missedMessages(count: number): void {
     this.#missed += count;
+    logLost(this.#parts.host, this.topic, count, missed(this.topic, this.readerId));
   }
 
   /**
@@ -276,6 +278,14 @@ function evicted(topic: string, readerId: string, cause: EvictionCause): Pulsing
   return new PulsingRuntimeError(
     `Cannot go on reading topic "${topic}" as "${readerId}": ${why}; start it again to go on`,
     { kind: "reader-evicted", retryable: true },
+  );
+}
+
+function missed(topic: string, readerId: string): PulsingRuntimeError {
+  return new PulsingRuntimeError(
+    `Cannot deliver messages of topic "${topic}" to "${readerId}": it is too far behind, or ` +
+      "cannot decode them",
+    { kind: "limit-exceeded" },
   );
 }
 

@@ -53,10 +53,13 @@ class SystemTopics implements Topics {
   /** Each session is in one of these two sets, by its state at the last look, the oldest first. */
   readonly #busy = new Set<TopicSession>();
   readonly #idle = new Set<TopicSession>();
+  /** Whether the shutdown has come to the point where nothing more is published. */
+  #isClosed = false;
 
   constructor(host: ServiceHost) {
     this.#host = host.inRoom("topic");
     host.onShutdown("finish", () => this.#endReaders());
+    host.onShutdown("flush", () => this.#flush());
   }
 
   // deno-lint-ignore require-await -- wrong arguments must reject, not throw
@@ -96,11 +99,18 @@ class SystemTopics implements Topics {
     return finished.length === 0 ? undefined : Promise.all(finished);
   }
 
+  #flush(): Promise<unknown> | undefined {
+    this.#isClosed = true;
+    const flushed = [...this.#sessions.values()].flatMap((session) => session.flush() ?? []);
+    return flushed.length === 0 ? undefined : Promise.all(flushed);
+  }
+
   #newId(kind: string): string {
     return `${kind}_${randomId(this.#host.random).slice(0, 8)}`;
   }
 
   #sessionOf(topic: string): TopicSession {
+    if (this.#isClosed) throw shutDown(topic);
     const known = this.#sessions.get(topic);
     if (known !== undefined) return known;
     for (const busy of [...this.#busy.values().take(LOOKS_PER_SESSION)]) this.#sort(busy);

@@ -14,9 +14,13 @@ import {
   type PulsingError,
   PulsingRuntimeError,
 } from "../../base/errors.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 
 /** The errors for a message that can never be sent: it is too large, or cannot be encoded. */
 const REFUSALS: ReadonlySet<ErrorKind> = new Set<ErrorKind>(["limit-exceeded", "not-encodable"]);
+
+/** The other errors that only the sender can prevent: a value that is not supported, or a closed writer. */
+const MISUSES: ReadonlySet<ErrorKind> = new Set<ErrorKind>(["unsupported", "stream-closed"]);
 
 /** Another node owns the topic. */
 export function notOwner(topic: string, nodeId: NodeId): PulsingRuntimeError {
@@ -54,4 +58,14 @@ export function shutDown(topic: string): PulsingRuntimeError {
 /** Whether a message was refused for its content, so that another try fails as well. */
 export function isRefusal(error: unknown): error is PulsingError {
   return isPulsingError(error) && !error.retryable && REFUSALS.has(error.kind);
+}
+
+/** Whether a publish has failed because of its message, its options or the pace of its sender. */
+export function isSendersFault(error: unknown): boolean {
+  return !isPulsingError(error) || REFUSALS.has(error.kind) || MISUSES.has(error.kind);
+}
+
+/** Logs messages that readers do not get, since their senders may never hear of it. */
+export function logLost(host: ServiceHost, topic: string, count: number, error: unknown): void {
+  host.logger.error("messages of a topic were lost", { topic, count, error });
 }

@@ -19,6 +19,7 @@ import { WAIT_OPTIONS, within } from "../../actors/system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { currentGate } from "../hosting/run_outside_call.ts";
+import { isSendersFault, logLost } from "./topic_errors.ts";
 import { checkOptions, oneOf, type OptionTable } from "../../base/options.ts";
 
 const PUBLISH_OPTIONS: OptionTable<PublishOptions> = {
@@ -41,13 +42,24 @@ export interface WriterParts {
   session(): TopicSession;
 }
 
+/** The last fire-and-forget messages, which share one promise. */
+interface Told {
+  readonly sent: Promise<PublishResult>;
+  /** The promise that their senders have got. */
+  readonly result: Promise<PublishResult>;
+  count: number;
+}
+
 /** Publishes through the session that all writers of a node share. */
 export class Writer<T> implements TopicWriter<T> {
   readonly topic: string;
   readonly writerId: string;
   readonly #parts: WriterParts;
-  /** The number of messages that are being published: `close` waits for them. */
+  /** The number of results that are pending: `close` waits for them. */
   #pending = 0;
+  /** The last of these results. The next message may get the same one. */
+  #counted: Promise<PublishResult> | undefined = undefined;
+  #told: Told | undefined = undefined;
   #idle: PromiseWithResolvers<void> | undefined = undefined;
   readonly #onSettled = (): void => {
     this.#pending--;
@@ -75,10 +87,30 @@ export class Writer<T> implements TopicWriter<T> {
     const sent = gate?.pass(message, (copy) => this.#publish(copy, options)) ??
       this.#publish(message, options);
     const published = work === undefined ? sent : work.endWith(sent);
-    // As with a tell, nobody needs to handle the rejection of a fire-and-forget message. `#publish`
-    // has marked its own promise as handled, but a gate or a span makes a new one.
-    if (isTold(options) && (gate ?? work) !== undefined) published.catch(() => {});
-    return published;
+    return isTold(options) ? this.#tell(published, options) : published;
+  }
+
+  /**
+   * Returns the promise of a fire-and-forget message. As with a tell, a failure that is not the
+   * sender's fault is logged, and its rejection counts as handled.
+   */
+  #tell(sent: Promise<PublishResult>, options: PublishOptions): Promise<PublishResult> {
+    if (this.#told?.sent === sent) {
+      this.#told.count++;
+      return this.#told.result;
+    }
+    const result = sent.catch((error) => {
+      const isGivenUp = options?.signal?.aborted === true && error === options.signal.reason;
+      const isFault = !isGivenUp && isSendersFault(error);
+      if (!isFault) result.catch(() => {});
+      // One rejection does not tell all senders that share it.
+      const isKnown = isGivenUp || (isFault && told.count === 1);
+      if (!isKnown) logLost(this.#parts.host, this.topic, told.count, error);
+      throw error;
+    });
+    const told = { sent, result, count: 1 };
+    this.#told = told;
+    return result;
   }
 
   /**
@@ -94,8 +126,10 @@ export class Writer<T> implements TopicWriter<T> {
     } catch (error) {
       result = Promise.reject(error);
     }
+    if (result === this.#counted) return result;
     this.#pending++;
     if (!isTold(options)) return result.finally(this.#onSettled);
+    this.#counted = result;
     result.then(this.#onSettled, this.#onSettled);
     return result;
   }

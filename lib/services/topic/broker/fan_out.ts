@@ -93,6 +93,12 @@ export class FanOut {
     return Math.min(this.#handled, held);
   }
 
+  /** The position up to which the nodes of all readers have received the messages. */
+  get passedOn(): number {
+    const isGathering = this.#isGathering || this.#roll !== undefined;
+    return isGathering ? this.settled : Math.min(this.#log.end, this.sessions.next);
+  }
+
   get #handled(): number {
     return Math.min(this.#log.end, this.sessions.handled);
   }

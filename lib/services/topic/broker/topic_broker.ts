@@ -203,6 +203,12 @@ class Broker {
     return this.#fanOut.settled;
   }
 
+  /** The position up to which a session that ends need not keep its messages. */
+  passedOn(session: string): number {
+    this.#stateOf(session);
+    return this.#fanOut.passedOn;
+  }
+
   /** Called by a new broker of the same topic on another node, see `other_brokers.ts`. */
   meet(): FormerReaders {
     this.#checkOwner();
@@ -350,7 +356,8 @@ class Broker {
       clock,
       next: () => {
         const delivery = this.#fanOut.next(state, this.#isEnding, maxBytes);
-        return delivery?.isLast ? this.#withSuccessor(delivery) : delivery;
+        if (!delivery?.isLast) return delivery;
+        return this.#withSuccessor({ ...delivery, settled: this.#fanOut.settled });
       },
       delivered: (delivery) => {
         state.delivered(delivery);

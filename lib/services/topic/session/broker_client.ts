@@ -78,6 +78,11 @@ export class BrokerClient {
     return this.#within(ANSWER_MS).renew(this.#session);
   }
 
+  /** The position up to which the nodes of all readers have received the messages. */
+  passedOn(): Promise<number> {
+    return this.#broker.passedOn(this.#session);
+  }
+
   /** The outcome of a message whose publisher gives up. */
   giveUp(seq: number): Promise<Outcome | undefined> {
     return this.#within(GIVE_UP_MS).giveUp(this.#session, seq);

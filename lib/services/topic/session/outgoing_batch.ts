@@ -18,8 +18,12 @@ export class OutgoingBatch {
    * The id of the writer, if the user has chosen it. A reader with that id does not get the batch.
    */
   readonly writerId: string | undefined;
-  /** The messages, each with the result that its publisher waits for. */
+  /** The number of messages. */
+  count = 0;
+  /** The results that publishers wait for, beginning with that of the first message. */
   readonly publications: Publication[] = [];
+  /** The one of `publications` that stands for all messages without options. */
+  shared: Publication | undefined = undefined;
   /** The content to send; `undefined` while the batch is open. */
   sealed: PublishedBatch | undefined = undefined;
   /**
@@ -46,7 +50,7 @@ export class OutgoingBatch {
     const awaited = this.#awaited(first);
     this.sealed = {
       seq: first,
-      count: publications.length,
+      count: this.count,
       bytes,
       ...(writerId !== undefined && { writerId }),
       ...(awaited.length > 0 && { awaited }),
