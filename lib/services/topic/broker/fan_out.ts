@@ -14,13 +14,8 @@
  * @module
  */
 
-import {
-  DEFAULT_TOPIC_OUTBOX,
-  MAX_TOPIC_HISTORY,
-  MAX_TOPIC_HISTORY_BYTES,
-  MAX_TOPIC_OUTBOX_BYTES,
-} from "../../../base/fixed_limits.ts";
-import { ExpectedSessions, type FormerReaders, GATHERING_MS } from "./expected_sessions.ts";
+import { DEFAULT_TOPIC_OUTBOX, MAX_TOPIC_OUTBOX_BYTES } from "../../../base/fixed_limits.ts";
+import { ExpectedSessions, type FormerReaders } from "./expected_sessions.ts";
 import { AwaitedMessages } from "./awaited_messages.ts";
 import { BatchLog } from "./batch_log.ts";
 import type {
@@ -60,8 +55,8 @@ export class FanOut {
   readonly #expected = new ExpectedSessions(this.sessions);
   /** Whether publishers wait for the sessions in `#expected`. */
   #isGathering = false;
-  /** Set while there may be readers elsewhere, see {@link FanOut.openRoll}. */
-  #roll: { readonly from: number; readonly slowUntil: number } | undefined = undefined;
+  /** From which position on readers elsewhere may need the messages, see `openRoll`. */
+  #rollFrom: number | undefined = undefined;
 
   constructor(id: string) {
     this.id = id;
@@ -89,13 +84,13 @@ export class FanOut {
    */
   get settled(): number {
     const { start } = this.#log;
-    const held = this.hasAbsent ? start : Math.max(start, this.#roll?.from ?? Infinity);
+    const held = this.hasAbsent ? start : Math.max(start, this.#rollFrom ?? Infinity);
     return Math.min(this.#handled, held);
   }
 
   /** The position up to which the nodes of all readers have received the messages. */
   get passedOn(): number {
-    const isGathering = this.#isGathering || this.#roll !== undefined;
+    const isGathering = this.#isGathering || this.#rollFrom !== undefined;
     return isGathering ? this.settled : Math.min(this.#log.end, this.sessions.next);
   }
 
@@ -143,21 +138,21 @@ export class FanOut {
    * being replaced. Until {@link FanOut.closeRoll}, their messages are kept, and no publisher is
    * told that all readers have a result.
    */
-  openRoll(now: number): void {
-    this.#roll = { from: this.#roll?.from ?? this.settled, slowUntil: now + GATHERING_MS };
+  openRoll(): void {
+    this.#rollFrom ??= this.settled;
     this.#setGathering(this.#isGathering);
   }
 
   /** Notes that all readers of the topic are attached. */
   closeRoll(): void {
-    this.#roll = undefined;
+    this.#rollFrom = undefined;
     this.#setGathering(this.#isGathering);
     this.#release();
   }
 
   /** How many messages were dropped before a session came, although they were kept for it. */
   missedBy({ next }: SessionState): number {
-    return Math.max(0, next - (this.#roll?.from ?? Infinity));
+    return Math.max(0, next - (this.#rollFrom ?? Infinity));
   }
 
   /**
@@ -300,20 +295,12 @@ export class FanOut {
 
   #setGathering(isGathering: boolean): void {
     this.#isGathering = isGathering;
-    this.#awaited.isGathering = isGathering || this.#roll !== undefined;
-  }
-
-  /** Whether a burst has to wait a moment, or it would fill the outboxes of readers on their way. */
-  #isEarly(now: number): boolean {
-    if (this.#roll === undefined || now >= this.#roll.slowUntil) return false;
-    const { from } = this.#roll;
-    return this.#log.end - from >= MAX_TOPIC_HISTORY ||
-      this.#log.bytesFrom(from) >= MAX_TOPIC_HISTORY_BYTES;
+    this.#awaited.isGathering = isGathering || this.#rollFrom !== undefined;
   }
 
   /**
    * Adds a batch for all readers that have room, that is, fewer unhandled messages than their
-   * capacity. Returns `undefined` if it is early, or all readers are full and it is not forced.
+   * capacity. Returns `undefined` if all readers are full and the batch is not forced.
    */
   #accept(
     state: SessionState,
@@ -321,7 +308,6 @@ export class FanOut {
     isForced: boolean,
     now: number,
   ): BatchResult | undefined {
-    if (this.#isEarly(now)) return undefined;
     const readers: Subscriber[] = [];
     const full: (readonly [SessionState, Subscriber])[] = [];
     for (const other of this.sessions) {
@@ -390,7 +376,7 @@ export class FanOut {
    */
   #release(): void {
     const { start, end } = this.#log;
-    const isExpecting = this.hasAbsent || this.#roll !== undefined;
+    const isExpecting = this.hasAbsent || this.#rollFrom !== undefined;
     const isKept = isExpecting && this.#log.bytesFrom(start) < MAX_TOPIC_OUTBOX_BYTES;
     const oldest = isKept ? end - DEFAULT_TOPIC_OUTBOX : end;
     this.#log.release(Math.min(this.#handled, this.sessions.next, oldest));

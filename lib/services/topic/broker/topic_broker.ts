@@ -30,7 +30,11 @@ import {
   ownerOf,
   possibleOwners,
 } from "../../hosting/key_owners.ts";
-import { outsideCalls, startInBackground } from "../../hosting/run_outside_call.ts";
+import {
+  outsideCalls,
+  runInBackground,
+  startInBackground,
+} from "../../hosting/run_outside_call.ts";
 import { remote, type RemoteClass } from "../../../actors/system/remote.ts";
 import { runtimeActor } from "../../../actors/system/services/runtime_actor_marks.ts";
 import { hostOf, type ServiceHost } from "../../../actors/system/services/service_host.ts";
@@ -78,6 +82,8 @@ class Broker {
   #isEnding = false;
   /** Ends the roll call. It is made once each time that this broker gets the topic. */
   #rollCall: AbortController | undefined = undefined;
+  /** Resolves when the roll call is over, or has lasted for {@link GATHERING_MS}. */
+  #gathered: Promise<unknown> | undefined = undefined;
   /** Resolves when the brokers of other nodes were contacted. */
   readonly #met = Promise.withResolvers<void>();
   readonly #sendAll = (): void => {
@@ -139,12 +145,10 @@ class Broker {
     this.#sendSoon();
     const { id, end } = this.#fanOut;
     const hasMoved = before !== undefined && before.broker !== id;
-    return {
-      broker: id,
-      next: state.next,
-      end,
-      missed: hasMoved ? this.#fanOut.missedBy(state) : 0,
-    };
+    const missed = hasMoved ? this.#fanOut.missedBy(state) : 0;
+    const attached = { broker: id, next: state.next, end, missed };
+    await this.#gathered; // else a burst could fill the outboxes of the readers that are on their way
+    return attached;
   }
 
   /**
@@ -244,15 +248,14 @@ class Broker {
     this.#rollCall = new AbortController();
     const { signal } = this.#rollCall;
     const isAttached = (session: string) => this.#senders.has(session);
-    const close = () => {
+    const call = async () => {
+      await callRoll(this.#host, this.#topic, isAttached, signal).catch(() => {}); // if it aborts
       if (signal.aborted) return;
       this.#fanOut.closeRoll();
       this.#sendAll();
     };
-    this.#fanOut.openRoll(this.#host.clock.now());
-    startInBackground(() =>
-      callRoll(this.#host, this.#topic, isAttached, signal).then(close, close)
-    );
+    this.#fanOut.openRoll();
+    this.#gathered = endsWithin(this.#host.clock, runInBackground(call), GATHERING_MS);
   }
 
   /** Begins to send the sessions away. The next broker answers the publishers that still wait. */
@@ -260,7 +263,7 @@ class Broker {
     this.#isEnding = true;
     this.#rollCall?.abort();
     this.#rollCall = undefined;
-    this.#fanOut.openRoll(this.#host.clock.now());
+    this.#fanOut.openRoll();
   }
 
   /**
