@@ -17,12 +17,18 @@ export interface AnswerStream {
 
 const streamsByAnswer = /* @__PURE__ */ new WeakMap<object, readonly AnswerStream[]>();
 
+/** False until such an answer has come. The lookup adds a tenth to a call between local actors. */
+let hasAny = false;
+
 /** Notes the streams inside an answer. */
 export function noteAnswerStreams(answer: unknown, streams: readonly AnswerStream[]): void {
-  if (typeof answer === "object" && answer !== null) streamsByAnswer.set(answer, streams);
+  if (typeof answer !== "object" || answer === null) return;
+  streamsByAnswer.set(answer, streams);
+  hasAny = true;
 }
 
 /** The streams that were noted for an answer. */
 export function answerStreamsOf(answer: unknown): readonly AnswerStream[] | undefined {
-  return typeof answer === "object" && answer !== null ? streamsByAnswer.get(answer) : undefined;
+  const mayHave = hasAny && typeof answer === "object" && answer !== null;
+  return mayHave ? streamsByAnswer.get(answer) : undefined;
 }

@@ -2,7 +2,7 @@
  * Cancels the asks without options that a handler has made, when its message is cancelled.
  *
  * Any running method can be interrupted by a kill or a restart, so this concerns nearly every call
- * between actors. `withCallOptions` would do the same, but more than doubles the time of a call
+ * between actors. `withCallOptions` would do the same, but about doubles the time of a call
  * within a thread. Here the open asks of a message form a linked list, which allocates nothing.
  *
  * @module
