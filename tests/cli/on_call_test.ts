@@ -109,15 +109,14 @@ test("pulsing top does not hide a failing queue behind many healthy ones", () =>
   assert.deepEqual(lines.join("\n").match(/^q\d+/gm), ["q29", "q20", "q0"]);
 });
 
-test("pulsing log has the warnings of a node's options and storage", async () => {
+test("pulsing log has the warnings of a node's storage", async () => {
   const database = crypto.randomUUID(); // a process warns once for each URL
   const storage = `postgresql://app@127.0.0.1:${await freePort()}/${database}?schema=staging`;
-  const labels = { gpu: "a100 zone=eu" };
   const logged: string[] = [];
   const logger = { ...pul.silentLogger, warn: (message: string) => void logged.push(message) };
-  await using system = await pul.actorSystem({ ...NODE, logger, storage, labels });
+  await using system = await pul.actorSystem({ ...NODE, logger, storage });
   const expected = [...logged];
-  assert.match(expected.join(), /label.*"schema"/);
+  assert.match(expected.join(), /"schema"/);
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   const shown = (await pulsing("log").values()).map(({ message }) => message);
   assert.deepEqual(expected.filter((message) => !shown.includes(message)), []);

@@ -299,12 +299,12 @@ plainPythonTest(
     caller.abort();
     await assert.rejects(slow, { name: "AbortError" });
     assert.equal(isAlive(Number(readFileSync(rig.notes, "utf8"))), false);
-    for (const end of [() => system.stop("w"), () => system.kill("w"), () => system.shutdown()]) {
+    const kill = () => system.kill("w"); // it does not wait for the process
+    for (const end of [() => system.stop("w"), kill, () => system.shutdown()]) {
       const worker = await Worker.spawn({ system, name: "w" });
       const pids = [await worker.pid(), ...await worker.children()];
-      const ended = end();
-      await ended;
-      if (ended !== undefined) assert.equal(isAlive(pids[0]), false);
+      await end();
+      if (end !== kill) assert.equal(isAlive(pids[0]), false);
       await allEnd(pids);
     }
   },
