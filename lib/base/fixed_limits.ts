@@ -90,6 +90,12 @@ export const MAX_TOPIC_HISTORY_BYTES = 1_048_576;
 export const MAX_WAITING_PUBLICATIONS = 1_048_576;
 
 /**
+ * How many of {@link MAX_WAITING_PUBLICATIONS} may have a result of their own, which takes more than
+ * a kilobyte. Only consecutive messages without options share one.
+ */
+export const MAX_WAITING_PUBLICATION_RESULTS = 131_072;
+
+/**
  * The limit in bytes that goes with {@link MAX_WAITING_PUBLICATIONS}.
  *
  * Above it `publish` fails in the same way. While fewer bytes wait, one message of any size passes.

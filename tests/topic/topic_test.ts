@@ -525,3 +525,20 @@ test("a loop of an evicted reader ends with an error, after the messages that it
   await assert.rejects(loop, { kind: "reader-evicted", retryable: true });
   assert.deepEqual([seen, reader.missed], [[0, 1], 3]);
 });
+
+test("closing a writer does not drop a message that waits until its entity is stored", async () => {
+  await using system = await pul.actorSystem({ storage: "memory", logger: silentLogger });
+  const { seen } = await started(system, "paid");
+  const Till = pul.entity(
+    class Till {
+      state = { sales: 0 };
+      async sell() {
+        await using writer = await system.topic.write("paid");
+        void writer.publish(++this.state.sales);
+      }
+    },
+    { name: "Till", system },
+  );
+  await Till.at("a").sell();
+  await eventually(() => seen.length === 1);
+});

@@ -57,8 +57,6 @@ export class Writer<T> implements TopicWriter<T> {
   readonly #parts: WriterParts;
   /** The number of results that are pending: `close` waits for them. */
   #pending = 0;
-  /** The last of these results. The next message may get the same one. */
-  #counted: Promise<PublishResult> | undefined = undefined;
   #told: Told | undefined = undefined;
   #idle: PromiseWithResolvers<void> | undefined = undefined;
   readonly #onSettled = (): void => {
@@ -66,6 +64,10 @@ export class Writer<T> implements TopicWriter<T> {
     if (this.#pending > 0) return;
     this.#idle?.resolve();
     this.#idle = undefined;
+  };
+  readonly #onTaken = (result: PublishResult): PublishResult => {
+    this.#onSettled();
+    return result;
   };
   #isClosed = false;
 
@@ -84,10 +86,14 @@ export class Writer<T> implements TopicWriter<T> {
     // If an entity (an actor with stored state) publishes, its gate holds the message back until
     // its changes are stored.
     const gate = currentGate();
-    const sent = gate?.pass(message, (copy) => this.#publish(copy, options)) ??
-      this.#publish(message, options);
+    const sent = this.#isClosed
+      ? Promise.reject(closed(this.topic))
+      : gate?.pass(message, (copy) => this.#publish(copy, options)) ??
+        this.#publish(message, options);
     const published = work === undefined ? sent : work.endWith(sent);
-    return isTold(options) ? this.#tell(published, options) : published;
+    if (isTold(options)) return this.#tell(published, options);
+    this.#pending++;
+    return published.finally(this.#onSettled);
   }
 
   /**
@@ -99,7 +105,9 @@ export class Writer<T> implements TopicWriter<T> {
       this.#told.count++;
       return this.#told.result;
     }
-    const result = sent.catch((error) => {
+    this.#pending++;
+    const result = sent.then(this.#onTaken, (error) => {
+      this.#onSettled();
       const isGivenUp = options?.signal?.aborted === true && error === options.signal.reason;
       const isFault = !isGivenUp && isSendersFault(error);
       if (!isFault) result.catch(() => {});
@@ -113,25 +121,15 @@ export class Writer<T> implements TopicWriter<T> {
     return result;
   }
 
-  /**
-   * Publishes a message. Not async, and with one `then`: more promises cost a tenth of the time.
-   */
+  /** Publishes a message. Not async: more promises cost a tenth of the time. */
   #publish(message: T, options: PublishOptions): Promise<PublishResult> {
-    let result: Promise<PublishResult>;
     try {
       if (options !== NO_OPTIONS) checkOptions("publish", options, PUBLISH_OPTIONS);
-      if (this.#isClosed) throw closed(this.topic);
       const { isNamed, writerId } = this.#parts;
-      result = this.#parts.session().publish(message, isNamed ? writerId : undefined, options);
+      return this.#parts.session().publish(message, isNamed ? writerId : undefined, options);
     } catch (error) {
-      result = Promise.reject(error);
+      return Promise.reject(error);
     }
-    if (result === this.#counted) return result;
-    this.#pending++;
-    if (!isTold(options)) return result.finally(this.#onSettled);
-    this.#counted = result;
-    result.then(this.#onSettled, this.#onSettled);
-    return result;
   }
 
   async stats(options: TopicWaitOptions = {}): Promise<TopicStats> {

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import type { Clock } from "../../../../lib/base/platform/clock.ts";
 import {
   MAX_WAITING_PUBLICATION_BYTES,
+  MAX_WAITING_PUBLICATION_RESULTS,
   MAX_WAITING_PUBLICATIONS,
 } from "../../../../lib/base/fixed_limits.ts";
 import { DECLARED_CLASSES } from "../../../../lib/actors/wire/class_rules.ts";
@@ -163,4 +164,13 @@ test("a batch that is sent again has its age, and awaits only what publishers st
   buffer.lost();
   const { ageMs, awaited } = buffer.next()[0]!.contentAt(clock.now())!;
   assert.deepEqual([ageMs, awaited], [700, [[1, "wait-all"]]]);
+});
+
+test("ResendBuffer: fewer messages may wait if each has a result of its own", () => {
+  const buffer = bufferAt(new ManualClock());
+  const add = () => void buffer.add(0, undefined, { timeoutMs: 1_000 });
+  for (let count = 0; count < MAX_WAITING_PUBLICATION_RESULTS; count++) add();
+  assert.throws(add, { kind: "limit-exceeded", retryable: true });
+  buffer.taken(buffer.next().slice(0, 1), reply(1));
+  add();
 });
