@@ -29,11 +29,13 @@ export interface Limits {
    */
   readonly mailboxCapacity: number;
   /**
-   * Senders that may wait for one full mailbox.
+   * Senders that may wait for one full mailbox. Further messages are refused with `"mailbox-full"`,
+   * retryable.
    *
-   * Further messages are refused with `"mailbox-full"`, retryable.
+   * Tells to an actor of another node or thread wait at their sender. The limit holds there for each
+   * actor, and for each dial.
    *
-   * @default 65_536
+   * @default 1_048_576
    */
   readonly mailboxWaiters: number;
   /**
@@ -167,9 +169,8 @@ export interface Limits {
   /**
    * Calls without an answer on one link, for each direction.
    *
-   * The limit also holds for the calls and tells that wait for one dial or for room on one link,
-   * and for the calls of one node that wait until an actor has their name. A call above it fails,
-   * retryable.
+   * The limit also holds for the calls that wait for one dial, and for the calls of one node that
+   * wait until an actor has their name. A call above it fails, retryable.
    *
    * @default 65_536
    */
@@ -182,8 +183,8 @@ export interface Limits {
    * same size, and so have the calls and tells that wait for room on the link. One message of any
    * size passes while the sum is below the bound.
    *
-   * Above it a call fails, retryable; a tell becomes a dead letter; a stream fails with its next
-   * item; an answer fails, not retryable.
+   * Above it a call fails, retryable; a stream fails with its next item; an answer fails, not
+   * retryable. Tells wait at their sender before they reach it.
    *
    * The bodies of all open requests to the node's gateways, chats and OpenAI API together have a
    * bound of the same size, but at most a quarter of the process's memory limit. A body counts
@@ -201,13 +202,15 @@ export interface Limits {
    */
   readonly maxStreams: number;
   /**
-   * Items that the producer of a stream may be ahead of its consumer on another node.
+   * Items that the producer of a stream may be ahead of its consumer on another node. Also the
+   * tells that another node or thread may send to an actor whose mailbox is full.
    *
    * @default 1_024
    */
   readonly streamWindowItems: number;
   /**
-   * Bytes that the producer of a stream may be ahead of its consumer on another node.
+   * Bytes that the producer of a stream may be ahead of its consumer on another node. Also the
+   * bytes of the tells that another node or thread may send to an actor whose mailbox is full.
    *
    * One larger item may pass alone.
    *
@@ -238,8 +241,7 @@ export interface Limits {
   /**
    * Bytes that one link takes for sending, of small messages and of large ones each.
    *
-   * Above it calls and tells wait for room in their order, within `maxPendingCalls` and
-   * `maxHeldBytes`. Unless it has calls of its own on the link, this node also stops reading from
+   * Above it calls and tells wait for room in their order, within `maxHeldBytes`. Unless it has calls of its own on the link, this node also stops reading from
    * the other side, which does not read either; earlier calls are still answered.
    *
    * Small calls to other actors can overtake large calls that wait. If the link is lost, a waiting
@@ -420,7 +422,7 @@ export interface Limits {
  */
 export const DEFAULT_LIMITS: Limits = Object.freeze({
   mailboxCapacity: 256,
-  mailboxWaiters: 65_536,
+  mailboxWaiters: 1_048_576,
   throughput: 64,
   runningCalls: 16_384,
   delayedCalls: 16_384,

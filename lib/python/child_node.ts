@@ -57,7 +57,7 @@ async function join({ init, bootstrap }: Request): Promise<pul.ActorSystem> {
 }
 
 function serve(system: pul.ActorSystem, { pid, version }: Request): void {
-  const { node } = hostOf(system);
+  const { node, refs } = hostOf(system);
   socket.write(`${JSON.stringify({ limits: limitsForPython(node.limits), addr: system.addr })}\n`);
   const methods = {
     async mount(path: string, className: string, forms: PythonObject["forms"], isPublic: boolean) {
@@ -70,7 +70,7 @@ function serve(system: pul.ActorSystem, { pid, version }: Request): void {
         describeProcess: () => describeProcess(pid, version),
       });
       const options = cellOptionsOf({ name: path, public: isPublic }, undefined);
-      await node.spawn(() => body, { ...options, className });
+      await node.spawn(() => body, { ...options, className, copier: refs.forPython });
     },
     // Not a stop, which would wait for calls that the thread that asks may have to finish.
     unmount: (path: string) => {

@@ -77,7 +77,11 @@ export async function spawnPython(
   const { env, system: _, ...common } = options;
   checkOption("spawn", "env", env, VARIABLES);
   const { name = declaration.className, ...classOptions } = declaration.options;
-  const cellOptions = cellOptionsOf(common, { name, options: classOptions });
+  const { node, refs } = hostOf(system);
+  const cellOptions = {
+    ...cellOptionsOf(common, { name, options: classOptions }),
+    copier: refs.forPython,
+  };
   const actor: Actor = {
     system,
     declaration,
@@ -88,7 +92,7 @@ export async function spawnPython(
     spawnFailure: undefined,
   };
   try {
-    return (await hostOf(system).node.spawn(() => new Instance(actor).body, cellOptions)).ref;
+    return (await node.spawn(() => new Instance(actor).body, cellOptions)).ref;
   } catch (error) {
     await actor.process?.exited; // the end of the cell has killed it
     throw actor.spawnFailure ?? error;

@@ -130,5 +130,6 @@ class CallsFromPython {
 /** The actor as a caller. It waits for nothing here: Python's message lists the actors that do. */
 function callerOf({ actorId, nodeId, label, ref, node, runner }: ActorCell): HandlingActor {
   const identity = { actorId, nodeId, label, ref, node, runner };
-  return { ...identity, isSequential: false, waits: undefined, entity: undefined };
+  const mailbox = { isSequential: false, mustWait: false, queued: [] };
+  return { ...identity, ...mailbox, waits: undefined, entity: undefined };
 }

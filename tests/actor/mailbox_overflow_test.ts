@@ -83,7 +83,7 @@ test("a mailbox holds no more than its capacity and its waiters while it is empt
   const cell = await nodes.at(0).spawnReceiver({
     receive(message) {
       if (message !== 0) return;
-      for (const _ of countdown(100)) void cell.ref.tell("more");
+      for (const _ of countdown(100)) cell.ref.tell("more").catch(() => {});
       lengths.push(cell.mailboxLength);
     },
   }, { mailboxCapacity: 10 });
@@ -118,18 +118,18 @@ for (const distance of ["local", "remote"] as const) {
     assert.equal(at.letters.count, 0);
   });
 
-  test(`beyond the places of waiting senders asks fail and tells are dead letters (${distance})`, async () => {
+  test(`beyond the places of waiting senders asks fail, and no accepted tell is dropped (${distance})`, async () => {
     await using at = await held(distance, { mailboxCapacity: 2 }, { mailboxWaiters: 3 });
     const asks = countdown(6).map((n) => at.ref.ask(n).catch((error: unknown) => error));
     await at.nodes.clock.settle();
-    void at.ref.tell("told").catch(() => {});
+    const isAccepted = await at.nodes.now(at.ref.tell("told").then(() => true, () => false));
     await at.nodes.clock.settle();
-    assert.equal(at.letters.count, 2);
+    assert.deepEqual([isAccepted, at.letters.count], distance === "local" ? [false, 2] : [true, 1]);
     at.gate.resolve();
     const results = await at.nodes.now(Promise.all(asks));
     assert.deepEqual(results.slice(0, 5), countdown(5));
     assertFull(results[5]);
-    assert.deepEqual(at.log, ["first", ...countdown(5)]);
+    assert.deepEqual(at.log, ["first", ...countdown(5), ...isAccepted ? ["told"] : []]);
   });
 
   test(`"reject" refuses what comes above the capacity, asks and tells (${distance})`, async () => {

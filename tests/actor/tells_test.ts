@@ -1,9 +1,11 @@
-/** A tell that fails is logged, and is no unhandled rejection if nobody awaits it. */
+/** A tell whose receiver is gone is logged. Only its sender's own fault is an ordinary rejection. */
 
 import assert from "node:assert/strict";
 import { StoppedTarget } from "../../lib/actors/actor/cell/stopped_target.ts";
+import { LostTells } from "../../lib/actors/actor/lost_tells.ts";
+import { ManualClock } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
-import { eventually, test } from "../harness.ts";
+import { eventually, runtime, skip, test } from "../harness.ts";
 import { ManualNodes } from "../link/manual_nodes.ts";
 import { unhandled } from "./unhandled.ts";
 
@@ -17,7 +19,7 @@ test("what is told in vain is logged: to a stopped actor, and what its handler t
   const lines: string[] = [];
   const ignore = () => {};
   const logger = {
-    debug: (text: string) => lines.push(text),
+    debug: ignore,
     info: ignore,
     warn: ignore,
     error: (text: string) => lines.push(text),
@@ -32,7 +34,7 @@ test("what is told in vain is logged: to a stopped actor, and what its handler t
   await eventually(() => lines.includes("a tell failed"));
   await system.stop("short");
   await ref.tell(2).catch(ignore);
-  assert.ok(lines.includes("dead letter"));
+  assert.ok(lines.includes("tells were lost"));
 });
 
 test("an un-awaited tell to a stopped actor with an interceptor is not an unhandled rejection", async () => {
@@ -63,28 +65,32 @@ test("an un-awaited tell to an unreachable node is not an unhandled rejection", 
   );
 });
 
-test("an un-awaited tell that cannot be encoded is not an unhandled rejection", async () => {
-  const nodes = await ManualNodes.listening(2);
-  await using _ = nodes;
-  const ref = nodes.at(0).refTo(await nodes.at(1).spawn(Sync));
-  await nodes.now(ref.asType(Sync).echo(1));
-  assert.deepEqual(
-    await unhandled(async () => {
+const LOUD = "an un-awaited tell that cannot be encoded is an unhandled rejection";
+if (runtime === "bun") skip(LOUD, "bun test lets nobody listen for them");
+else {test(LOUD, async () => {
+    const nodes = await ManualNodes.listening(2);
+    await using _ = nodes;
+    const ref = nodes.at(0).refTo(await nodes.at(1).spawn(Sync));
+    await nodes.now(ref.asType(Sync).echo(1));
+    const reasons = await unhandled(async () => {
       void ref.tell(() => 1);
       await nodes.clock.settle();
-    }),
-    [],
-  );
-});
+    });
+    assert.deepEqual(reasons.map((reason) => pul.isPulsingError(reason, "not-encodable")), [true]);
+  });}
 
 test("an un-awaited tell to a stopped target is not an unhandled rejection", async () => {
   const end = { id: "1".repeat(32), nodeId: "2".repeat(32), reason: "stopped" } as const;
-  const target = new StoppedTarget({
-    path: undefined,
-    actorId: end.id,
-    nodeId: end.nodeId,
-    address: undefined,
-    className: undefined,
-  }, end);
+  const target = new StoppedTarget(
+    {
+      path: undefined,
+      actorId: end.id,
+      nodeId: end.nodeId,
+      address: undefined,
+      className: undefined,
+    },
+    end,
+    new LostTells(new ManualClock(), pul.silentLogger),
+  );
   assert.deepEqual(await unhandled(() => void new pul.ActorRef(target).tell(1)), []);
 });

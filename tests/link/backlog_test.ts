@@ -104,13 +104,15 @@ test("a message that may not wait keeps the buffers that it would give away", as
 });
 
 for (const length of [SMALL, LARGE]) {
-  const bounds = { maxPendingCalls: 10, maxHeldBytes: 10 * length };
+  const bounds = { maxPendingCalls: 10, mailboxWaiters: 10, maxHeldBytes: 10 * length };
   for (const [limit, value] of Object.entries(bounds)) {
     test(`a message above ${limit} is refused with the name of the limit (${length} bytes each)`, async () => {
       await using both = await pair(undefined, { [limit]: value });
-      for (
-        const send of [(b: Uint8Array) => tell(both.sink, b), (b: Uint8Array) => both.sink.put(b)]
-      ) {
+      const sends = [
+        ...limit === "maxPendingCalls" ? [] : [(b: Uint8Array) => tell(both.sink, b)],
+        ...limit === "mailboxWaiters" ? [] : [(b: Uint8Array) => both.sink.put(b)],
+      ];
+      for (const send of sends) {
         const ends = await Promise.allSettled(upTo(40).map((n) => send(marked(length, n))));
         const refused = ends.filter((end) => end.status === "rejected");
         assert.ok(refused.length >= 20 && refused.length <= 30, `${refused.length} refused`);

@@ -325,19 +325,20 @@ test("a node that refuses for good is asked each time, its answer is the error",
   await clock.settle();
 });
 
-test("messages above maxPendingCalls do not wait for a dial", async () => {
+test("asks above maxPendingCalls do not wait for a dial", async () => {
   await using at = await nodes({ maxPendingCalls: 3 });
   const { clock, way, client, server, ref } = at;
   way.mode = "hanging";
   const opening = client.links.open(ref.nodeId, server.node.address);
-  for (let n = 0; n < 3; n++) client.links.waitForDial(ref.nodeId);
-  assert.throws(() => client.links.waitForDial(ref.nodeId), (error) => {
+  for (let n = 0; n < 3; n++) client.links.waitForDial(ref.nodeId, "ask");
+  assert.throws(() => client.links.waitForDial(ref.nodeId, "ask"), (error) => {
     return pul.isPulsingError(error, "limit-exceeded") && error.retryable;
   });
+  client.links.waitForDial(ref.nodeId, "tell"); // tells have a limit of their own
   way.release();
   await clock.settle();
   await opening;
-  client.links.waitForDial(ref.nodeId);
+  client.links.waitForDial(ref.nodeId, "ask");
 });
 
 test("an unencodable message to a node with an open circuit fails only its call", async () => {

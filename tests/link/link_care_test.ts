@@ -85,7 +85,7 @@ test("a link with a large message that is on its way is looked after", async () 
   await using at = hub();
   const { clock, node, dial } = at;
   const connection = dial(1, "10.0.0.1:1");
-  const announced = Uint8Array.of(1, 1, ...varint(100_000), FrameKind.tell, 0, 0, 0);
+  const announced = Uint8Array.of(1, 1, ...varint(100_000), FrameKind.tell, ...Array(7).fill(0));
   const length = new Uint8Array(4);
   new DataView(length.buffer).setUint32(0, announced.length + 1);
   connection.receive(Uint8Array.of(...length, FrameKind.bulk, ...announced));

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { gateway } from "../../lib/gateway/mod.ts";
 import { openai } from "../../lib/openai/mod.ts";
 import * as pul from "../../mod.ts";
-import { BARE_PYTHON, plainPythonTest as test } from "./interpreter.ts";
+import { actorClass, BARE_PYTHON, plainPythonTest as test } from "./interpreter.ts";
 
 const ID = "12345678-1234-5678-1234-567812345678";
 
@@ -162,4 +162,13 @@ test("a Python caller learns the class of the exception that an actor has raised
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   const model = await declare("Model").spawn({ system });
   assert.equal(await model.error_name(model), "ValueError");
+});
+
+test("Python gets a message as it was at the call", async () => {
+  await using system = await pul.actorSystem();
+  const values = await actorClass("Values").spawn({ system });
+  const query = { page: 0 };
+  const calls = [];
+  for (query.page = 1; query.page <= 3; query.page++) calls.push(values.echo(query));
+  assert.deepEqual(await Promise.all(calls), [{ page: 1 }, { page: 2 }, { page: 3 }]);
 });

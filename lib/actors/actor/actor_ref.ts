@@ -6,6 +6,7 @@ import type { CallOptions } from "./calls/call_options.ts";
 import type { Watcher } from "./termination_notice.ts";
 import type { EndMode } from "./stop_options.ts";
 import type { OnRefused } from "./calls/refusal.ts";
+import { sendTell } from "./calls/tell_promise.ts";
 import {
   type ActorClass,
   type ActorProxy,
@@ -84,6 +85,8 @@ export interface ActorTarget extends ActorOperations {
    * @param options They limit the wait.
    */
   terminate?(mode: EndMode, options?: CallOptions): Promise<void>;
+  /** Logs a tell through this target that has reached no actor. */
+  logLostTell?(method: string | undefined, error: unknown): void;
 }
 
 const UNCLONEABLE = Symbol("a reference to an actor, which only messages to actors can carry");
@@ -169,13 +172,14 @@ export class ActorRef {
    *
    * @param message Any value. To reach another node it must be encodable.
    * @param options Headers and a trace; a tell has no deadline.
-   * @returns Resolves when the mailbox has the message, or the link when the actor is on another
-   * node. You may ignore the promise: a rejection is not reported as unhandled.
+   * @returns Resolves when the message is accepted, so awaiting it slows the sender down to the
+   * actor's pace. If the actor is gone, or its `mailboxOverflow` refuses the message, that is logged
+   * and the rejection counts as handled. Any other rejection is an ordinary one.
    * @throws {PulsingRuntimeError} The same errors as {@link ActorRef.ask}, as far as they are known
    * by then.
    */
   tell(message: unknown, options?: CallOptions): Promise<void> {
-    return this.#target.tell(undefined, message, options);
+    return sendTell(this.#target, undefined, message, options);
   }
 
   /** Returns a proxy that accepts any method name. */

@@ -14,6 +14,7 @@ import { type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";
 import { MAX_WAITING_READS } from "../../base/fixed_limits.ts";
 import type { ActorRef } from "./actor_ref.ts";
 import type { Envelope } from "./calls/envelope.ts";
+import type { ActorCell } from "./cell/actor_cell.ts";
 
 /** How many dead letters of a burst `onLetter` sees. This is more than a node's report keeps. */
 const SHOWN_OF_BURST = 1_024;
@@ -128,15 +129,16 @@ export class DeadLetters implements AsyncIterable<DeadLetter> {
 
 /** Makes the dead letter of a refused message. */
 export function deadLetterOf(
-  { method, payload, callerRef }: Envelope,
-  { label, actorId }: { readonly label: string; readonly actorId: ActorId },
+  envelope: Envelope,
+  actor: Pick<ActorCell, "label" | "actorId"> & Partial<Pick<ActorCell, "payloadOf">>,
   { kind }: PulsingRuntimeError,
 ): DeadLetter {
-  // No spreads, which are slow: a stop can make 65 536 of these at once.
+  const { method, callerRef } = envelope;
+  // No spreads, which are slow: a stop can make a million of these at once.
   const letter: { -readonly [K in keyof DeadLetter]: DeadLetter[K] } = {
-    actor: label,
-    actorId,
-    payload,
+    actor: actor.label,
+    actorId: actor.actorId,
+    payload: actor.payloadOf?.(envelope) ?? envelope.payload,
     reason: kind,
   };
   if (method !== undefined) letter.method = method;

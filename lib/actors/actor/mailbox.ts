@@ -18,8 +18,8 @@ import type { Envelope } from "./calls/envelope.ts";
  */
 export type MailboxOverflow =
   /**
-   * The sender waits for room. Once `limits.mailboxWaiters` senders wait, this acts like
-   * `"reject"`.
+   * The sender waits for room. Once `limits.mailboxWaiters` senders wait, further ones get a
+   * `"mailbox-full"` error.
    */
   | "wait"
   /** The new message is refused: its sender gets a `"mailbox-full"` error. */
@@ -76,7 +76,7 @@ export class Mailbox {
    * Adds an envelope; returns `false` when there is no place left, not even for a waiting sender.
    */
   push(envelope: Envelope): boolean {
-    if (this.#length >= this.#bound) return false;
+    if (this.#length >= this.#bound && !this.#mustTake(envelope)) return false;
     if (this.#length === this.#slots.length) this.#grow();
     this.#slots[(this.#head + this.#length) & (this.#slots.length - 1)] = envelope;
     this.#length++;
@@ -117,6 +117,11 @@ export class Mailbox {
     return all;
   }
 
+  /** A tell that a link has accepted cannot be given back. The link's window bounds those. */
+  #mustTake(envelope: Envelope): boolean {
+    return this.overflow === "wait" && envelope.isAccepted;
+  }
+
   #grow(): void {
     const old = this.#slots;
     const slots = new Array<Envelope | undefined>(Math.max(4, old.length * 2)).fill(undefined);
@@ -136,13 +141,22 @@ const FULL: Readonly<Record<MailboxOverflow, string>> = {
     '(option "mailboxCapacity")',
 };
 
+const droppedOnPurpose = /* @__PURE__ */ new WeakSet<Error>();
+
 /** The error for a message that a full mailbox refused: no actor has handled it. */
 export function mailboxFull(
   { label, nodeId }: { readonly label: string; readonly nodeId: NodeId },
   overflow: MailboxOverflow,
 ): PulsingRuntimeError {
-  return new PulsingRuntimeError(
+  const error = new PulsingRuntimeError(
     `Cannot send to actor "${label}": ${FULL[overflow]}`,
     { kind: "mailbox-full", retryable: true, actor: label, nodeId },
   );
+  if (overflow !== "wait") droppedOnPurpose.add(error);
+  return error;
+}
+
+/** Whether an error is that of an overflow which the option `mailboxOverflow` has asked for. */
+export function isDroppedOnPurpose(error: unknown): boolean {
+  return error instanceof Error && droppedOnPurpose.has(error);
 }

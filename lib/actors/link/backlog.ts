@@ -1,13 +1,18 @@
 /**
- * The calls that wait to be sent because their link, the connection to another node or thread, is
- * full.
+ * The calls that wait to be sent over a link, the connection to another node or thread. Either the
+ * link is full, or their actor has not taken its earlier tells (`calls/tell_window.ts`).
+ *
+ * ```text
+ * add ──► held, for each actor ── credit ──► ready, for all actors ── room ──► outbox
+ * ```
  *
  * They are stored encoded, so their senders may change the arguments, and their size is known. They
  * are stored outside the connection, so they can be cancelled, and answers and gossip can overtake
  * them.
  *
  * `body_writer.ts` adds the calls, and the `Link` has them sent when there is room again. A new
- * call is refused once the backlog has reached `maxPendingCalls` or `maxHeldBytes`.
+ * call is refused once the backlog has reached `maxHeldBytes`, and a tell also if `mailboxWaiters`
+ * calls wait for its actor.
  *
  * @module
  */
@@ -15,12 +20,29 @@
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import type { Limits } from "../../base/limits.ts";
 import type { BulkSender, BulkTransfer } from "./bulk/sender.ts";
+import { isWaiting } from "./calls/ask_cycle_retries.ts";
+import type { CallHead } from "./calls/call_head.ts";
+import { TELL_BYTES, type TellWindow } from "./calls/tell_window.ts";
 import type { Outbox } from "./frames/outbox.ts";
+import type { Credit } from "./streams/credit.ts";
 
-/** An encoded ask or tell that has not been sent yet. */
+/** The parts of a link that its backlog needs. */
+export interface BacklogParts {
+  readonly outbox: Outbox;
+  readonly bulk: BulkSender;
+  readonly tells: TellWindow;
+  readonly limits: Limits;
+}
+
+/** An ask or a tell that may have to wait. */
+export interface WaitingCall {
+  readonly call: CallHead;
+  /** What a tell costs of its window; 0 for an ask. */
+  readonly cost: number;
+}
+
+/** The bytes of a call that has not been sent yet. */
 export interface EncodedCall {
-  /** The actor that it is for. */
-  readonly target: string;
   readonly bytes: number;
   readonly isLarge: boolean;
   /** Sends it; returns the rest of a large one. */
@@ -32,18 +54,33 @@ export interface EncodedCall {
  * does not refer to the call's bytes once they are sent.
  */
 class BacklogTicket implements BulkTransfer {
+  readonly target: string;
+  readonly cost: number;
   isWithheld = true;
+  /** `undefined` once it has left the backlog, sent or not. */
+  encoded: EncodedCall | undefined;
   /** The rest of a large call that has left the backlog. */
   rest: BulkTransfer | undefined = undefined;
-  readonly #onSettled: ((isSent: boolean) => void)[] = [];
+  #onSettled: ((isSent: boolean) => void) | undefined = undefined;
   readonly #withdraw: (ticket: BacklogTicket) => void;
 
-  constructor(withdraw: (ticket: BacklogTicket) => void) {
+  constructor(
+    { call, cost }: WaitingCall,
+    encoded: EncodedCall,
+    withdraw: (ticket: BacklogTicket) => void,
+  ) {
+    this.target = call.target;
+    this.cost = cost;
+    this.encoded = encoded;
     this.#withdraw = withdraw;
   }
 
   whenSettled(callback: (isSent: boolean) => void): void {
-    this.#onSettled.push(callback);
+    const before = this.#onSettled; // no array, since a million tells may wait
+    this.#onSettled = before === undefined ? callback : (isSent) => {
+      before(isSent);
+      callback(isSent);
+    };
   }
 
   drop(): void {
@@ -52,8 +89,17 @@ class BacklogTicket implements BulkTransfer {
   }
 
   settle(isSent: boolean): void {
-    for (const callback of this.#onSettled.splice(0)) callback(isSent);
+    const callback = this.#onSettled;
+    this.#onSettled = undefined;
+    callback?.(isSent);
   }
+}
+
+/** The calls to one actor that wait for its window. Asks wait behind tells, to keep the order. */
+interface HeldCalls {
+  readonly tickets: Set<BacklogTicket>;
+  /** Stays at the oldest one. A new iterator would have to skip all that were deleted. */
+  readonly oldest: Iterator<BacklogTicket, undefined>;
 }
 
 /**
@@ -64,6 +110,8 @@ class BacklogTicket implements BulkTransfer {
  * small call bypasses the backlog if there is room for it and no call to its actor waits.
  */
 export class Backlog {
+  /** Tells that bypass the backlog must be counted here too. */
+  readonly tells: TellWindow;
   readonly #outbox: Outbox;
   readonly #bulk: BulkSender;
   readonly #limits: Limits;
@@ -72,80 +120,105 @@ export class Backlog {
    * certain to come.
    */
   readonly #resumeBytes: number;
-  readonly #calls = new Map<BacklogTicket, EncodedCall>();
-  /** The number of waiting calls for each actor. */
+  readonly #held = new Map<string, HeldCalls>();
+  /** The calls that wait only for room on the link. */
+  readonly #ready = new Set<BacklogTicket>();
+  /** The number of held and ready calls for each actor. */
   readonly #targets = new Map<string, number>();
   readonly #onEmpty: (() => void)[] = [];
+  #size = 0;
   #bytes = 0;
   /** The number of large calls that have left the backlog and are being sent. */
   #leaving = 0;
   #isScheduled = false;
 
-  constructor(outbox: Outbox, bulk: BulkSender, limits: Limits) {
+  constructor({ outbox, bulk, tells, limits }: BacklogParts) {
     this.#outbox = outbox;
     this.#bulk = bulk;
+    this.tells = tells;
     this.#limits = limits;
     this.#resumeBytes = Math.max(limits.outboxHighWaterBytes, limits.outboxCapacityBytes / 2);
   }
 
   /** The number of calls that wait. */
   get size(): number {
-    return this.#calls.size;
+    return this.#size;
+  }
+
+  /** Whether calls to an actor wait for its window. */
+  isHolding(target: string): boolean {
+    return this.#held.size > 0 && this.#held.has(target);
   }
 
   /**
    * Whether a small call has to wait; asked after its frame was written to the outbox, so its own
    * bytes count too.
    */
-  holdsSmall(target: string): boolean {
-    const { frameBytes } = this.#outbox;
-    if (this.#calls.size === 0) return frameBytes >= this.#limits.outboxCapacityBytes;
-    return frameBytes >= this.#resumeBytes || this.#targets.has(target);
+  holdsSmall(target: string, cost: number): boolean {
+    if (cost > 0 && !this.tells.admits(target)) return true;
+    if (this.#size > 0 && this.#targets.has(target)) return true;
+    const room = this.#ready.size === 0 ? this.#limits.outboxCapacityBytes : this.#resumeBytes;
+    return this.#outbox.frameBytes >= room;
   }
 
   /** Whether a large call has to wait. */
-  holdsLarge(): boolean {
-    return this.#calls.size > 0 || this.#isBulkFull;
+  holdsLarge({ call: { target }, cost }: WaitingCall): boolean {
+    if (cost > 0 && !this.tells.admits(target)) return true;
+    return this.#ready.size > 0 || this.#held.has(target) || this.#isBulkFull;
   }
 
-  /** Returns the error for a new call if the backlog is full. */
-  refusal(): PulsingRuntimeError | undefined {
-    const { maxPendingCalls, maxHeldBytes } = this.#limits;
-    if (this.#calls.size >= maxPendingCalls) {
-      return limitReached("maxPendingCalls", maxPendingCalls);
+  /** Returns the error for a new call if the backlog is full. `maxPendingCalls` bounds the asks. */
+  refusal({ call: { target }, cost }: WaitingCall): PulsingRuntimeError | undefined {
+    const { mailboxWaiters, maxHeldBytes } = this.#limits;
+    if (cost > 0 && (this.#targets.get(target) ?? 0) >= mailboxWaiters) {
+      return limitReached("mailboxWaiters", mailboxWaiters);
     }
     return this.#bytes >= maxHeldBytes ? limitReached("maxHeldBytes", maxHeldBytes) : undefined;
   }
 
   /** Adds a call for which there is no {@link Backlog.refusal}. */
-  add(call: EncodedCall): BulkTransfer {
-    if (this.#calls.size === 0) this.#pumpSoon();
-    const ticket = new BacklogTicket(this.#withdraw);
-    this.#calls.set(ticket, call);
-    this.#count(call, 1);
+  add(waiting: WaitingCall, encoded: EncodedCall): BulkTransfer {
+    const ticket = new BacklogTicket(waiting, encoded, this.#withdraw);
+    const { target, cost } = ticket;
+    this.#count(ticket, encoded, 1);
+    if (this.#held.has(target) || cost > 0 && !this.tells.admits(target)) this.#hold(ticket);
+    else this.#makeReady(ticket);
+    // An actor that waits for the sender returns no credit, and an ask to it must fail, not hang.
+    if (isWaiting(waiting.call)) this.#release(target, () => this.tells.isOpen);
     return ticket;
+  }
+
+  /** Takes the credit of a `room` frame, and releases the calls that it is enough for. */
+  grant(target: string, credit: Credit): void {
+    const { tells } = this;
+    const targets = tells.isOpen ? [target] : [...this.#held.keys()];
+    tells.grant(target, credit);
+    for (const name of targets) this.#release(name, () => tells.admits(name));
   }
 
   /** Sends the oldest calls while there is room; called after each write and drain. */
   pump(): void {
-    if (this.#calls.size === 0 && this.#onEmpty.length === 0) return;
-    for (const [ticket, call] of this.#calls) {
-      if (!this.#hasRoomFor(call)) return;
-      this.#send(ticket, call);
+    if (this.#ready.size === 0 && this.#onEmpty.length === 0) return;
+    for (const ticket of this.#ready) {
+      const encoded = ticket.encoded as EncodedCall; // set while it is in the backlog
+      if (!this.#hasRoomFor(encoded)) return;
+      this.#send(ticket, encoded);
     }
+    if (this.#size > 0) return;
     for (const callback of this.#onEmpty.splice(0)) callback();
   }
 
   /** Calls back once, when no call waits, and after the callbacks that were given before. */
   whenEmpty(callback: () => void): void {
-    if (this.#calls.size === 0 && this.#onEmpty.length === 0) callback();
+    if (this.#size === 0 && this.#onEmpty.length === 0) callback();
     else this.#onEmpty.push(callback);
   }
 
   /** Gives up all calls because the link is gone. */
   close(): void {
     this.#onEmpty.length = 0;
-    for (const ticket of this.#calls.keys()) this.#withdraw(ticket);
+    for (const ticket of this.#ready) this.#withdraw(ticket);
+    for (const { tickets } of this.#held.values()) tickets.forEach(this.#withdraw);
   }
 
   get #isBulkFull(): boolean {
@@ -159,11 +232,42 @@ export class Backlog {
     return this.#leaving === 0 || !this.#isBulkFull;
   }
 
-  #send(ticket: BacklogTicket, call: EncodedCall): void {
-    this.#calls.delete(ticket);
-    this.#count(call, -1);
+  #hold(ticket: BacklogTicket): void {
+    const held = this.#held.get(ticket.target);
+    if (held !== undefined) held.tickets.add(ticket);
+    else {
+      const tickets = new Set([ticket]);
+      this.#held.set(ticket.target, { tickets, oldest: tickets.values() });
+    }
+  }
+
+  /** Makes the held calls of an actor ready, as long as a condition holds. */
+  #release(target: string, mayGo: () => boolean): void {
+    const held = this.#held.get(target);
+    if (held === undefined || !mayGo()) return;
+    const { tickets, oldest } = held;
+    while (tickets.size > 0 && mayGo()) {
+      const ticket = oldest.next().value as BacklogTicket; // the set is not empty
+      tickets.delete(ticket);
+      this.#makeReady(ticket);
+    }
+    // The actor goes to the end, so that actors take turns when the whole link is short of credit.
+    this.#held.delete(target);
+    if (tickets.size > 0) this.#held.set(target, held);
+  }
+
+  #makeReady(ticket: BacklogTicket): void {
+    if (this.#ready.size === 0) this.#pumpSoon();
+    if (ticket.cost > 0) this.tells.spend(ticket.target, ticket.cost);
+    this.#ready.add(ticket);
+  }
+
+  #send(ticket: BacklogTicket, encoded: EncodedCall): void {
+    this.#ready.delete(ticket);
+    this.#count(ticket, encoded, -1);
+    ticket.encoded = undefined;
     ticket.isWithheld = false;
-    ticket.rest = call.send();
+    ticket.rest = encoded.send();
     if (ticket.rest === undefined) return ticket.settle(true);
     this.#leaving++;
     ticket.rest.whenSettled((isSent) => {
@@ -174,16 +278,20 @@ export class Backlog {
   }
 
   readonly #withdraw = (ticket: BacklogTicket): void => {
-    const call = this.#calls.get(ticket);
-    if (call === undefined) return;
-    this.#calls.delete(ticket);
-    this.#count(call, -1);
+    const { target, encoded } = ticket;
+    if (encoded === undefined) return;
+    const held = this.#held.get(target)?.tickets;
+    if (!this.#ready.delete(ticket)) held?.delete(ticket);
+    if (held?.size === 0) this.#held.delete(target);
+    this.#count(ticket, encoded, -1);
+    ticket.encoded = undefined;
     this.#pumpSoon();
     ticket.settle(false);
   };
 
-  #count({ target, bytes }: EncodedCall, change: 1 | -1): void {
-    this.#bytes += change * bytes;
+  #count({ target, cost }: BacklogTicket, { bytes }: EncodedCall, change: 1 | -1): void {
+    this.#size += change;
+    this.#bytes += change * (bytes + (cost > 0 ? TELL_BYTES : 0));
     const count = (this.#targets.get(target) ?? 0) + change;
     if (count === 0) this.#targets.delete(target);
     else this.#targets.set(target, count);

@@ -19,7 +19,7 @@ import type { StreamTable } from "./streams/stream_table.ts";
  * Bytes of memory counted for each object of a message, in addition to its bytes on the wire: a
  * date takes some 20, an error some 1 000.
  */
-const OBJECT_BYTES = 256;
+export const OBJECT_BYTES = 256;
 
 /** The body of a large message, which arrived apart from its frame. */
 export interface Body {

@@ -15,10 +15,12 @@ import { type CodecHooks, Encoder } from "../wire/codec.ts";
 import { EncodedArguments } from "../wire/encoded_arguments.ts";
 import { FrameKind, LENGTH_BYTES } from "../wire/frame.ts";
 import { copyBytes } from "../../base/platform/byte_allocation.ts";
-import type { Backlog } from "./backlog.ts";
+import type { Backlog, WaitingCall } from "./backlog.ts";
+import { OBJECT_BYTES } from "./body_reader.ts";
 import type { BulkMessage, BulkSender, BulkTransfer } from "./bulk/sender.ts";
 import type { ByteCounters } from "./sent_byte_counters.ts";
 import type { CallHead } from "./calls/call_head.ts";
+import { TELL_BYTES } from "./calls/tell_window.ts";
 import type { Outbox } from "./frames/outbox.ts";
 import type { Introduction } from "./handshake/handshake_messages.ts";
 import type { OutboundStream } from "./streams/outbound_stream.ts";
@@ -123,16 +125,35 @@ export class BodyWriter {
       throw error;
     }
     const bytes = writer.pending - bodyMark;
+    let cost = 0;
+    if (kind === FrameKind.tell) {
+      const { objects } = value instanceof EncodedArguments ? value : encoder;
+      cost = this.#writeCost(
+        mark,
+        value === undefined ? 0 : bytes + objects * OBJECT_BYTES,
+        buffers,
+      );
+    }
     if (buffers.length > 0 || bytes >= this.#limits.chunkThresholdBytes) {
-      return this.#sendLarge(kind, mark, bodyMark, buffers, call);
+      return this.#sendLarge(kind, mark, bodyMark, buffers, call && { call, cost });
     }
-    if (call !== undefined && this.#backlog.holdsSmall(call.target)) {
-      return { bytes, transfer: this.#holdSmall(kind, mark, bytes, call) };
+    if (call !== undefined && this.#backlog.holdsSmall(call.target, cost)) {
+      return { bytes, transfer: this.#holdSmall(kind, mark, bytes, { call, cost }) };
     }
+    if (call !== undefined && cost > 0) this.#backlog.tells.spend(call.target, cost);
     this.#endSmall(kind, mark, bytes);
     if (call !== undefined) this.#outbox.countCall();
     if (bytes >= SENT_SHORT.length) return { bytes, transfer: undefined };
     return SENT_SHORT[bytes] as Sent; // the index is below the length
+  }
+
+  /** Fills in what a tell costs of its window (`calls/tell_window.ts`), and returns that. */
+  #writeCost(mark: number, bodyBytes: number, buffers: readonly Uint8Array[]): number {
+    const { writer } = this.#outbox;
+    const bytes = buffers.reduce((sum, { length }) => sum + length, TELL_BYTES + bodyBytes);
+    const cost = Math.min(bytes, MAX_COST);
+    writer.view.setUint32(writer.indexOf(mark + FIELDS_OFFSET), cost);
+    return cost;
   }
 
   #endSmall(kind: FrameKind, mark: number, bodyBytes: number): void {
@@ -142,18 +163,18 @@ export class BodyWriter {
   }
 
   /** Moves the frame of a call from the outbox to the backlog. */
-  #holdSmall(kind: FrameKind, mark: number, bodyBytes: number, { target }: CallHead): BulkTransfer {
+  #holdSmall(kind: FrameKind, mark: number, bodyBytes: number, waiting: WaitingCall): BulkTransfer {
     const outbox = this.#outbox;
     const frame = copyBytes(this.#written(mark + FIELDS_OFFSET, outbox.writer.pending));
     outbox.abandon(mark);
-    const refusal = this.#backlog.refusal();
+    const refusal = this.#backlog.refusal(waiting);
     if (refusal !== undefined) throw refusal;
     const send = (): undefined => {
       const mark = outbox.begin(kind);
       outbox.writer.append(frame);
       this.#endSmall(kind, mark, bodyBytes);
     };
-    return this.#backlog.add({ target, bytes: frame.length, isLarge: false, send });
+    return this.#backlog.add(waiting, { bytes: frame.length, isLarge: false, send });
   }
 
   /** Removes a frame whose body turned out to be large, and sends it as a large message. */
@@ -162,17 +183,17 @@ export class BodyWriter {
     mark: number,
     bodyMark: number,
     buffers: readonly Uint8Array[],
-    call: CallHead | undefined,
+    waiting: WaitingCall | undefined,
   ): Sent {
     const { writer } = this.#outbox;
     const bulk = this.#bulk;
     const head = this.#written(mark + FIELDS_OFFSET, bodyMark);
     const segments = [this.#written(bodyMark, writer.pending), ...buffers];
     const bytes = segments.reduce((sum, segment) => sum + segment.length, 0);
-    const mustWait = call !== undefined && this.#backlog.holdsLarge();
+    const mustWait = waiting !== undefined && this.#backlog.holdsLarge(waiting);
     let message: BulkMessage;
     try {
-      const refusal = this.#refusal(kind, bytes) ?? (mustWait && this.#backlog.refusal());
+      const refusal = this.#refusal(kind, bytes) ?? (mustWait && this.#backlog.refusal(waiting));
       if (refusal) throw refusal;
       message = mustWait ? bulk.keep(kind, head, segments) : bulk.take(kind, head, segments);
     } finally {
@@ -180,9 +201,8 @@ export class BodyWriter {
       writer.trim();
     }
     const send = () => bulk.send(message);
-    const transfer = mustWait
-      ? this.#backlog.add({ target: call.target, bytes, isLarge: true, send })
-      : send();
+    if (!mustWait && waiting?.cost) this.#backlog.tells.spend(waiting.call.target, waiting.cost);
+    const transfer = mustWait ? this.#backlog.add(waiting, { bytes, isLarge: true, send }) : send();
     return { bytes, transfer, hasTransferredBuffers: message.hasTransferredBuffers };
   }
 
@@ -220,6 +240,9 @@ export class BodyWriter {
 
 /** Where the fields of a frame begin: behind its length and its kind. */
 const FIELDS_OFFSET = LENGTH_BYTES + 1;
+
+/** The largest number in the field for the cost of a tell. */
+const MAX_COST = 2 ** 32 - 1;
 
 /**
  * Cached results for short bodies, by length, so that calls and stream items need not allocate

@@ -13,6 +13,7 @@ import { TERMINATION_REASONS } from "../actor/termination_notice.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { freeBytes } from "../../base/platform/byte_allocation.ts";
 import { FrameKind } from "../wire/frame.ts";
+import type { Backlog } from "./backlog.ts";
 import type { Body, BodyReader } from "./body_reader.ts";
 import { type BulkArrival, BulkReceiver } from "./bulk/receiver.ts";
 import type { BulkSender } from "./bulk/sender.ts";
@@ -41,6 +42,7 @@ export interface FrameReceiverParts {
   readonly ids: LinkIds;
   readonly calls: CallSender;
   readonly bulk: BulkSender;
+  readonly backlog: Backlog;
   readonly goodbye: Goodbye;
   readonly flushes: Flushes;
 }
@@ -135,6 +137,11 @@ export class FrameReceiver {
       case FrameKind.failure:
       case FrameKind.refusal:
         return calls.onFailure(kind as FrameKind, head);
+      case FrameKind.room:
+        return this.#parts.backlog.grant(this.#names.read(head), {
+          items: head.varint(),
+          bytes: head.varint(),
+        });
       case FrameKind.item:
         return this.#items.item(head, body, bulkId);
       case FrameKind.end:
@@ -215,6 +222,7 @@ export class FrameReceiver {
     const { id, kind, head: fields } = this.#bulk.announce(head);
     const reader = readerOf(fields);
     if (kind === FrameKind.ask) reader.varint(); // the call id
+    if (kind === FrameKind.tell) reader.uint32(); // the cost
     if (kind === FrameKind.ask || kind === FrameKind.tell) {
       reader.byte(); // the flags
       this.#order.reserve(actorLane(this.#names.read(reader)), id);

@@ -15,6 +15,9 @@ import type { SentNames } from "./frames/interned_names.ts";
 import type { Outbox } from "./frames/outbox.ts";
 import type { Credit } from "./streams/credit.ts";
 
+/** Takes the place of a tell's cost, which is known only when its body is encoded. */
+const UNKNOWN_COST = new Uint8Array(4);
+
 /** The parts of a link that frames need. */
 export interface FrameWriterParts extends BodyWriterParts {
   /** Interns names: each is sent as text once per link, and from then on as a number. */
@@ -80,6 +83,11 @@ export class FrameWriter {
   /** Answers an ask that no actor has handled and none will. */
   refusal(callId: number, error: unknown): void {
     this.#error(FrameKind.refusal, error, callId);
+  }
+
+  /** Gives credit for more tells to an actor. */
+  room(target: string, { items, bytes }: Credit): void {
+    this.#name(FrameKind.room, target, items, bytes);
   }
 
   /** Asks to be told when an actor ends. */
@@ -204,6 +212,7 @@ export class FrameWriter {
     const mark = this.#outbox.begin(kind, isLone);
     const { writer } = this.#outbox;
     if (kind === FrameKind.ask) writer.varint(callId);
+    else writer.append(UNKNOWN_COST);
     writeCallHead(writer, this.#names, call);
     return this.#bodies.write(kind, mark, call.payload, call);
   }
@@ -214,10 +223,11 @@ export class FrameWriter {
     this.#outbox.end(mark);
   }
 
-  #name(kind: FrameKind, name: string): void {
+  #name(kind: FrameKind, name: string, ...values: number[]): void {
     const number = this.#names.numberOf(name);
     const mark = this.#outbox.begin(kind);
     this.#names.write(name, number);
+    for (const value of values) this.#outbox.writer.varint(value);
     this.#outbox.end(mark);
   }
 

@@ -7,6 +7,7 @@
 
 import type { Envelope } from "../actor/calls/envelope.ts";
 import type { DeadLetters } from "../actor/dead_letters.ts";
+import type { LostTells } from "../actor/lost_tells.ts";
 import type { Terminated, Watcher } from "../actor/termination_notice.ts";
 import type { ActorId, NodeId } from "../../base/address.ts";
 import type { Limits } from "../../base/limits.ts";
@@ -28,8 +29,16 @@ import type { Link } from "./link.ts";
  * an actor elsewhere.
  */
 export interface Addressee {
-  /** Takes a message and answers it, if need be with a refusal. */
-  post(message: Envelope): unknown;
+  /** Its path, if it is known. */
+  readonly path?: string | undefined;
+  /** Whether the next message has to wait for a place in its mailbox; absent without a mailbox. */
+  readonly mustWait?: boolean;
+  /**
+   * Takes a message and answers it, if need be with a refusal.
+   *
+   * @returns The refusal, if that was at once.
+   */
+  post(message: Envelope): Error | undefined;
   /** Tells a watcher, once, when the actor ends. */
   watch(watcher: Watcher): void;
   /** Takes back a {@link Addressee.watch}. */
@@ -46,6 +55,7 @@ export interface LinkHost {
   readonly limits: Limits;
   readonly random: Random;
   readonly deadLetters: DeadLetters;
+  readonly lostTells: LostTells;
   /** Proves and checks in handshakes that a node knows the passphrase; absent without one. */
   readonly proofs: PassphraseProofs | undefined;
   /** The certificates for encrypted connections; with them, links over plain ones are refused. */

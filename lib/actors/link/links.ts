@@ -22,6 +22,7 @@ import type { Connection, Transport } from "../../base/contracts/transport.ts";
 import type { Clock } from "../../base/platform/clock.ts";
 import { Dialler } from "./dialling/dialler.ts";
 import { startOutsideCalls } from "./dialling/dials.ts";
+import type { MessageKind } from "../actor/calls/envelope.ts";
 import { NodeDialler } from "./dialling/node_dialler.ts";
 import { OpenConnections } from "./dialling/open_connections.ts";
 import { RefusedPeers } from "./dialling/refusal_log.ts";
@@ -259,8 +260,8 @@ export class Links {
    *
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: too many wait already.
    */
-  waitForDial(nodeId: NodeId): void {
-    this.#nodeDialler.waitForDial(nodeId);
+  waitForDial(nodeId: NodeId, kind: MessageKind): void {
+    this.#nodeDialler.waitForDial(nodeId, kind);
   }
 
   /**

@@ -59,6 +59,10 @@ export class MemberTarget implements ActorTarget {
     return this.member.ref.target.tell(...call);
   }
 
+  logLostTell(method: string | undefined, error: unknown): void {
+    this.member.ref.target.logLostTell?.(method, error);
+  }
+
   watch(watcher: Watcher): void {
     this.member.ref.target.watch(watcher);
   }

@@ -16,12 +16,15 @@ export const MAX_ENCODED_ARGUMENTS = 14;
 
 /** An encoded list of arguments. It can be the payload of a call, but not a part of one. */
 export class EncodedArguments {
+  /** How many lists, maps, buffers and other objects it has. */
+  readonly objects: number;
   readonly #bytes: Uint8Array;
   readonly #decoder: Decoder;
   /** One more argument, after the encoded ones. */
   readonly #last: string | undefined;
 
-  constructor(bytes: Uint8Array, decoder: Decoder, last?: string) {
+  constructor(bytes: Uint8Array, objects: number, decoder: Decoder, last?: string) {
+    this.objects = objects;
     this.#bytes = bytes;
     this.#decoder = decoder;
     this.#last = last;
@@ -29,7 +32,7 @@ export class EncodedArguments {
 
   /** The same arguments, and a text after them. */
   withLast(text: string): EncodedArguments {
-    return new EncodedArguments(this.#bytes, this.#decoder, text);
+    return new EncodedArguments(this.#bytes, this.objects, this.#decoder, text);
   }
 
   /** Makes a new copy of the arguments. */

@@ -65,6 +65,8 @@ export const FrameKind = {
   cancel: 0x15,
   /** No actor has handled the ask, and none will: it may be sent again elsewhere. */
   refusal: 0x16,
+  /** The receiver of tells lets their sender send more to an actor. */
+  room: 0x17,
   /** One item of a stream. */
   item: 0x20,
   /** The stream has ended. */

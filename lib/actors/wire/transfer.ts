@@ -38,6 +38,9 @@ const WASM_PAGE_BYTES = 65_536;
 /** The transferred buffers that have not been sent. */
 const transferred = new WeakSet<ArrayBufferLike>();
 
+/** Those of them that are the runtime's own copies of a sender's buffers. */
+const copies = new WeakSet<ArrayBufferLike>();
+
 /**
  * Gives away buffers in a message, so that they need not be copied.
  *
@@ -107,6 +110,17 @@ export function transfer<T>(value: T, buffers: readonly ArrayBufferLike[]): T {
   for (const buffer of moved.values()) transferred.add(buffer);
   // The copy has the type of the value: each container and view is copied to one of its kind.
   return rebuild(value, { spans, moved, made: new Map() }) as T;
+}
+
+/** Lets a copy that only one message has be sent without another copy. */
+export function transferCopy(buffer: ArrayBuffer): void {
+  transferred.add(buffer);
+  copies.add(buffer);
+}
+
+/** Whether a buffer will be gone for its sender once it is sent. */
+export function isGivenAway({ buffer }: Uint8Array): boolean {
+  return transferred.has(buffer) && !copies.has(buffer);
 }
 
 /** Whether a buffer was transferred and has not been sent. */

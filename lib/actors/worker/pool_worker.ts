@@ -21,7 +21,7 @@ import { ANSWERED, type ProbeState } from "./probe_state.ts";
 import { ThreadWatches } from "./thread_watches.ts";
 import type { WorkerLoad } from "./worker_choice.ts";
 import type { WorkerId } from "./worker_id.ts";
-import { SERVICE, type WorkerRequests } from "./worker_requests.ts";
+import { SERVICE, tellThread, type WorkerRequests } from "./worker_requests.ts";
 import type { LaunchedThread, WorkerThread } from "../../base/contracts/worker_thread.ts";
 
 /**
@@ -174,6 +174,12 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
     }
   }
 
+  /** Asks whether it still handles tells, for which nothing here waits. This is no `onSend`. */
+  async hasWork(): Promise<boolean> {
+    const request = { target: SERVICE, method: "hasWork", payload: [] };
+    return await outsideCalls(() => this.link.calls.ask(request)).catch(() => false) === true;
+  }
+
   /** Stops an actor in the worker after the messages that were sent to it. */
   async drain(actorId: ActorId): Promise<void> {
     await this.#flush(actorId);
@@ -212,7 +218,7 @@ export class PoolWorker implements WorkerLoad, LaunchedThread {
     // Outside of the current call, whose deadline does not apply to it.
     const confirmed = outsideCalls(() => this.ask("kill", [actorId]));
     void confirmed.catch(() => { // too many calls are pending, which does not limit a tell
-      void this.link.calls.tell({ target: SERVICE, method: "kill", payload: [actorId] });
+      tellThread(this.link, "kill", [actorId]);
     }).finally(() => this.#killed.delete(actorId));
   }
 

@@ -85,6 +85,11 @@ export class RelayBody implements ActorBody, RelayedActor {
     return this.#worker?.link.isCongested ?? false;
   }
 
+  /** Likewise while the instance has not taken its tells. The first to leave wakes the cell. */
+  get isBusy(): boolean {
+    return this.#worker?.link.isHolding(this.#actorId) ?? false;
+  }
+
   lookup(): Method {
     return RELAY;
   }

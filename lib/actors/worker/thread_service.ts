@@ -28,7 +28,7 @@ export class ThreadService implements Addressee {
     this.#methods = methods;
   }
 
-  post(message: Envelope): void {
+  post(message: Envelope): undefined {
     void runInEnvelope(message, async () => await this.#run(message)).then(
       (value) => message.succeed(value),
       (error) => message.fail(error),

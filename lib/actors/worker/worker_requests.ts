@@ -16,9 +16,15 @@ import type { EndMode } from "../actor/stop_options.ts";
 import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 import type { JobFailure } from "../../base/contracts/jobs.ts";
 import type { LogEntry } from "../../base/platform/logger.ts";
+import type { Link } from "../link/link.ts";
 
 /** The target of the requests on a link; no actor id looks like it. */
 export const SERVICE = "service";
+
+/** Sends a request that needs no answer. It does not matter if the other thread has ended. */
+export function tellThread(link: Link, method: string, payload: unknown): void {
+  link.calls.tell({ target: SERVICE, method, payload }).catch(() => {});
+}
 
 /** An actor to spawn in a worker. */
 export interface SpawnOrder {
@@ -73,6 +79,8 @@ export interface WorkerRequests {
    * @returns How many messages the worker has handled since its start.
    */
   finishWork(timeoutMs: number): Promise<number>;
+  /** Whether a user's actor has a message that is not finished, other than an open stream. */
+  hasWork(): boolean;
   /** Says what to record about calls. Traces include metrics. */
   observe(what: "nothing" | "metrics" | "traces"): void;
   /** Stops all actors; answers when they have stopped. */

@@ -17,6 +17,7 @@
  * @module
  */
 
+import type { MessageKind } from "../actor/calls/envelope.ts";
 import type { Watcher } from "../actor/termination_notice.ts";
 import type { ActorId, NodeId } from "../../base/address.ts";
 import type { Limits } from "../../base/limits.ts";
@@ -104,9 +105,9 @@ export class WorkerRoutes implements RemoteTargetNode {
     return actor.nodeId === this.#host.nodeId ? actor.actorId : callerText(actor);
   }
 
-  waitForLink({ actorId }: RemoteActor): void {
-    this.#dials.wait(actorId);
-    this.#dials.wait(workerIdIn(actorId, this.#host.workerId) ?? "");
+  waitForLink({ actorId }: RemoteActor, kind: MessageKind): void {
+    this.#dials.wait(actorId, kind);
+    this.#dials.wait(workerIdIn(actorId, this.#host.workerId) ?? "", kind);
   }
 
   copy(message: unknown): unknown {

@@ -8,10 +8,11 @@
 import type { ActorOperations, ActorTarget } from "../../actors/actor/actor_ref.ts";
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import type { OnRefused } from "../../actors/actor/calls/refusal.ts";
-import { tellPromise } from "../../actors/actor/calls/tell_promise.ts";
 import { GatedTarget } from "../../actors/actor/current_call.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { ENTITY_ID } from "../../actors/system/node/ref_table.ts";
+import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { labelOf } from "./errors.ts";
 import { HOST_PREFIX } from "./key.ts";
 
 /** A call to one entity of a class. */
@@ -22,12 +23,15 @@ export interface EntityCall {
   readonly payload: unknown;
   readonly options: CallOptions | undefined;
   readonly onRefused: OnRefused | undefined;
+  /** Whether it is a tell, which travels as an ask. */
+  readonly isTell?: boolean | undefined;
 }
 
 /**
  * Sends the calls of one system to the entities of one class. Its methods may throw synchronously.
  */
 export interface CallRouter {
+  readonly services: ServiceHost;
   ask(call: EntityCall): Promise<unknown>;
   tell(call: EntityCall): Promise<void>;
 }
@@ -72,10 +76,18 @@ export class EntityTarget extends GatedTarget implements ActorTarget {
   tellNow(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
     const call = { key: this.entityKey, method, payload, options, onRefused: undefined };
     try {
-      return tellPromise(this.#router().tell(call));
+      return this.#router().tell(call);
     } catch (error) {
-      return tellPromise(Promise.reject(error));
+      return Promise.reject(error);
     }
+  }
+
+  logLostTell(method: string | undefined, error: unknown): void {
+    this.#router().services.node.lostTells.add({
+      actor: labelOf(this.className, this.entityKey),
+      method,
+      error,
+    });
   }
 
   watch(): never {

@@ -10,7 +10,6 @@
 
 import type { ActorTarget } from "../../actors/actor/actor_ref.ts";
 import type { Envelope } from "../../actors/actor/calls/envelope.ts";
-import { tellPromise } from "../../actors/actor/calls/tell_promise.ts";
 import type { ActorCell } from "../../actors/actor/cell/actor_cell.ts";
 import { LocalStream } from "../../actors/actor/cell/local_stream.ts";
 import { ReplyStream } from "../../actors/actor/reply_stream.ts";
@@ -62,7 +61,7 @@ export function wrapTarget(machine: VirtualMachine, target: ActorTarget): void {
     const begin = () => tell(method, payload, options, onRefused);
     if (isHidden()) return begin();
     const isPassedOn = sending !== undefined && sending.payload === payload;
-    return tellPromise(send(machine, { kind: "tell", target, method, payload, isPassedOn }, begin));
+    return send(machine, { kind: "tell", target, method, payload, isPassedOn }, begin);
   });
   const terminate = target.terminate?.bind(target);
   if (terminate === undefined) return;

@@ -10,6 +10,7 @@
  * @module
  */
 
+import { excuseSender } from "../../actors/actor/calls/tell_promise.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import type { Clock } from "../../base/platform/clock.ts";
 import type { ClusterTime, Demand } from "../cluster_time.ts";
@@ -62,6 +63,7 @@ export class PendingTestCalls implements Demand {
     };
     const call = this.#begin(node, what, (error) => {
       promise.catch(() => {}); // a test may leave behind the calls of a node that it kills
+      excuseSender(error);
       onError(error);
     });
     reply.then((value) => {

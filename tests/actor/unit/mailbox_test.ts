@@ -1,13 +1,14 @@
 /** The mailbox: order, capacity and waiting senders. */
 
 import assert from "node:assert/strict";
-import { Envelope } from "../../../lib/actors/actor/calls/envelope.ts";
+import type { Envelope } from "../../../lib/actors/actor/calls/envelope.ts";
+import { WaitingTell } from "../../../lib/actors/actor/calls/tell_promise.ts";
 import { Mailbox } from "../../../lib/actors/actor/mailbox.ts";
 import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { test } from "../../harness.ts";
 
 function numbered(n: number, accepted: unknown[] = []): Envelope {
-  const envelope = new Envelope(undefined, n);
+  const envelope = new WaitingTell(undefined, n);
   envelope.accepted = (refusal) => accepted.push(refusal ?? n);
   return envelope;
 }

@@ -25,16 +25,6 @@ const BY_REFERENCE = ["one isolate"];
 /** Errors pass as they are, also where messages are copied. */
 const IN_ONE_ISOLATE = ["one isolate", "one isolate, cloned"];
 
-/** A message waits in a mailbox of its node, as it is, until it leaves for the worker. */
-const THROUGH_A_MAILBOX = ["worker"];
-
-const TOLD: readonly Difference[] = Object.keys(STRANGE).map((what) => ({
-  name: `values: an argument that cannot be sent fails its own call: ${what}`,
-  distances: THROUGH_A_MAILBOX,
-  // The mailbox has taken what is told; that it cannot leave is logged.
-  outcome: () => [1, 2, "not-encodable", "undefined", []],
-}));
-
 const REFUSED: readonly Difference[] = Object.keys(STRANGE).map((what) => ({
   name: `values: an argument that cannot be sent fails its own call: ${what}`,
   distances: BY_REFERENCE,
@@ -58,7 +48,6 @@ const SHARED_ANSWERS: readonly Difference[] = ANSWER_CASES.map(({ name }) => ({
 /** All of them. */
 export const DIFFERENCES: readonly Difference[] = [
   ...REFUSED,
-  ...TOLD,
   ...RESULTS,
   ...SHARED_ANSWERS,
   {
@@ -79,7 +68,7 @@ export const DIFFERENCES: readonly Difference[] = [
   },
   {
     name: "values: what the caller changes after the call does not change the call",
-    distances: [...BY_REFERENCE, ...THROUGH_A_MAILBOX],
+    distances: BY_REFERENCE,
     outcome: () => shown({ list: [1, 2], bytes: Uint8Array.of(9, 9) }),
   },
   {

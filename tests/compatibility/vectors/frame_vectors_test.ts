@@ -15,6 +15,7 @@ import { type Limits, resolveLimits } from "../../../lib/base/limits.ts";
 import { Backlog } from "../../../lib/actors/link/backlog.ts";
 import { BulkSender } from "../../../lib/actors/link/bulk/sender.ts";
 import { type CallHead, readCallHead } from "../../../lib/actors/link/calls/call_head.ts";
+import { TellWindow } from "../../../lib/actors/link/calls/tell_window.ts";
 import { FrameWriter } from "../../../lib/actors/link/frame_writer.ts";
 import type { OutboundCall } from "../../../lib/actors/link/calls/outbound_call_data.ts";
 import { HeadReader } from "../../../lib/actors/link/frames/head_reader.ts";
@@ -95,7 +96,12 @@ function side(overrides: Partial<Limits> = {}, connection = new RecordingConnect
     outbox,
     names,
     bulk,
-    backlog: new Backlog(outbox, bulk, limits),
+    backlog: new Backlog({
+      outbox,
+      bulk,
+      tells: new TellWindow({ items: 8, bytes: 8_192 }, limits.maxHeldBytes),
+      limits,
+    }),
     streams,
     hooks,
     limits,
@@ -138,7 +144,9 @@ class Reader {
       case FrameKind.ask:
         return { callId: head.varint(), ...this.#call(head) };
       case FrameKind.tell:
-        return this.#call(head);
+        return { cost: head.uint32(), ...this.#call(head) };
+      case FrameKind.room:
+        return { target: this.#names.read(head), items: head.varint(), bytes: head.varint() };
       case FrameKind.reply:
         return { callId: head.varint(), body: this.#body(head) };
       case FrameKind.failure:
@@ -258,14 +266,19 @@ const VECTORS: Readonly<Record<string, Vector>> = {
     },
     fields: [
       { kind: "intern", number: 1, name: ACTOR },
-      { kind: "tell", target: ACTOR, body: 1 },
-      { kind: "tell", target: ACTOR, body: 2 },
+      { kind: "tell", cost: 257, target: ACTOR, body: 1 },
+      { kind: "tell", cost: 257, target: ACTOR, body: 2 },
     ],
   },
   "tell, nothing in the body": {
     limits: IN_FULL,
     write: (writer) => void writer.tell(CALL),
-    fields: [{ kind: "tell", target: ACTOR, body: undefined }],
+    fields: [{ kind: "tell", cost: 256, target: ACTOR, body: undefined }],
+  },
+  room: {
+    limits: IN_FULL,
+    write: (writer) => writer.room(ACTOR, { items: 512, bytes: 131_072 }),
+    fields: [{ kind: "room", target: ACTOR, items: 512, bytes: 131_072 }],
   },
   "ask, all fields, names interned": {
     write: (writer) =>

@@ -177,7 +177,7 @@ function checkEnd(cause: unknown): string {
 function checkLog(): string {
   const errors = logger.lines.filter(([level]) => level === "error");
   for (const [, text, known] of errors) {
-    assert.equal(text, "a tell failed", String(known?.error));
+    assert.ok(["a tell failed", "tells were lost"].includes(text), String(known?.error));
     assert.ok(known?.error instanceof pul.PulsingError);
   }
   return errors.length > 0 ? "failed" : "";

@@ -213,7 +213,12 @@ export function name(dice: Dice): number[] {
 }
 
 /** What stands in front of a call's body, from its flags on. */
-export function callHead(dice: Dice): number[] {
+export function tellHead(dice: Dice): number[] {
+  const cost = Array.from({ length: 4 }, () => dice.of([0, 1, 255]));
+  return [...cost, ...callHead(dice)];
+}
+
+function callHead(dice: Dice): number[] {
   const flags = dice.onceIn(4) ? dice.below(256) : dice.of([0, 1, 1, 1, 3, 7, 9, 17, 33, 63]);
   const has = (flag: number) => (flags & flag) !== 0;
   const waiting = dice.below(3);
@@ -255,7 +260,7 @@ type Payload = (dice: Dice) => number[];
 const PAYLOADS: readonly (readonly [number, Payload])[] = [
   [FrameKind.ask, (dice) => [...oddId(dice), ...callHead(dice), ...value(dice)]],
   [FrameKind.ask, (dice) => [...oddId(dice), ...callHead(dice), ...list(dice, items(dice, 0))]],
-  [FrameKind.tell, (dice) => [...callHead(dice), ...value(dice)]],
+  [FrameKind.tell, (dice) => [...tellHead(dice), ...value(dice)]],
   [FrameKind.reply, (dice) => [...id(dice), ...value(dice)]],
   [FrameKind.failure, (dice) => [...id(dice), ...record(dice, 0)]],
   [FrameKind.refusal, (dice) => [...id(dice), ...record(dice, 0)]],
@@ -269,6 +274,7 @@ const PAYLOADS: readonly (readonly [number, Payload])[] = [
   [FrameKind.bulk, bulk],
   [FrameKind.chunk, (dice) => [...varint(1 + dice.below(3)), ...dice.bytes(dice.below(9))]],
   [FrameKind.drop, (dice) => varint(1 + dice.below(3))],
+  [FrameKind.room, (dice) => [...name(dice), ...id(dice), ...id(dice)]],
   [FrameKind.watch, name],
   [FrameKind.unwatch, name],
   [FrameKind.terminated, (dice) => [...name(dice), dice.below(7), ...record(dice, 0)]],
@@ -286,7 +292,7 @@ function bulk(dice: Dice): number[] {
   const kind = dice.of([FrameKind.ask, FrameKind.tell, FrameKind.item, FrameKind.reply]);
   const heads: Readonly<Record<number, () => number[]>> = {
     [FrameKind.ask]: () => [...oddId(dice), ...callHead(dice)],
-    [FrameKind.tell]: () => callHead(dice),
+    [FrameKind.tell]: () => tellHead(dice),
     [FrameKind.item]: () => [...oddId(dice), ...varint(dice.below(4))],
   };
   const head = heads[kind]?.() ?? id(dice);

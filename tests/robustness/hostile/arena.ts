@@ -15,7 +15,7 @@ import {
 } from "../../../lib/actors/link/handshake/handshake_messages.ts";
 import { eventually } from "../../harness.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
-import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
+import { fields, rawFrame, RawPeer, tellFrame } from "./raw_peer.ts";
 
 /** The bytes of nothing. */
 export const EMPTY: Uint8Array = new Uint8Array(0);
@@ -128,7 +128,7 @@ export function askOf(
 
 /** A whole `tell`. */
 export function tellOf(actorId: string, method: string, args: readonly unknown[] = []): Uint8Array {
-  return rawFrame(FrameKind.tell, callOf(actorId, method, args));
+  return tellFrame(callOf(actorId, method, args));
 }
 
 /** A stream of the peer as it stands in a body. */

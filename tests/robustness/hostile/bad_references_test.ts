@@ -14,7 +14,7 @@ import {
 import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { BareNode } from "../leak/bare_node.ts";
-import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
+import { fields, rawFrame, RawPeer, tellFrame } from "./raw_peer.ts";
 
 const ID = "0123456789abcdef".repeat(2);
 const GOOD: RefRecord = {
@@ -157,7 +157,7 @@ test("a call with a malformed caller is handled as one that no actor sent", asyn
   const good = `${ID} ${GOOD.nodeId}  actors/a`;
   for (const caller of ["x", `${ID} nowhere  `, `${ID} ${GOOD.nodeId} nowhere `, good]) {
     const head = fields(Uint8Array.of(1 | 4), at.cell.actorId, "note", caller);
-    at.peer.send(rawFrame(FrameKind.tell, head));
+    at.peer.send(tellFrame(head));
   }
   await eventually(() => Victim.callers.length === 4, { what: "all four calls" });
   const known = `${ID} ${GOOD.nodeId} actors/a`;

@@ -12,7 +12,7 @@ import { encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
-import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
+import { fields, rawFrame, RawPeer, tellFrame } from "./raw_peer.ts";
 
 const LIMITS: Partial<pul.Limits> = { watches: 3 };
 const TRACE = new Uint8Array(25).fill(7);
@@ -150,7 +150,7 @@ for (const [name, [flags, more, message]] of Object.entries(BREACHES)) {
     test(`link is cut with a typed error after a head with ${name} (${kind})`, async () => {
       await using at = await arena();
       const head = fields(Uint8Array.of(flags | CallFlag.method), at.cell.actorId, "echo", ...more);
-      const tell = rawFrame(FrameKind.tell, head);
+      const tell = tellFrame(head);
       at.peer.send(kind === "ask" ? ask(at.cell.actorId, flags, more) : tell);
       await cut(at, message);
     });
@@ -402,7 +402,7 @@ test("a tell with a deadline, which no tell has, leaves no timer", async () => {
   const before = timers.size;
   const flags = Uint8Array.of(deadline | CallFlag.method);
   const head = fields(flags, at.cell.actorId, "echo", 600_000, ONE);
-  for (let n = 0; n < 100; n++) at.peer.send(rawFrame(FrameKind.tell, head));
+  for (let n = 0; n < 100; n++) at.peer.send(tellFrame(head));
   at.peer.send(ask(at.cell.actorId, 0, [ONE]));
   await eventually(() => at.peer.ofKind(FrameKind.reply).length === 1, { what: "the reply" });
   await eventually(() => timers.size <= before, { what: "no timer left" });

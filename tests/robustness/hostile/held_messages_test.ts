@@ -6,7 +6,7 @@ import { encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { Arena, askOf, callOf, streamOf, tellOf } from "./arena.ts";
-import { fields, rawFrame, type RawPeer } from "./raw_peer.ts";
+import { fields, NO_COST, rawFrame, type RawPeer, tellFrame } from "./raw_peer.ts";
 
 const KIB = "x".repeat(1_000);
 
@@ -96,7 +96,7 @@ test("objects count, however few their bytes are", async () => {
   const body = Uint8Array.of(0x91, 0xdc, 1_000 >> 8, 1_000 & 0xff, ...Array(1_000).fill(0x80));
   for (let n = 0; n < 50; n++) {
     const head = Uint8Array.of(1, ...fields(id, "wait"));
-    peer.send(rawFrame(FrameKind.tell, Uint8Array.of(...head, ...body)));
+    peer.send(tellFrame(Uint8Array.of(...head, ...body)));
   }
   await at.heard(peer);
   assert.equal(at.node.node.deadLetters.count, 46, "four of 257 000 each are held");
@@ -215,12 +215,12 @@ test("messages behind a large one that never came leave nothing when their link 
   const id = await at.spawn(Stuck);
   const peer = await at.link();
   const link = at.linkOf(peer);
-  const head = Uint8Array.of(FrameKind.tell, ...callOf(id, "echo"));
+  const head = Uint8Array.of(FrameKind.tell, ...NO_COST, ...callOf(id, "echo"));
   peer.send(rawFrame(FrameKind.bulk, fields(1, 1, 100, head)));
   const day = 86_400_000;
   for (let n = 0; n < 100; n++) {
     const call = Uint8Array.of(3, ...fields(id, "echo", day), ...encodeValue([KIB]));
-    peer.send(rawFrame(FrameKind.tell, call));
+    peer.send(tellFrame(call));
     peer.send(rawFrame(FrameKind.ask, fields(2 * n + 1, call)));
   }
   await at.heard(peer);
@@ -237,7 +237,7 @@ test("a told call of a generator leaves neither its message nor the streams in i
   const id = await at.spawn(Stuck);
   const peer = await at.link();
   const body = Uint8Array.of(...callOf(id, "items"), 0x91, ...streamOf(3));
-  peer.send(rawFrame(FrameKind.tell, body));
+  peer.send(tellFrame(body));
   await at.heard(peer);
   const link = at.linkOf(peer);
   await eventually(() => peer.ofKind(FrameKind.stop).length === 1, { what: "the stream's stop" });

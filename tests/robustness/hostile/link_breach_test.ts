@@ -6,7 +6,7 @@ import { encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
-import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
+import { fields, rawFrame, RawPeer, tellFrame } from "./raw_peer.ts";
 
 const LIMITS: Partial<pul.Limits> = {
   maxMessageBytes: 200_000,
@@ -104,7 +104,7 @@ const BREACHES: Readonly<Record<string, readonly [Frames, RegExp]>> = {
     /out of range/,
   ],
   "a name never interned": [
-    () => [rawFrame(FrameKind.tell, Uint8Array.of(0, 1))],
+    () => [tellFrame(Uint8Array.of(0, 1))],
     /number 1: it was never interned/,
   ],
   "a name interned out of order": [

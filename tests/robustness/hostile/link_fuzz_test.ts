@@ -9,7 +9,7 @@ import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { repetitions } from "../../tools/test_length.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
-import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
+import { fields, NO_COST, rawFrame, RawPeer, tellFrame } from "./raw_peer.ts";
 
 const LIMITS: Partial<pul.Limits> = {
   maxPendingCalls: 40,
@@ -153,7 +153,7 @@ function frameOf(actorId: string): fc.Arbitrary<Uint8Array> {
       .map(([values, bytes]) => rawFrame(kind, fields(...values, bytes)));
   const heads = fc.oneof(
     fc.tuple(askId, call).map(([callId, c]) => [FrameKind.ask, ...fields(callId, c)]),
-    call.map((c) => [FrameKind.tell, ...c]),
+    call.map((c) => [FrameKind.tell, ...NO_COST, ...c]),
     fc.tuple(id, id).map(([stream, sequence]) => [FrameKind.item, ...fields(stream, sequence)]),
     id.map((callId) => [FrameKind.reply, ...fields(callId)]),
     fc.constant([FrameKind.control]),
@@ -176,7 +176,7 @@ function frameOf(actorId: string): fc.Arbitrary<Uint8Array> {
         rawFrame(FrameKind.ask, fields(n, c))
       ),
     },
-    { weight: 2, arbitrary: call.map((bytes) => rawFrame(FrameKind.tell, bytes)) },
+    { weight: 2, arbitrary: call.map((bytes) => tellFrame(bytes)) },
     { weight: 2, arbitrary: withBody(FrameKind.reply, 1, body) },
     withBody(FrameKind.failure, 1, error),
     { weight: 2, arbitrary: withBody(FrameKind.cancel, 1, error) },

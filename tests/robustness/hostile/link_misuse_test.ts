@@ -6,7 +6,7 @@ import { encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { FrameKind } from "../../../lib/actors/wire/frame.ts";
 import { eventually, test } from "../../harness.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
-import { fields, rawFrame, RawPeer } from "./raw_peer.ts";
+import { fields, NO_COST, rawFrame, RawPeer, tellFrame } from "./raw_peer.ts";
 
 class Victim {
   static waiting = 0;
@@ -127,7 +127,7 @@ test("a call with id 0 is a breach", async () => {
 
 test("calls behind a large message that never comes are bounded", async () => {
   await using at = await arena({ maxPendingCalls: 10, mailboxCapacity: 4, mailboxWaiters: 4 });
-  const head = Uint8Array.of(FrameKind.tell, ...call(at.id, "echo"));
+  const head = Uint8Array.of(FrameKind.tell, ...NO_COST, ...call(at.id, "echo"));
   at.peer.send(rawFrame(FrameKind.bulk, fields(1, 1, 100, head)));
   for (let n = 0; n < 2_000; n++) {
     at.peer.send(rawFrame(FrameKind.ask, fields(2 * n + 1, call(at.id, "echo", encodeValue([1])))));
@@ -152,7 +152,7 @@ test("a large message with id 0 is a breach", async () => {
   at.peer.send(
     rawFrame(
       FrameKind.bulk,
-      fields(0, 1, 1, Uint8Array.of(FrameKind.tell, ...call(at.id, "echo"))),
+      fields(0, 1, 1, Uint8Array.of(FrameKind.tell, ...NO_COST, ...call(at.id, "echo"))),
     ),
   );
   at.peer.send(rawFrame(FrameKind.chunk, Uint8Array.of(0, 0x90)));
@@ -245,7 +245,7 @@ test("an empty chunk does not stand for a whole segment", async () => {
 
 test("streams in a tell that reaches nobody are stopped", async () => {
   await using at = await arena();
-  at.peer.send(rawFrame(FrameKind.tell, call("nobody", "take", list(streamBody(3)))));
+  at.peer.send(tellFrame(call("nobody", "take", list(streamBody(3)))));
   await at.sync();
   assert.equal(at.link.pendingCount, 0);
 });

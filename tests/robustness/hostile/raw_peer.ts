@@ -138,6 +138,14 @@ export function rawFrame(kind: number, payload: Uint8Array): Uint8Array {
   return frame;
 }
 
+/** The first field of a `tell`, from a peer that ignores its window. */
+export const NO_COST: readonly number[] = [0, 0, 0, 0];
+
+/** A whole `tell` with these bytes behind its cost. */
+export function tellFrame(call: Uint8Array): Uint8Array {
+  return rawFrame(FrameKind.tell, fields(Uint8Array.from(NO_COST), call));
+}
+
 /** Fields in front of a body: numbers as varints, texts as names in full, runs as they are. */
 export function fields(...values: readonly (number | string | Uint8Array)[]): Uint8Array {
   const writer = new ByteWriter();

@@ -20,6 +20,9 @@ import { TraceChain, type TracePoint } from "./trace_chain.ts";
 import { ReplyStream } from "../reply_stream.ts";
 import { type AsyncValues, runWithValues } from "../../../base/platform/async_scope.ts";
 
+/** Whether a message expects an answer. */
+export type MessageKind = "ask" | "tell";
+
 type OnCancel = (reason: unknown) => void;
 
 interface RareState {
@@ -71,6 +74,8 @@ export interface HandlingActor {
   readonly label: string;
   readonly ref: ActorRef;
   readonly isSequential: boolean;
+  readonly mustWait: boolean;
+  readonly queued: readonly Envelope[];
   readonly waits: readonly Wait[] | undefined;
   readonly entity: EntityScope | undefined;
   readonly node: { readonly system: unknown; readonly random: Random };
@@ -309,6 +314,11 @@ export class Envelope {
       if (state.isCancelled) state.controller.abort(this.reason);
     }
     return state.controller.signal;
+  }
+
+  /** Whether this is a tell whose sender has gone on, and would not hear of a refusal. */
+  get isAccepted(): boolean {
+    return !this.wantsReply;
   }
 
   /** Notifies a sender that waits for room in the mailbox: its message was accepted or refused. */

@@ -13,7 +13,6 @@ import { currentEnvelope } from "../current_call.ts";
 import { changedOptions, type InterceptedCall, outgoingCall } from "./intercepted_call.ts";
 import type { Interceptors } from "./interceptors.ts";
 import { iteratorOf, IteratorSource, ReplyStream } from "../reply_stream.ts";
-import { tellPromise } from "./tell_promise.ts";
 
 /** The called actor, and what its calls need to pass the interceptors. */
 export interface InterceptedTarget {
@@ -86,7 +85,7 @@ export function tellThrough(
 ): Promise<void> {
   const call = outgoingCall(target, random, { kind: "tell", ...traced(message, observer) });
   const last = (last: InterceptedCall) => send(last.payload, changedOptions(message.options, last));
-  return tellPromise(interceptors.run(call, last).then(() => {}));
+  return interceptors.run(call, last).then(() => {});
 }
 
 /**

@@ -1,55 +1,93 @@
 /**
  * The promise that `tell` returns for a message that expects no reply. It is pending while the
- * actor's mailbox is full.
+ * actor has no room for the message.
  *
  * It rejects if the actor does not accept the message, for example because it has stopped. A
  * reference to a name then tries another actor of that name, through `onRefused`.
  *
+ * Senders often ignore the promise. So a rejection that is not their fault counts as handled, and is
+ * logged. Any other is an ordinary rejection, as that of a call.
+ *
  * @module
  */
 
+import { isPulsingError } from "../../../base/errors.ts";
+import { effectOfFailedCall } from "../../../base/failed_calls.ts";
+import { rejectSoon } from "../../../base/platform/microtask.ts";
+import type { ActorTarget } from "../actor_ref.ts";
+import { isDroppedOnPurpose } from "../mailbox.ts";
+import type { CallOptions } from "./call_options.ts";
 import { Envelope } from "./envelope.ts";
 import type { OnRefused } from "./refusal.ts";
+
+/** The promise of every tell that is accepted at once. */
+export const ACCEPTED: Promise<void> = /* @__PURE__ */ Promise.resolve();
+
+const excused = /* @__PURE__ */ new WeakSet<WeakKey>();
 
 /** A tell whose sender waits for a place in the mailbox. */
 export class WaitingTell extends Envelope {
   /**
    * Resolves `taken`, or rejects it when given a rejected promise. Not keeping `reject` saves
-   * memory: a mailbox can hold 65 536 waiting tells.
+   * memory: a mailbox can hold a million waiting tells.
    */
   #resolve: ((outcome?: Promise<void>) => void) | undefined = undefined;
   /** Settles when the message has a place or was refused. */
   readonly taken: Promise<void> = new Promise((resolve) => this.#resolve = resolve);
   onRefused: OnRefused | undefined = undefined;
 
+  override get isAccepted(): boolean {
+    return this.#resolve === undefined;
+  }
+
   override accepted(refusal?: Error): void {
     const resolve = this.#resolve;
     this.#resolve = undefined;
-    if (refusal === undefined) return resolve?.();
-    void tellPromise(this.taken); // only here, since it costs another promise and a microtask
-    resolve?.(refusedTell(refusal, this.onRefused));
+    resolve?.(refusal && refusedTell(refusal, this.onRefused));
   }
 }
 
-/**
- * Marks the promise of a tell so that its rejection is not reported as unhandled.
- *
- * Code that awaits the promise still gets the rejection. A message that reaches the actor's node
- * but is not handled becomes a dead letter there.
- */
-export function tellPromise(sent: Promise<void>): Promise<void> {
-  sent.catch(ignore);
-  return sent;
+/** Sends a tell for the user's code. The targets below pass their rejections up to here. */
+export function sendTell(
+  target: ActorTarget,
+  method: string | undefined,
+  payload: unknown,
+  options?: CallOptions,
+): Promise<void> {
+  const sent = target.tell(method, payload, options);
+  return sent === ACCEPTED ? sent : withLossLogged(sent, target, method);
 }
 
-/** Returns the promise of a tell that failed at once. */
-export function failedTell(error: unknown): Promise<void> {
-  return tellPromise(Promise.reject(error));
+/** Marks an error as no fault of the sender of a tell, although its kind does not say so. */
+export function excuseSender(error: unknown): void {
+  if (error instanceof Error) excused.add(error);
 }
 
 /** Returns the promise of a refused tell, or lets `onRefused` send the message elsewhere. */
 export function refusedTell(error: Error, onRefused: OnRefused | undefined): Promise<void> {
-  return onRefused === undefined ? failedTell(error) : tellPromise(onRefused(error).then(ignore));
+  return onRefused === undefined ? rejectSoon(error) : onRefused(error).then(ignore);
+}
+
+function withLossLogged(
+  sent: Promise<void>,
+  target: ActorTarget,
+  method: string | undefined,
+): Promise<void> {
+  const told = sent.catch((error) => {
+    if (target.logLostTell !== undefined && isExcused(error)) {
+      target.logLostTell(method, error);
+      told.catch(ignore);
+    }
+    throw error;
+  });
+  return told;
+}
+
+function isExcused(error: unknown): boolean {
+  const isReceiverGone = effectOfFailedCall(error) !== undefined ||
+    isPulsingError(error, "shutdown");
+  return isReceiverGone || isDroppedOnPurpose(error) ||
+    error instanceof Error && excused.has(error);
 }
 
 function ignore(): void {}

@@ -31,7 +31,7 @@ import { runOwned } from "../stray_rejections.ts";
 import type { ActorBody } from "./actor_body.ts";
 import { ActorLifecycle, type CellState } from "./actor_lifecycle.ts";
 import { ActorRunner } from "./actor_runner.ts";
-import type { CellNode, CellOptions } from "./cell_node.ts";
+import type { ArgumentCopier, CellNode, CellOptions, Clone } from "./cell_node.ts";
 import type { Runnable } from "./dispatcher.ts";
 import {
   askIntercepted,
@@ -59,6 +59,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
    */
   #makeBody: (() => ActorBody) | undefined;
   #startSignal: AbortSignal | undefined;
+  readonly #copier: ArgumentCopier | undefined;
   readonly #mailbox: Mailbox;
   #runner: ActorRunner;
   #state: CellState = "starting";
@@ -78,6 +79,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     this.spawnedAt = node.roughTime;
     this.#makeBody = makeBody;
     this.#startSignal = options.signal;
+    this.#copier = options.copier;
     const capacity = options.mailboxCapacity ?? node.limits.mailboxCapacity;
     this.#mailbox = new Mailbox(capacity, node.limits.mailboxWaiters, options.mailboxOverflow);
     this.#runner = new ActorRunner(this);
@@ -162,6 +164,15 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return this.#mailbox.length + this.#runner.runningCalls;
   }
 
+  get clone(): Clone | undefined {
+    return this.#copier === undefined ? this.node.clone : this.#copier.copy;
+  }
+
+  /** The payload of a message to this actor, as a value. */
+  payloadOf({ payload }: Envelope): unknown {
+    return this.#copier === undefined ? payload : this.#copier.open(payload);
+  }
+
   get mustWait(): boolean {
     return this.#mailbox.isFull && this.#mailbox.overflow === "wait";
   }
@@ -240,13 +251,17 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return tellIntercepted(this, interceptors, { method, payload, options }, onRefused);
   }
 
+  logLostTell(method: string | undefined, error: unknown): void {
+    this.node.lostTells.add({ actor: this.label, method, error });
+  }
+
   /** Sends the actor a message after a delay, unless it has stopped or restarted by then. */
   tellLater(delayMs: number, method: string, args: unknown[]): Timer {
     if (this.#state === "stopped") return NO_TIMER; // code of a stopped actor may still run
     // Start a new trace. Otherwise an actor that repeats its work this way would export one endless
     // trace.
     const tell = () => {
-      void this.tell(method, args);
+      this.tell(method, args).catch((error) => this.logLostTell(method, error));
     };
     return this.#runner.delay(delayMs, () => this.#apart(tell, `delayed ${method}`));
   }
@@ -288,8 +303,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     if (!this.#mailbox.push(envelope)) {
       const { overflow } = this.#mailbox;
       const oldest = overflow === "drop-oldest" ? this.#mailbox.shift() : undefined;
-      const refusal = refuse(this, oldest ?? envelope, mailboxFull(this, overflow));
-      if (oldest === undefined) return refusal;
+      const error = mailboxFull(this, overflow);
+      if (oldest === undefined) return refuse(this, envelope, error);
+      if (oldest.isAccepted) this.logLostTell(oldest.method, error);
+      refuse(this, oldest, error);
       this.#mailbox.push(envelope);
     }
     if (!this.#isScheduled && this.#state === "running") this.#schedule();

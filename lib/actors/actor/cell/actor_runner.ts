@@ -389,6 +389,7 @@ export class ActorRunner implements RejectionOwner {
     method: Method,
     envelope: Envelope,
   ): Promise<unknown> {
+    envelope.payload = this.cell.payloadOf(envelope);
     const call = incomingCall(this.cell, envelope, this.cell.node.random);
     // When the caller gives up, the call ends without waiting for the interceptors.
     const unbind = envelope.whenCancelled((reason) => {

@@ -101,6 +101,7 @@ export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): v
   const refusal = Refusal.errorOf(error);
   envelope.observed?.failed(refusal ?? error);
   if (refusal !== undefined) {
+    if (envelope.isAccepted) cell.logLostTell(envelope.method, refusal);
     envelope.refuse(refusal);
     return envelope.done();
   }
@@ -162,7 +163,7 @@ export function refuse(
   error: PulsingRuntimeError,
 ): PulsingRuntimeError {
   if (!envelope.hasFallback) cell.node.deadLetters.add(() => deadLetterOf(envelope, cell, error));
-  notify(cell, envelope, error);
+  notify(envelope, error);
   return error;
 }
 
@@ -175,12 +176,14 @@ export function refuseAll(cell: ActorCell, envelopes: readonly Envelope[], cause
   const error = cell.stoppedError(cause); // one for all: its stack is most of the cost
   const dead = envelopes.filter(({ hasFallback }) => !hasFallback);
   cell.node.deadLetters.addAll(dead, (envelope) => deadLetterOf(envelope, cell, error));
-  for (const envelope of envelopes) notify(cell, envelope, error);
+  for (const envelope of envelopes) {
+    if (envelope.isAccepted) cell.logLostTell(envelope.method, error);
+    notify(envelope, error);
+  }
 }
 
-function notify(cell: ActorCell, envelope: Envelope, error: Error): void {
-  const { method, wantsReply, observed } = envelope;
-  if (!wantsReply) cell.node.logger.debug("dead letter", { actor: cell.label, method, error });
+function notify(envelope: Envelope, error: Error): void {
+  const { observed } = envelope;
   observed?.failed(error);
   observed?.end();
   envelope.accepted(error);

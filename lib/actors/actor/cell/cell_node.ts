@@ -17,6 +17,7 @@ import type { ActorTarget } from "../actor_ref.ts";
 import type { CallOptions } from "../calls/call_options.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { DeadLetters } from "../dead_letters.ts";
+import type { LostTells } from "../lost_tells.ts";
 import type { FailureListeners } from "../failure_listeners.ts";
 import type { Terminated } from "../termination_notice.ts";
 import type { Dispatcher } from "./dispatcher.ts";
@@ -30,6 +31,14 @@ import type { CallObserver } from "../call_observer.ts";
 
 /** Copies a value. An argument list is copied faster, since it has no extra properties. */
 export type Clone = (value: unknown, role?: "arguments") => unknown;
+
+/** Copies messages at their call, since they wait in a mailbox before they leave the thread. */
+export interface ArgumentCopier {
+  /** The copy may be in a form that only a link can send. */
+  readonly copy: Clone;
+  /** Turns such a copy into a value, for code that looks at the message. */
+  open(copy: unknown): unknown;
+}
 
 /** Counters of a node since its start. */
 export interface NodeCounters {
@@ -76,6 +85,7 @@ export interface CellNode {
   readonly loop: LoopWatch;
   readonly counters: NodeCounters;
   readonly deadLetters: DeadLetters;
+  readonly lostTells: LostTells;
   /** Logs the errors that methods throw, without repeating them. */
   readonly failures: FailureLog;
   /** The listeners of `system.onFailure`. */
@@ -112,6 +122,8 @@ export interface CellNode {
 
 /** The options of a cell. */
 export interface CellOptions {
+  /** Set if the user's object is in another thread or process. */
+  readonly copier?: ArgumentCopier | undefined;
   readonly path: ActorPath | undefined;
   /** The name of the actor's class; `undefined` for an actor with `receive`. */
   readonly className: string | undefined;

@@ -3,7 +3,7 @@
  *
  * `ActorCell` calls these functions for each message. Here a message gets its envelope, with the
  * sender's trace and `AsyncLocalStorage` values. Its payload is passed by reference, unless the
- * node has a `clone` function to copy all messages.
+ * node copies all messages, or the user's object is in another thread or process.
  *
  * @module
  */
@@ -27,12 +27,15 @@ import type { Interceptors } from "../calls/interceptors.ts";
 import { LocalAsk } from "../calls/local_ask.ts";
 import { nest } from "../calls/nested_calls.ts";
 import type { OnRefused } from "../calls/refusal.ts";
-import { failedTell, refusedTell, WaitingTell } from "../calls/tell_promise.ts";
+import { unlessTellCycle } from "../calls/tell_cycle.ts";
+import { ACCEPTED, refusedTell, WaitingTell } from "../calls/tell_promise.ts";
 import { captureValues } from "../../../base/platform/async_scope.ts";
 
 /** An actor of this node as the destination of messages. */
 export interface Inbox extends ActorIdentity {
   readonly node: CellNode;
+  /** Copies a message; `undefined` if messages pass by reference. */
+  readonly clone: Clone | undefined;
   /** Whether the sender of the next message has to wait for a place in the mailbox. */
   readonly mustWait: boolean;
   /**
@@ -41,6 +44,7 @@ export interface Inbox extends ActorIdentity {
    * @returns Why the message was refused; `undefined` when the mailbox took it.
    */
   post(envelope: Envelope): Error | undefined;
+  logLostTell(method: string | undefined, error: unknown): void;
 }
 
 /**
@@ -57,7 +61,7 @@ export function askLocally(
 ): Promise<unknown> {
   const repeated = mayRepeatStream ? usedStreamError(payload) : undefined;
   if (repeated !== undefined) return rejectSoon(repeated);
-  const { clone } = inbox.node;
+  const { clone } = inbox;
   const copy = clone === undefined ? payload : copyOf(clone, method, payload);
   if (clone !== undefined && copy instanceof CopyFailure) return rejectSoon(copy.error);
   const envelope = new LocalAsk(method, copy, onRefused);
@@ -82,19 +86,22 @@ export function tellLocally(
   onRefused?: OnRefused,
 ): Promise<void> {
   if (options !== undefined) checkCallOptions(options);
-  const { clone } = inbox.node;
+  const { clone } = inbox;
   const copy = clone === undefined ? payload : copyOf(clone, method, payload);
-  if (clone !== undefined && copy instanceof CopyFailure) return failedTell(copy.error);
+  if (clone !== undefined && copy instanceof CopyFailure) return rejectSoon(copy.error);
   const waiting = inbox.mustWait ? new WaitingTell(method, copy) : undefined;
   const envelope = waiting ?? new Envelope(method, copy);
   envelope.sentDuring(currentEnvelope());
   envelope.values = captureValues();
   if (options !== undefined) setOptions(envelope, options);
   const refusal = inbox.post(envelope);
-  if (refusal !== undefined) return refusedTell(refusal, onRefused);
-  if (waiting === undefined) return SETTLED;
+  if (refusal !== undefined) {
+    waiting?.taken.catch(() => {}); // `post` has rejected it, but the sender gets another promise
+    return refusedTell(refusal, onRefused);
+  }
+  if (waiting === undefined) return ACCEPTED;
   waiting.onRefused = onRefused; // not earlier: a refusal in `post` would call it a second time
-  return waiting.taken;
+  return waiting.from === undefined ? waiting.taken : untilTaken(inbox, waiting);
 }
 
 /**
@@ -169,7 +176,10 @@ function copyOf(clone: Clone, method: string | undefined, payload: unknown): unk
   }
 }
 
-const SETTLED: Promise<void> = Promise.resolve();
+function untilTaken(inbox: Inbox, { taken, method }: WaitingTell): Promise<void> {
+  const onLost = (error: unknown) => inbox.logLostTell(method, error);
+  return unlessTellCycle(taken, { name: inbox.actorId, clock: inbox.node.clock, onLost });
+}
 
 function setOptions(envelope: Envelope, { headers, traceparent }: CallOptions): void {
   envelope.headers = headers;

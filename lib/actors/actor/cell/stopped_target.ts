@@ -11,6 +11,7 @@ import type { ActorOperations, ActorTarget } from "../actor_ref.ts";
 import type { CallOptions } from "../calls/call_options.ts";
 import type { Terminated, Watcher } from "../termination_notice.ts";
 import { type OnRefused, refused } from "../calls/refusal.ts";
+import type { LostTells } from "../lost_tells.ts";
 import { refusedTell } from "../calls/tell_promise.ts";
 
 /** The target of a reference whose actor has ended. Every message fails at once. */
@@ -21,18 +22,24 @@ export class StoppedTarget implements ActorTarget {
   readonly address: string | undefined;
   readonly className: string | undefined;
   readonly #end: Terminated;
+  readonly #lostTells: LostTells;
 
   /**
    * @param known What is known of the actor.
    * @param end How the actor ended.
    */
-  constructor(known: Omit<ActorTarget, keyof ActorOperations>, end: Terminated) {
+  constructor(
+    known: Omit<ActorTarget, keyof ActorOperations>,
+    end: Terminated,
+    lostTells: LostTells,
+  ) {
     this.path = known.path;
     this.actorId = known.actorId;
     this.nodeId = known.nodeId;
     this.address = known.address;
     this.className = known.className;
     this.#end = end;
+    this.#lostTells = lostTells;
   }
 
   ask(
@@ -51,6 +58,10 @@ export class StoppedTarget implements ActorTarget {
     onRefused?: OnRefused,
   ): Promise<void> {
     return refusedTell(this.#error(), onRefused);
+  }
+
+  logLostTell(method: string | undefined, error: unknown): void {
+    this.#lostTells.add({ actor: this.path ?? this.actorId, method, error });
   }
 
   watch(watcher: Watcher): void {

@@ -9,6 +9,7 @@
 
 import { check, checkArgument, isObject } from "../../../base/options.ts";
 import type { ActorRef } from "../actor_ref.ts";
+import { sendTell } from "../calls/tell_promise.ts";
 import { isPublicName } from "./methods.ts";
 import { isLookedUpByTools, optionsOfProxy } from "./proxy.ts";
 
@@ -50,9 +51,9 @@ const PROXY = check(
 /**
  * Returns the methods of a proxy as tells: messages without an answer.
  *
- * A tell resolves and rejects as {@link ActorRef.tell} does, so you may ignore its promise. It
- * stays in order with the sender's calls. What the method returns is dropped, so a generator never
- * runs. What it throws is logged on the actor's node.
+ * A tell resolves and rejects as {@link ActorRef.tell} does. It stays in order with the sender's
+ * calls. What the method returns is dropped, so a generator never runs. What it throws is logged on
+ * the actor's node.
  *
  * @param proxy The proxy of an actor or an entity. The headers and the trace of its `$with` travel
  * with each tell. Its timeout and signal do not apply.
@@ -84,7 +85,7 @@ export function tell<P extends { readonly $ref: ActorRef }>(proxy: P): Tells<P> 
   const get = (plain: object, name: string | symbol): unknown => {
     const isMethod = typeof name === "string" && isPublicName(name) && !isLookedUpByTools(name);
     if (!isMethod) return Reflect.get(plain, name);
-    return (...args: unknown[]) => target.tell(name, args, options);
+    return (...args: unknown[]) => sendTell(target, name, args, options);
   };
   return new Proxy({}, { get }) as Tells<P>; // `get` answers the name of every method
 }

@@ -22,7 +22,7 @@
 
 import type { Limits } from "../../../base/limits.ts";
 import { FrameKind } from "../../wire/frame.ts";
-import { claimTransferred, detachTransferred, type OutgoingBytes } from "../../wire/transfer.ts";
+import { claimTransferred, detachTransferred, isGivenAway } from "../../wire/transfer.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
 import { copyBytes } from "../../../base/platform/byte_allocation.ts";
 import type { ByteCounters } from "../sent_byte_counters.ts";
@@ -148,17 +148,16 @@ export class BulkSender {
     // Buffers that are handed over at once need not be detached from their owner first. Each move
     // creates a new buffer, and a few of 64 MiB in one turn make V8 collect garbage for tens of
     // milliseconds.
-    const parts = isImmediate && this.#outbox.canHand && this.#hasRoom
-      ? claimTransferred(segments)
-      : detachTransferred(segments);
-    const message = this.#messageOf(kind, head, parts);
+    const isHanded = isImmediate && this.#outbox.canHand && this.#hasRoom;
+    const claim = isHanded ? claimTransferred : detachTransferred;
+    const message = this.#messageOf(kind, head, segments, claim);
     message.isImmediate = isImmediate;
     return message;
   }
 
   /** Like {@link BulkSender.take}, for a message that is sent later: copies its buffers too. */
   keep(kind: FrameKind, head: Uint8Array, segments: readonly Uint8Array[]): BulkMessage {
-    const message = this.#messageOf(kind, head, detachTransferred(segments));
+    const message = this.#messageOf(kind, head, segments, detachTransferred);
     if (message.content.kind === "pieces") this.#slabs.copyBorrowed(message.content.pieces, 0);
     return message;
   }
@@ -263,7 +262,14 @@ export class BulkSender {
     return isShortBody && this.window.admitsBody(bytesLeft, this.#clock.now());
   }
 
-  #messageOf(kind: FrameKind, head: Uint8Array, parts: readonly OutgoingBytes[]): BulkMessage {
+  #messageOf(
+    kind: FrameKind,
+    head: Uint8Array,
+    segments: readonly Uint8Array[],
+    claim: typeof claimTransferred,
+  ): BulkMessage {
+    const hasTransferredBuffers = segments.some(isGivenAway);
+    const parts = claim(segments);
     return {
       kind,
       head: copyBytes(head),
@@ -271,7 +277,7 @@ export class BulkSender {
       content: this.#outbox.canHand
         ? contentInBuffers(parts, this.#counters)
         : contentInPieces(parts, this.#slabs, this.#counters),
-      hasTransferredBuffers: parts.some(({ isOwn }) => isOwn),
+      hasTransferredBuffers,
       isImmediate: false,
     };
   }

@@ -3,7 +3,7 @@
  * frame in front of the encoded arguments.
  *
  * ```text
- * head = [call id] flags target [method] [remaining ms] [caller] [trace] [waiting] [headers]
+ * head = (call id | cost) flags target [method] [remaining ms] [caller] [trace] [waiting] [headers]
  * ```
  *
  * `../frame_writer.ts` writes heads, and `call_receiver.ts` reads them. Names in a head are
@@ -47,8 +47,8 @@ export interface CallHead {
   /** The trace and span of the message during whose handling the call was made. */
   readonly trace: TracePoint | undefined;
   /**
-   * The actors that wait, directly or indirectly, for the answer; the nearest first. A call to one
-   * of them could deadlock; see `../../actor/calls/ask_cycle.ts`.
+   * The actors that wait, directly or indirectly, while the sender does; the nearest first. A call
+   * to one of them could deadlock; see `../../actor/calls/ask_cycle.ts`.
    */
   readonly waiting: readonly WaitingActor[];
   readonly headers: CallHeaders | undefined;

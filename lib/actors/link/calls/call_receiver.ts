@@ -22,7 +22,7 @@ import { actorLane, type DeliveryOrder } from "../frames/delivery_order.ts";
 import type { HeadReader } from "../frames/head_reader.ts";
 import type { ReceivedNames } from "../frames/interned_names.ts";
 import { type InboundLoad, loadIsFull } from "../inbound_load.ts";
-import type { LinkHost } from "../link_host.ts";
+import type { Addressee, LinkHost } from "../link_host.ts";
 import type { LinkIds } from "../link_ids.ts";
 import type { OutboundStream } from "../streams/outbound_stream.ts";
 import { readCallHead } from "./call_head.ts";
@@ -30,8 +30,7 @@ import { CallTable } from "./call_table.ts";
 import { readCaller } from "./caller_address.ts";
 import { InboundCall, type ReplyLink } from "./inbound_call.ts";
 import { tooManyCalls } from "./pending_calls.ts";
-
-const UNDECODABLE_TELL = "a tell cannot be decoded, and is lost";
+import { TELL_BYTES, TellCredit } from "./tell_window.ts";
 
 /** The id of a tell, which gets no answer. */
 const NO_CALL = 0;
@@ -63,9 +62,14 @@ export class CallReceiver implements ReplyLink {
   readonly #parts: CallReceiverParts;
   /** The asks without an answer, by id. */
   readonly #calls = new CallTable<InboundCall>();
+  readonly #credit: TellCredit;
 
   constructor(parts: CallReceiverParts) {
     this.#parts = parts;
+    const { host, link, load, writer } = parts;
+    this.#credit = new TellCredit(host.limits, load, (target, credit) => {
+      if (link.isUp) writer.room(target, credit);
+    });
   }
 
   /** The number of asks that wait for an answer of this node. */
@@ -93,7 +97,8 @@ export class CallReceiver implements ReplyLink {
 
   /** Takes a `tell` frame. */
   tell(head: HeadReader, body: Body | undefined, bulkId: number): void {
-    this.#take(head, NO_CALL, body, bulkId);
+    const cost = head.uint32();
+    this.#take(head, NO_CALL, body, bulkId, cost);
   }
 
   /** Takes a `cancel` frame: the caller has given up. */
@@ -134,6 +139,10 @@ export class CallReceiver implements ReplyLink {
     this.#calls.take(callId);
   }
 
+  get givesCreditEarly(): boolean {
+    return this.#credit.isEarly;
+  }
+
   callerRef(text: string): ActorRef | undefined {
     const record = readCaller(text);
     // `readCaller` returns a record of the form "ref", of which `attachRef` makes an `ActorRef` and
@@ -146,7 +155,8 @@ export class CallReceiver implements ReplyLink {
     for (const call of this.#calls.takeAll()) call.cancel(error);
   }
 
-  #take(head: HeadReader, callId: number, body: Body | undefined, bulkId: number): void {
+  /** @param cost What a tell costs of its window. */
+  #take(head: HeadReader, callId: number, body: Body | undefined, bulkId: number, cost = 0): void {
     const { host, bodies, names, load, order } = this.#parts;
     const start = head.position;
     const callHead = readCallHead(head, names);
@@ -159,30 +169,38 @@ export class CallReceiver implements ReplyLink {
       if (method !== undefined && !Array.isArray(payload)) throw noArguments(method);
     } catch (error) {
       if (callId !== NO_CALL) this.fail(callId, error);
-      else host.warnings.warn("undecodable-tell", UNDECODABLE_TELL, { target, method, error });
+      else {
+        host.lostTells.add({ actor: target, method, error });
+        this.#credit.give(target, cost);
+      }
       return order.skip(bulkId);
     }
     const call = new InboundCall(this, callId, callHead, payload, bodies.streams);
     if (remainingMs > 0) call.endAfter(remainingMs, host.clock);
-    const refusal = this.#refusal;
+    const refusal = callId === NO_CALL ? this.#tellRefusal : this.#refusal;
+    const bytes = bodies.cost + (callId === NO_CALL ? TELL_BYTES : 0);
+    if (callId === NO_CALL) call.giveCredit = this.#credit.take(target, cost, bytes);
     if (refusal !== undefined) {
       this.#refuse(target, call, refusal);
       return order.skip(bulkId);
     }
-    call.hold(load, headBytes + bodies.cost);
+    call.hold(load, headBytes + bytes);
     if (callId !== NO_CALL) this.#calls.add(callId, call);
     // Most calls need no lane. Unlike a closure, the `bind` below costs them no allocation.
     if (bulkId === 0 && order.isIdle) return this.#deliver(target, callId, call);
     order.run(actorLane(target), bulkId, this.#deliver.bind(this, target, callId, call));
   }
 
-  /** The error for a new call if too many already wait for answers or behind large messages. */
+  /** A tell within its window is always taken, since its sender would not hear of a refusal. */
+  get #tellRefusal(): PulsingRuntimeError | undefined {
+    return this.#credit.isOverrun ? loadIsFull("call") : undefined;
+  }
+
+  /** The error for a new ask if too many already wait for answers. */
   get #refusal(): PulsingRuntimeError | undefined {
-    const { load, order, host: { limits: { maxPendingCalls } } } = this.#parts;
+    const { load, host: { limits: { maxPendingCalls } } } = this.#parts;
     if (load.isFull) return loadIsFull("call");
-    const deferred = order.isIdle ? 0 : order.deferred;
-    const isFull = this.#calls.size >= maxPendingCalls || deferred >= maxPendingCalls;
-    return isFull ? tooManyCalls() : undefined;
+    return this.#calls.size >= maxPendingCalls ? tooManyCalls() : undefined;
   }
 
   #deliver(target: string, callId: number, call: InboundCall): void {
@@ -194,23 +212,27 @@ export class CallReceiver implements ReplyLink {
     }
     const cell = host.cellWithId(target);
     if (cell !== undefined) {
-      cell.post(call);
+      if (callId === NO_CALL) this.#postTell(cell, target, call);
+      else cell.post(call);
       return;
     }
     const { error } = host.endOf(target);
     this.#refuse(target, call, actorStopped(target, host.nodeId, error));
   }
 
-  #refuse(target: string, call: InboundCall, error: PulsingRuntimeError): void {
-    const { host } = this.#parts;
-    if (!call.wantsReply) this.#logUndelivered(target, error);
-    host.deadLetters.add(() => deadLetterOf(call, { label: target, actorId: target }, error));
-    call.refuse(error);
+  #postTell(cell: Addressee, target: string, call: InboundCall): void {
+    const hasPlace = cell.mustWait === false;
+    const error = cell.post(call);
+    if (error !== undefined) {
+      this.#parts.host.lostTells.add({ actor: cell.path ?? target, method: call.method, error });
+    } else if (hasPlace) call.accepted();
   }
 
-  #logUndelivered(target: string, error: unknown): void {
-    const { host, link } = this.#parts;
-    host.logger.debug("dead letter", { target, from: link.nodeId, error });
+  #refuse(target: string, call: InboundCall, error: PulsingRuntimeError): void {
+    const { host } = this.#parts;
+    if (!call.wantsReply) host.lostTells.add({ actor: target, method: call.method, error });
+    host.deadLetters.add(() => deadLetterOf(call, { label: target, actorId: target }, error));
+    call.refuse(error);
   }
 }
 

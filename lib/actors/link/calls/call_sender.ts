@@ -24,10 +24,11 @@ import { noteAnswerStreams } from "../../actor/calls/answer_streams.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { nestedAnswer } from "../../actor/calls/nested_calls.ts";
 import { type OnRefused, Refusal, refused } from "../../actor/calls/refusal.ts";
-import { failedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
+import { unlessTellCycle } from "../../actor/calls/tell_cycle.ts";
+import { ACCEPTED } from "../../actor/calls/tell_promise.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
-import { isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
+import type { PulsingRuntimeError } from "../../../base/errors.ts";
 import { FrameKind } from "../../wire/frame.ts";
 import type { Body, BodyReader } from "../body_reader.ts";
 import type { Sent } from "../body_writer.ts";
@@ -38,9 +39,8 @@ import type { LinkHost } from "../link_host.ts";
 import type { LinkIds } from "../link_ids.ts";
 import {
   type CallOrigin,
-  outboundAsk,
   type OutboundCall,
-  outboundTell,
+  outboundCall,
   relayedCall,
   type RemoteMessage,
 } from "./outbound_call_data.ts";
@@ -100,7 +100,7 @@ export class CallSender {
       return this.#askWithin(message, options, onRefused, from);
     }
     const { host, ids } = this.#parts;
-    const call = outboundAsk(
+    const call = outboundCall(
       message,
       from === undefined ? OUTSIDE : { from, remainingMs: 0 },
       host.random,
@@ -114,27 +114,21 @@ export class CallSender {
 
   /**
    * Sends a tell. Resolves when the link has room for more, or, for a large or queued tell, once it
-   * is sent.
+   * is sent. It is queued while the actor's window is full (`tell_window.ts`).
    */
   tell(message: RemoteMessage, options?: CallOptions): Promise<void> {
     const { host, link, writer } = this.#parts;
-    if (!link.isOpen) return failedTell(this.#parts.closedError());
+    if (!link.isOpen) return rejectSoon(this.#parts.closedError());
     let transfer: BulkTransfer | undefined;
     try {
       const origin = { from: currentEnvelope(), options, remainingMs: 0 };
-      transfer = writer.tell(outboundTell(message, origin, host.random)).transfer;
+      transfer = writer.tell(outboundCall(message, origin, host.random)).transfer;
     } catch (error) {
-      // Few senders await a tell, and this one would fail each time.
-      if (isPulsingError(error) && !error.retryable) {
-        host.warnings.warn("unsent-tell", "a tell cannot be sent", {
-          method: message.method,
-          error,
-        });
-      }
-      return failedTell(error);
+      return rejectSoon(error);
     }
-    if (transfer !== undefined) return tellPromise(this.#whenSent(transfer));
-    if (!link.isCongested) return SETTLED;
+    if (transfer?.isWithheld) return this.#whenLetIn(transfer, message);
+    if (transfer !== undefined) return this.#whenSent(transfer);
+    if (!link.isCongested) return ACCEPTED;
     return new Promise((resolve) => link.whenRoom(resolve));
   }
 
@@ -154,7 +148,8 @@ export class CallSender {
         const outbound = relayedCall(target, call, host.clock, host.random);
         if (!call.wantsReply) {
           const { transfer } = writer.tell(outbound);
-          return resolve(transfer && this.#whenSent(transfer));
+          if (transfer === undefined) return resolve(undefined);
+          return this.#whenSent(transfer).then(resolve, refuse);
         }
         if (this.#pending.size >= host.limits.maxPendingCalls) return refuse(tooManyCalls());
         const callId = ids.next();
@@ -259,7 +254,7 @@ export class CallSender {
       (deadline) => {
         const callId = ids.next();
         const remainingMs = deadline === 0 ? 0 : Math.max(1, deadline - clock.now());
-        const call = outboundAsk(message, { from, options, remainingMs }, random);
+        const call = outboundCall(message, { from, options, remainingMs }, random);
         const reply = this.#ask(callId, call, onRefused, from, message.className, mayHurry);
         return { reply, cancel: (reason) => this.#cancel(callId, reason) };
       },
@@ -319,14 +314,18 @@ export class CallSender {
     if (this.#pending.giveUp(callId, reason) && link.isUp) writer.cancel(callId, reason);
   }
 
+  #whenLetIn(transfer: BulkTransfer, { target, path, method }: RemoteMessage): Promise<void> {
+    const { clock, lostTells } = this.#parts.host;
+    const onLost = (error: unknown) => lostTells.add({ actor: path ?? target, method, error });
+    return unlessTellCycle(this.#whenSent(transfer), { name: target, clock, onLost });
+  }
+
   #whenSent(transfer: BulkTransfer): Promise<void> {
     return new Promise((resolve, reject) =>
       transfer.whenSettled((isSent) => isSent ? resolve() : reject(this.#parts.unsentError()))
     );
   }
 }
-
-const SETTLED: Promise<void> = Promise.resolve();
 
 const UNSENT: Sent = { bytes: 0, transfer: undefined };
 

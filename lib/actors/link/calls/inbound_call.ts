@@ -22,6 +22,8 @@ import { type CallHead, TRACESTATE_HEADER } from "./call_head.ts";
 
 /** Where a call came from, and where its answer goes. */
 export interface ReplyLink {
+  /** Whether a tell gets its credit as soon as the mailbox has it; see `tell_window.ts`. */
+  readonly givesCreditEarly: boolean;
   /** Sends the answer, or an error when the answer cannot be sent. Returns the streams in it. */
   answer(callId: number, value: unknown): readonly OutboundStream[] | undefined;
   /** Sends an error. */
@@ -45,6 +47,8 @@ export class InboundCall extends Envelope {
   #isLate = false;
   #load: InboundLoad | undefined = undefined;
   #cost = 0;
+  /** For a tell: lets the peer send another one. Cleared once it has been called. */
+  giveCredit: (() => void) | undefined = undefined;
 
   /**
    * @param callId The id of an ask; 0 for a tell.
@@ -114,6 +118,10 @@ export class InboundCall extends Envelope {
 
   override isStreamError(error: unknown): boolean {
     return this.#streams.some((stream) => stream.hasFailedWith(error));
+  }
+
+  override accepted(): void {
+    if (this.#link.givesCreditEarly) this.#giveCredit();
   }
 
   override succeed(value: unknown): void {
@@ -192,6 +200,13 @@ export class InboundCall extends Envelope {
     this.#timer?.cancel();
     this.#load?.add(-this.#cost);
     this.#load = undefined;
+    if (this.giveCredit !== undefined) this.#giveCredit();
     if (this.#streams.length > 0) cancelUnread(this.#streams);
+  }
+
+  #giveCredit(): void {
+    const give = this.giveCredit;
+    this.giveCredit = undefined;
+    give?.();
   }
 }

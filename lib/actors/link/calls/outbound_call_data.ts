@@ -47,10 +47,10 @@ export interface CallOrigin {
 }
 
 /**
- * Builds an ask, with the actors that wait for its answer. With that list the peer detects
- * deadlocks; see `../../actor/calls/ask_cycle.ts`.
+ * Builds an ask or a tell, with the actors that its sender holds up. With that list the peer detects
+ * deadlocks; see `ask_cycle.ts` and `tell_cycle.ts` in `../../actor/calls/`.
  */
-export function outboundAsk(
+export function outboundCall(
   message: RemoteMessage,
   origin: CallOrigin,
   random: Random,
@@ -60,15 +60,6 @@ export function outboundAsk(
     ? NOBODY
     : [...waitingActors(from, isAwaited)].slice(0, MAX_WAITING_ACTORS);
   return outbound(message, origin, random, waiting);
-}
-
-/** Builds a tell, for which no actor waits. */
-export function outboundTell(
-  message: RemoteMessage,
-  origin: CallOrigin,
-  random: Random,
-): OutboundCall {
-  return outbound(message, origin, random, NOBODY);
 }
 
 /** Builds a call that passes a message on, with the caller, deadline and trace it came with. */
@@ -90,7 +81,7 @@ export function relayedCall(
     remainingMs: deadline === 0 ? 0 : Math.max(1, deadline - clock.now()),
     caller: callerRef && writeCaller(callerRef),
     trace,
-    waiting: call.wantsReply && waiting.length > 0 ? waiting.slice(0, MAX_WAITING_ACTORS) : NOBODY,
+    waiting: waiting.length > 0 ? waiting.slice(0, MAX_WAITING_ACTORS) : NOBODY,
     headers: headersToSend(headers, call.userJson, trace),
   };
 }

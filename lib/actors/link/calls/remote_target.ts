@@ -18,7 +18,7 @@ import { captureSender, currentEnvelope, GatedTarget } from "../../actor/current
 import type { Watcher } from "../../actor/termination_notice.ts";
 import type { EndMode } from "../../actor/stop_options.ts";
 import type { CellNode } from "../../actor/cell/cell_node.ts";
-import type { Envelope } from "../../actor/calls/envelope.ts";
+import type { Envelope, MessageKind } from "../../actor/calls/envelope.ts";
 import { type OnRefused, Refusal } from "../../actor/calls/refusal.ts";
 import {
   askThrough,
@@ -27,7 +27,7 @@ import {
   tellThrough,
 } from "../../actor/calls/intercepted_send.ts";
 import type { Interceptors } from "../../actor/calls/interceptors.ts";
-import { refusedTell, tellPromise } from "../../actor/calls/tell_promise.ts";
+import { refusedTell } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import { machineOf } from "../../../base/platform/clock.ts";
 import { asError, PulsingRuntimeError } from "../../../base/errors.ts";
@@ -53,7 +53,7 @@ export interface RemoteActor {
 export type CallingNode =
   & Pick<
     CellNode,
-    "clock" | "random" | "logger" | "withTimeout" | "interceptors" | "observer" | "terminate"
+    "clock" | "random" | "lostTells" | "withTimeout" | "interceptors" | "observer" | "terminate"
   >
   & {
     /** The links that are still being opened for tells. A shutdown waits for them. */
@@ -81,7 +81,7 @@ export interface RemoteTargetNode {
    *
    * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: too many wait already.
    */
-  waitForLink(actor: RemoteActor): void;
+  waitForLink(actor: RemoteActor, kind: MessageKind): void;
   /** Copies a message that waits for its link, so that its owner may go on changing it. */
   copy(message: unknown): unknown;
   /** Tells a watcher, once, when an actor ends. */
@@ -150,6 +150,10 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     );
   }
 
+  logLostTell(method: string | undefined, error: unknown): void {
+    this.#node.local.lostTells.add({ actor: this.path ?? this.actorId, method, error });
+  }
+
   watch(watcher: Watcher): void {
     this.#node.watch(this, watcher);
   }
@@ -163,31 +167,23 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
   }
 
   /** Passes on a message of another node or thread, whose answer goes back to it. */
-  post(message: Envelope): void {
+  post(message: Envelope): undefined {
     void this.#relay(message).then(
       (value) => message.succeed(value),
       (error) => {
         const refusal = Refusal.errorOf(error);
-        if (refusal === undefined) this.#failRelayed(message, error);
+        if (!message.wantsReply) this.logLostTell(message.method, refusal ?? error);
+        if (refusal === undefined) message.fail(error);
         else message.refuse(refusal);
       },
     ).then(() => message.done());
-  }
-
-  /** The sender of a tell hears nothing, so its failure is logged. */
-  #failRelayed(message: Envelope, error: unknown): void {
-    if (!message.wantsReply) {
-      const actor = this.path ?? this.actorId;
-      this.#node.local.logger.error("a tell failed", { actor, method: message.method, error });
-    }
-    message.fail(error);
   }
 
   async #relay(message: Envelope): Promise<unknown> {
     const send = (link: Link) => link.calls.relay(this.#node.nameOf(this), message, this.path);
     const link = this.#node.open(this);
     if (!(link instanceof Promise)) return await send(link);
-    this.#node.waitForLink(this);
+    this.#node.waitForLink(this, message.wantsReply ? "ask" : "tell");
     if (!message.wantsReply) this.#keepDial(link);
     return await link.then(send, (error) => {
       throw new Refusal(unreached(this, error));
@@ -264,7 +260,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     };
     return withCallOptions(wait, (deadline) => {
       const reply = this.#whenOpen(
-        link,
+        { link, kind: "ask" },
         message.payload,
         (open, copy) => {
           signal.throwIfAborted();
@@ -301,7 +297,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
   ): Promise<void> {
     const target = this.#node.nameOf(this);
     const link = this.#node.open(this);
-    const message = { target, method, payload };
+    const message = { target, path: this.path, method, payload };
     if (link instanceof Promise) return this.#tellWhenOpen(link, message, options, onRefused);
     return this.#tellOver(link, message, options, onRefused);
   }
@@ -335,7 +331,7 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
       this.#tellOver(open, { ...message, payload }, options, onRefused);
     this.#keepDial(link);
     const onFailure = onRefused && ((error: Error) => refusedTell(error, onRefused));
-    return tellPromise(this.#whenOpen(link, message.payload, send, onFailure));
+    return this.#whenOpen({ link, kind: "tell" }, message.payload, send, onFailure);
   }
 
   /**
@@ -343,12 +339,12 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
    * code that calls now, so that this code stays its sender.
    */
   async #whenOpen<R>(
-    link: Promise<Link>,
+    { link, kind }: { readonly link: Promise<Link>; readonly kind: MessageKind },
     payload: unknown,
     send: (link: Link, payload: unknown) => Promise<R>,
     onRefused?: (error: Error) => Promise<R>,
   ): Promise<R> {
-    this.#node.waitForLink(this); // first, since it limits the number of copies
+    this.#node.waitForLink(this, kind); // first, since it limits the number of copies
     const copy = this.#node.copy(payload);
     const sender = captureSender(this.#node.local);
     return await link.then(

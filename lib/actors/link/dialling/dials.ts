@@ -5,6 +5,7 @@
  * @module
  */
 
+import type { MessageKind } from "../../actor/calls/envelope.ts";
 import { outsideCalls } from "../../actor/current_call.ts";
 import type { NodeId } from "../../../base/address.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
@@ -14,7 +15,7 @@ import type { Link } from "../link.ts";
 interface Dial {
   readonly opening: Promise<Link>;
   /** Messages that wait for the dial; a copy of each is held until the dial has ended. */
-  waiting: number;
+  readonly waiting: Record<MessageKind, number>;
 }
 
 /** At most one dial for each node, for which all messages to that node wait. */
@@ -34,7 +35,7 @@ export class Dials {
   /** Begins the dial to a node. Its rejection is never reported as unhandled. */
   begin(nodeId: NodeId, dial: () => Promise<Link>): Promise<Link> {
     const opening = startOutsideCalls(dial);
-    this.#underWay.set(nodeId, { opening, waiting: 0 });
+    this.#underWay.set(nodeId, { opening, waiting: { ask: 0, tell: 0 } });
     // New calls wait for the dial as long as it is listed. It is removed one microtask after the
     // waiting messages resume, so that a new call cannot overtake them.
     const done = () => {
@@ -50,14 +51,15 @@ export class Dials {
    * It is counted until the dial has ended, even if its caller gives up before: its copy is held
    * until then.
    *
-   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: `limits.maxPendingCalls`
-   * wait already.
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`, retryable: `limits.maxPendingCalls` asks
+   * or `limits.mailboxWaiters` tells wait already.
    */
-  wait(nodeId: NodeId): void {
+  wait(nodeId: NodeId, kind: MessageKind): void {
     const dial = this.#underWay.get(nodeId);
     if (dial === undefined) return;
-    if (dial.waiting >= this.#limits.maxPendingCalls) throw tooManyWaiting(nodeId);
-    dial.waiting++;
+    const most = kind === "ask" ? this.#limits.maxPendingCalls : this.#limits.mailboxWaiters;
+    if (dial.waiting[kind] >= most) throw tooManyWaiting(nodeId);
+    dial.waiting[kind]++;
   }
 }
 

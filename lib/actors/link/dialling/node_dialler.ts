@@ -8,6 +8,7 @@
  * @module
  */
 
+import type { MessageKind } from "../../actor/calls/envelope.ts";
 import { isWildcardAddress, type NodeId } from "../../../base/address.ts";
 import type { Transport } from "../../../base/contracts/transport.ts";
 import { asError } from "../../../base/errors.ts";
@@ -86,8 +87,8 @@ export class NodeDialler {
   }
 
   /** See {@link Links.waitForDial}. */
-  waitForDial(nodeId: NodeId): void {
-    if (this.#parts.host.standing(nodeId) !== "gone") this.#dials.wait(nodeId);
+  waitForDial(nodeId: NodeId, kind: MessageKind): void {
+    if (this.#parts.host.standing(nodeId) !== "gone") this.#dials.wait(nodeId, kind);
   }
 
   /** Called when a link to a node is up, whichever side dialled. */

@@ -21,7 +21,6 @@ interface Lane {
 
 interface Entry {
   readonly lane: Lane;
-  readonly isBulk: boolean;
   /** Delivers the message; `undefined` while a large one is incomplete. */
   deliver: (() => void) | undefined;
 }
@@ -50,12 +49,6 @@ export class DeliveryOrder {
   readonly #lanes = new Map<string, Lane>();
   /** The incomplete large messages by their id. */
   readonly #bulk = new Map<number, Entry>();
-  #deferred = 0;
-
-  /** The number of small messages that wait behind large ones. */
-  get deferred(): number {
-    return this.#deferred;
-  }
 
   /** Whether nothing waits. */
   get isIdle(): boolean {
@@ -69,7 +62,7 @@ export class DeliveryOrder {
       lane = { name: laneName, entries: [], done: 0 };
       this.#lanes.set(laneName, lane);
     }
-    const entry = { lane, isBulk: true, deliver: undefined };
+    const entry = { lane, deliver: undefined };
     lane.entries.push(entry);
     this.#bulk.set(bulkId, entry);
   }
@@ -83,8 +76,7 @@ export class DeliveryOrder {
     if (bulkId !== 0) return this.#complete(bulkId, deliver);
     const lane = this.isIdle ? undefined : this.#lanes.get(laneName);
     if (lane === undefined) return deliver();
-    lane.entries.push({ lane, isBulk: false, deliver });
-    this.#deferred++;
+    lane.entries.push({ lane, deliver });
   }
 
   /** Gives up the place of a large message that is not delivered; does nothing for 0. */
@@ -101,7 +93,6 @@ export class DeliveryOrder {
     const lanes = [...this.#lanes.values()];
     this.#lanes.clear();
     this.#bulk.clear();
-    this.#deferred = 0;
     for (const { entries, done } of lanes) {
       for (const { deliver } of entries.slice(done)) deliver?.();
     }
@@ -116,7 +107,6 @@ export class DeliveryOrder {
     const { entries } = lane;
     for (let next = entries[lane.done]; next?.deliver !== undefined; next = entries[lane.done]) {
       lane.done++;
-      if (!next.isBulk) this.#deferred--;
       next.deliver();
     }
     if (lane.done === entries.length) this.#lanes.delete(lane.name);

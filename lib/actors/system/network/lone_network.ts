@@ -9,6 +9,7 @@
  * @module
  */
 
+import type { MessageKind } from "../../actor/calls/envelope.ts";
 import type { NodeId } from "../../../base/address.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Limits } from "../../../base/limits.ts";
@@ -82,9 +83,9 @@ class LateLinks implements NodeLinks {
       this.#firstDials.begin(nodeId, () => this.#makeAndOpen(nodeId, address));
   }
 
-  waitForDial(nodeId: NodeId): void {
-    if (this.#firstDials.get(nodeId) !== undefined) this.#firstDials.wait(nodeId);
-    else this.#links?.waitForDial(nodeId);
+  waitForDial(nodeId: NodeId, kind: MessageKind): void {
+    if (this.#firstDials.get(nodeId) !== undefined) this.#firstDials.wait(nodeId, kind);
+    else this.#links?.waitForDial(nodeId, kind);
   }
 
   async refuseTells(): Promise<readonly NodeId[]> {

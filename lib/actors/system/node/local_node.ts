@@ -22,6 +22,7 @@ import { withCallOptions } from "../../actor/calls/call_options.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import { type DeadLetter, DeadLetters } from "../../actor/dead_letters.ts";
 import { FailureListeners } from "../../actor/failure_listeners.ts";
+import { LostTells } from "../../actor/lost_tells.ts";
 import { RELOAD_ADVICE } from "../../../base/platform/package_copies.ts";
 import type { Terminated } from "../../actor/termination_notice.ts";
 import { Dispatcher } from "../../actor/cell/dispatcher.ts";
@@ -132,6 +133,7 @@ export class LocalNode implements CellNode {
   readonly dialsOfTells: Set<Promise<Link>> = new Set();
   readonly system: unknown;
   readonly deadLetters: DeadLetters;
+  readonly lostTells: LostTells;
   readonly failures: FailureLog;
   readonly failureListeners: FailureListeners;
   readonly counters: NodeCounters = { messages: 0, spawned: 0, ended: 0, restarts: 0 };
@@ -180,6 +182,7 @@ export class LocalNode implements CellNode {
     if (options.clone !== undefined) this.clone = options.clone;
     this.withTimeout = options.withTimeout;
     const timers = options.clock === systemClock ? backgroundClock : undefined;
+    this.lostTells = new LostTells(timers ?? options.clock, options.logger);
     const onBlock = (block: Block) => options.onBlock?.(block);
     this.loop = new LoopWatch(options.clock, timers, onBlock, timers && cpuTimeMs);
     this.dispatcher = new Dispatcher(options.clock, options.limits, options.logger, this.loop);
@@ -444,6 +447,7 @@ export class LocalNode implements CellNode {
     this.#options.onLocalChange();
     await this.stopActors(() => true);
     this.deadLetters.close();
+    this.lostTells.close();
   }
 
   /** The system actor has the id of its node, and is started when it is first looked up. */

@@ -17,19 +17,23 @@ import { classRulesOf } from "../../wire/class_rules.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
 import { EncodedArguments } from "../../wire/encoded_arguments.ts";
 import { FULL_ERRORS } from "../../wire/full_errors.ts";
-import { isTransferred } from "../../wire/transfer.ts";
-import { LOCAL_RULES } from "../../wire/zero_copy.ts";
+import { isTransferred, transferCopy } from "../../wire/transfer.ts";
+import type { ZeroCopyContext } from "../../wire/zero_copy.ts";
 import type { LocalNode } from "./local_node.ts";
 
 /** Fewer bytes are decoded and encoded again faster than an array for them is allocated. */
 const MIN_SNAPSHOT_BYTES = 512;
+
+/** Where the receiver of a message is. */
+export type Distance = ZeroCopyContext["distance"];
 
 /** Encodes and decodes references. */
 type References = Required<Pick<CodecHooks, "detach" | "attachRef">>;
 
 /** Encodes each message into one reused buffer, and decodes it from there. */
 export class MessageCopier {
-  readonly #bytes: LocalNode["bytes"];
+  readonly #node: LocalNode;
+  readonly #isForLink: boolean;
   readonly #writer = new ByteWriter();
   readonly #encoder: Encoder;
   readonly #decoder: Decoder;
@@ -40,10 +44,13 @@ export class MessageCopier {
   /** Whether that message has only values whose bytes are the same for every receiver. */
   #isPlain = true;
 
-  constructor({ limits, zeroCopy, bytes, logger }: LocalNode, refs: References) {
-    this.#bytes = bytes;
+  /** @param distance Where the receiver of the copies is. */
+  constructor(node: LocalNode, refs: References, distance: Distance) {
+    const { limits, zeroCopy, logger } = node;
+    this.#node = node;
+    this.#isForLink = distance !== "local";
     const hooks: CodecHooks = {
-      zeroCopy: { ...LOCAL_RULES, mode: zeroCopy },
+      zeroCopy: { mode: zeroCopy, context: { distance } },
       classes: { ...classRulesOf(logger), onDeclared: () => this.#noteSpecial() },
       hasValueForms: true,
       sendsStacks: true, // the copy stays within the process
@@ -83,11 +90,11 @@ export class MessageCopier {
     try {
       const large = this.#encoder.encode(message, writer, "outOfBand", role && "arguments");
       const buffers = large.length === 0 ? large : large.map((buffer) => this.#copyBuffer(buffer));
-      this.#bytes.bytesCopied += writer.pending;
+      this.#node.bytes.bytesCopied += writer.pending;
       const isPlain = this.#isPlain && large.length === 0 && this.#streams.length === 0;
       if (role === "snapshot" && isPlain && writer.pending >= MIN_SNAPSHOT_BYTES) {
         const bytes = writer.bytes.slice(writer.indexOf(0), writer.position);
-        return new EncodedArguments(bytes, this.#snapshotDecoder);
+        return new EncodedArguments(bytes, this.#encoder.objects, this.#snapshotDecoder);
       }
       const copy = this.#decoder.decode(writer.bytes, writer.indexOf(0), writer.position, buffers);
       if (this.#streams.length > 0) noteAnswerStreams(copy, answerStreamsOf(message) ?? []);
@@ -106,7 +113,10 @@ export class MessageCopier {
 
   #copyBuffer(buffer: Uint8Array): Uint8Array {
     if (isTransferred(buffer.buffer)) return buffer;
-    this.#bytes.bytesCopied += buffer.length;
-    return new Uint8Array(buffer);
+    this.#node.bytes.bytesCopied += buffer.length;
+    const copy = new Uint8Array(buffer);
+    // An interceptor may keep the message, or pass it on twice.
+    if (this.#isForLink && this.#node.interceptors === undefined) transferCopy(copy.buffer);
+    return copy;
   }
 }

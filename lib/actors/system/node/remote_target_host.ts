@@ -12,6 +12,7 @@
 import type { Watcher } from "../../actor/termination_notice.ts";
 import type { Link } from "../../link/link.ts";
 import type { RemoteActor, RemoteTargetNode } from "../../link/calls/remote_target.ts";
+import type { MessageKind } from "../../actor/calls/envelope.ts";
 import type { RemoteWatches } from "../../link/remote_watches.ts";
 import type { LocalNode } from "./local_node.ts";
 import type { NodeLinks } from "../network.ts";
@@ -42,8 +43,8 @@ export class RemoteTargetHost implements RemoteTargetNode {
     return actorId;
   }
 
-  waitForLink({ nodeId }: RemoteActor): void {
-    this.#links.waitForDial(nodeId);
+  waitForLink({ nodeId }: RemoteActor, kind: MessageKind): void {
+    this.#links.waitForDial(nodeId, kind);
   }
 
   copy(message: unknown): unknown {

@@ -17,7 +17,7 @@ import { discardPromise } from "../../actor/classes/methods.ts";
 import { GatedTarget, Sender } from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
 import { type OnRefused, refused } from "../../actor/calls/refusal.ts";
-import { tellPromise } from "../../actor/calls/tell_promise.ts";
+import { ACCEPTED } from "../../actor/calls/tell_promise.ts";
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import { machineOf } from "../../../base/platform/clock.ts";
 import { rejectSoon } from "../../../base/platform/microtask.ts";
@@ -64,8 +64,8 @@ interface Attempt {
  *
  * A message is sent to another actor only if it is certain that no actor has handled it. A call
  * that may have been handled fails with a retryable error, and the next call finds the new actor. A
- * tell to another node is lost if the actor is gone by the time it arrives; later messages go to
- * the new actor as soon as this node knows of it.
+ * tell to another node is logged there as lost if the actor is gone by the time it arrives; later
+ * messages go to the new actor as soon as this node knows of it.
  *
  * If no actor has the name, a call with a deadline waits for one. Any other message waits until the
  * other members have been asked for the name. None waits for an actor that has the name but cannot
@@ -155,7 +155,11 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
   }
 
   tellNow(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
-    return tellPromise(this.#tell(this.#firstAttempt(method, payload, options, undefined)));
+    return this.#tell(this.#firstAttempt(method, payload, options, undefined));
+  }
+
+  logLostTell(method: string | undefined, error: unknown): void {
+    this.#resolver.lostTells.add({ actor: this.path, method, error });
   }
 
   watch(watcher: Watcher): void {
@@ -262,7 +266,8 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
     const options = { ...attempt.options, timeoutMs: Infinity };
     const sender = attempt.sender.resume(() => new Sender(this.#resolver, options));
     const untimed = { ...attempt, sender };
-    if (!this.#mayWait(untimed)) return rejectSoon(this.#noInstance(attempt));
+    const mayWait = !this.#resolver.waitingCalls.isFull && this.#mayWait(untimed);
+    if (!mayWait) return rejectSoon(this.#noInstance(attempt));
     return this.#sendLater(untimed, (next, target) => this.#tellTo(next, target)).then(() => {});
   }
 
@@ -278,8 +283,9 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
       isResent = true;
       await this.#sendToAnother(attempt, actorId, error, (next) => this.#tell(next));
     };
+    const sent = target.tell(method, payload, options, resend);
     // A rejection arrives some microtasks later, when asks and new messages may have overtaken it.
-    return target.tell(method, payload, options, resend).catch(resend);
+    return sent === ACCEPTED ? sent : sent.catch(resend);
   }
 
   /** Sends a message to another actor, after the first one has refused it because it is gone. */

@@ -75,6 +75,7 @@ export class Resolver implements Resolving {
   readonly #cluster: NodeCluster;
   readonly #threads: Threads | undefined;
   readonly clock: Clock;
+  readonly lostTells: LocalNode["lostTells"];
   /** Adds the default timeout of the system to a call, if it has one. */
   readonly withTimeout: LocalNode["withTimeout"];
   /** The calls that wait until an actor has their name. */
@@ -91,6 +92,7 @@ export class Resolver implements Resolving {
     this.#threads = threads;
     this.#node = node;
     this.clock = node.clock;
+    this.lostTells = node.lostTells;
     this.withTimeout = node.withTimeout;
     this.#refs = refs;
     this.#cluster = cluster;

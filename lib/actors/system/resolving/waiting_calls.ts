@@ -56,6 +56,11 @@ export class WaitingCalls {
     return this.#size;
   }
 
+  /** Whether another call would be refused. */
+  get isFull(): boolean {
+    return this.#size >= this.#options.maxCalls;
+  }
+
   /**
    * Lets a call wait until it could be sent.
    *
@@ -73,7 +78,7 @@ export class WaitingCalls {
     send: (copy: unknown) => boolean,
   ): Promise<boolean> {
     const { maxCalls, until } = this.#options;
-    if (this.#size >= maxCalls) throw tooMany(path, maxCalls);
+    if (this.isFull) throw tooMany(path, maxCalls);
     const copy = this.copyOf(payload);
     const timeoutMs = sender.timeLeft() === Infinity ? undefined : sender.timeLeft();
     this.#size++;

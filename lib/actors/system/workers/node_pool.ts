@@ -20,7 +20,7 @@ import { lostAtStart } from "../../worker/start_errors.ts";
 import { ThreadService } from "../../worker/thread_service.ts";
 import { ViewFeed } from "../../worker/view_feed.ts";
 import { WorkerPool } from "../../worker/worker_pool.ts";
-import { SERVICE, type SpawnOrder } from "../../worker/worker_requests.ts";
+import { SERVICE, type SpawnOrder, tellThread } from "../../worker/worker_requests.ts";
 import { workerLauncher } from "./default_launcher.ts";
 import type { ThreadParts } from "./other_threads.ts";
 import { threadHost } from "./thread_link_host.ts";
@@ -75,7 +75,7 @@ export class NodePool {
   tellMeasuring({ link }: PoolWorker): void {
     const on = this.#parts.options.telemetry ? "traces" : "metrics";
     const payload = [this.#workers.record === undefined ? "nothing" : on];
-    void link.calls.tell({ target: SERVICE, method: "observe", payload });
+    tellThread(link, "observe", payload);
   }
 
   /** Chooses a worker, and starts an actor's instance (the user's object) in it. */

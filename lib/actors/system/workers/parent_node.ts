@@ -41,6 +41,7 @@ import {
   type NodeRequests,
   SERVICE,
   type SpawnOrder,
+  tellThread,
   type WorkerRequests,
 } from "../../worker/worker_requests.ts";
 import { WorkerRoutes } from "../../worker/worker_routes.ts";
@@ -283,6 +284,7 @@ export class ParentNode implements OtherThreads {
         this.#observing = this.#observe(what);
       },
       lost: (workerId) => this.#routes.lost(workerId),
+      hasWork: () => this.#hasWork(),
       finishWork: (timeoutMs) => this.#finishWork(this.#beginShutdown(timeoutMs)),
       end: async () => {
         const shutdown = this.#beginShutdown(this.#settings.limits.shutdownTimeoutMs);
@@ -309,6 +311,14 @@ export class ParentNode implements OtherThreads {
     } catch (error) {
       node.logger.warn("the calls of a worker are not measured", { error });
     }
+  }
+
+  #hasWork(): boolean {
+    const { node } = this.#parts;
+    const isBusy = (cell: ActorCell) =>
+      cell.inFlight > cell.runner.openStreams && !node.isRuntimeActor(cell);
+    return this.links.some(({ hasUnsent }) => hasUnsent) ||
+      Iterator.from(node.cells()).some(isBusy);
   }
 
   async #finishWork(shutdown: ThreadShutdown): Promise<number> {
@@ -448,7 +458,7 @@ export class ParentNode implements OtherThreads {
     method: N,
     payload: Parameters<NodeRequests[N]>,
   ): void {
-    void this.#link.calls.tell({ target: SERVICE, method, payload });
+    tellThread(this.#link, method, payload);
   }
 }
 

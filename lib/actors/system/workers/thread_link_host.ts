@@ -29,6 +29,7 @@ export function threadHost(
     limits: node.limits,
     random: node.random,
     deadLetters: node.deadLetters,
+    lostTells: node.lostTells,
     warnings: new RateLimitedWarnings(node.clock, inRoom(node.logger, "worker")),
     proofs: undefined,
     certificates: undefined,

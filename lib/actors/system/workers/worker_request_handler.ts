@@ -94,7 +94,15 @@ export class WorkerRequestHandler {
     };
     const spawned = node.spawn(
       () => new RelayBody({ ...this.#workers.relayHost, start }),
-      { path, className, mailboxCapacity, mailboxOverflow, supervision: undefined, isPublic: true },
+      {
+        path,
+        className,
+        mailboxCapacity,
+        mailboxOverflow,
+        supervision: undefined,
+        isPublic: true,
+        copier: this.#parts.refs.forWorkers,
+      },
       actorId,
     );
     const registered = Promise.resolve(spawned).finally(() => this.#starting.delete(actorId));

@@ -131,7 +131,11 @@ export class Workers implements OtherThreads {
     if (worker !== undefined) return new RemoteTarget(this.#targetNodeOf(worker), actor);
     if (this.#openPool?.isOfLostWorker(actor.actorId) !== true) return undefined;
     const { actorId: id, nodeId } = actor;
-    return new StoppedTarget(actor, { id, nodeId, reason: "node-lost" });
+    return new StoppedTarget(
+      actor,
+      { id, nodeId, reason: "node-lost" },
+      this.#parts.node.lostTells,
+    );
   }
 
   /** The target for the id of an actor that was spawned in a worker. */
@@ -149,14 +153,14 @@ export class Workers implements OtherThreads {
     // The cell in the worker handles restarts after errors. This cell handles the loss of the
     // worker.
     const onlyLoss = supervision && { ...supervision, restartOn: () => false };
-    const { node } = this.#parts;
+    const { node, refs } = this.#parts;
     const nextOrder = supervision === undefined ? () => order : keepOrder(order, node);
     const start = async (id: ActorId, actor: RelayedActor, signal: AbortSignal) =>
       await (this.#nodePool ?? await this.#open()).start(id, actor, signal, nextOrder());
     if (node.clock !== systemClock) throw hasOwnClock(node.nodeId);
     const spawned = node.spawn(
       () => new RelayBody({ ...this.relayHost, start }),
-      { ...cellOptions, supervision: onlyLoss },
+      { ...cellOptions, supervision: onlyLoss, copier: refs.forWorkers },
       newActorId(placedPrefix(this.#nodePrefix), node.random),
     );
     return (await spawned).ref;

@@ -39,8 +39,10 @@ export interface LaneRouter {
    * `call_address.ts`.
    */
   readonly laneToken: string;
-  /** How many calls all lanes hold together. */
-  heldCalls: number;
+  /** How many asks and tells all lanes hold together. */
+  readonly held: { ask: number; tell: number };
+  /** How many tells of all lanes are in flight. */
+  sentTells: number;
   /** Counts the calls that a shutdown waits for. */
   countOpen(change: 1 | -1): void;
   /** Replaces `laneToken`, after a host has refused a call. */
@@ -104,8 +106,19 @@ export class Lane {
     if (isCounted) this.#router.countOpen(1);
     const target = owners.of(this.key)?.target;
     const isInOrder = this.#held.size === 0 && (this.#inFlight === 0 || target === this.#target);
-    if (target !== undefined && isInOrder) return this.#send(open, target, call.options);
+    const maySend = target !== undefined && isInOrder && this.#hasRoomFor(call);
+    if (maySend) return this.#send(open, target, call.options);
     return this.#hold(open).finally(() => this.#onEnd(open));
+  }
+
+  /**
+   * Whether a call may be in flight. A burst of tells is held here, since a link refuses more than
+   * `maxPendingCalls`. Busy keys take a quarter of those, which leaves room for the others.
+   */
+  #hasRoomFor({ isTell }: EntityCall): boolean {
+    if (!isTell) return true;
+    const { sentTells, services: { limits, ended } } = this.#router;
+    return sentTells < limits.maxPendingCalls / (this.#inFlight === 0 ? 2 : 4) || ended.aborted;
   }
 
   #send(open: OpenCall, target: ActorTarget, options: CallOptions | undefined): Promise<unknown> {
@@ -115,21 +128,21 @@ export class Lane {
       if (!isElsewhere(error)) return refused(error, open.call.onRefused);
       isRefused = true;
       open.formerOwner = this.#router.owners.namedIn(error);
-      this.#onRefusal(error);
+      this.#onRefusal(open, error);
       return this.#hold(open);
     };
     this.#target = target;
-    this.#inFlight++;
+    this.#countInFlight(open, 1);
     const attempt = { method, payload, options, onRefused };
     return askHost(this.#router.services.node, target, this.#address, attempt).then((value) => {
       this.#onEnd(open);
-      if (!isRefused) this.#onAnswer();
+      if (!isRefused) this.#onAnswer(open);
       return value;
     }, (error) => {
       this.#onEnd(open);
       // A call with a stream in it cannot be repeated, so its refusal arrives as a failure.
       if (isPulsingError(error, "not-owner")) this.#renewLaneToken();
-      if (!isRefused) this.#onAnswer();
+      if (!isRefused) this.#onAnswer(open);
       throw this.#asCalled(error, open.call);
     });
   }
@@ -152,15 +165,20 @@ export class Lane {
     open.isCounted = false;
   }
 
-  #onAnswer(): void {
-    this.#inFlight--;
+  #countInFlight({ call }: OpenCall, change: 1 | -1): void {
+    this.#inFlight += change;
+    if (call.isTell) this.#router.sentTells += change;
+  }
+
+  #onAnswer(open: OpenCall): void {
+    this.#countInFlight(open, -1);
     this.#refusal = undefined;
     this.#pauses.reset();
     this.#advance();
   }
 
-  #onRefusal(error: Error): void {
-    this.#inFlight--;
+  #onRefusal(open: OpenCall, error: Error): void {
+    this.#countInFlight(open, -1);
     this.#refusal = error;
     this.#renewLaneToken();
   }
@@ -174,17 +192,19 @@ export class Lane {
   async #hold(open: OpenCall): Promise<unknown> {
     const router = this.#router;
     const { services: { limits }, owners } = router;
+    const kind = open.call.isTell ? "tell" : "ask";
+    const limit = open.call.isTell ? "mailboxWaiters" : "maxPendingCalls";
     let sent: Sent;
     try {
-      router.heldCalls++;
-      if (router.heldCalls > limits.maxPendingCalls) throw tooManyHeld(this.#label);
+      router.held[kind]++;
+      if (router.held[kind] > limits[limit]) throw tooManyHeld(this.#label, limit);
       sent = await this.#whenSent(open) as Sent; // `#release` resolves with it
     } catch (error) {
       if (!isPulsingError(error) || !error.retryable) throw error;
       const hasNoHost = error.kind === "timeout" && owners.current.length === 0;
       sent = { reply: refused(hasNoHost ? owners.noHost() : error, open.call.onRefused) };
     } finally {
-      router.heldCalls--;
+      router.held[kind]--;
       this.#advance();
     }
     return await sent.reply;
@@ -218,7 +238,13 @@ export class Lane {
     const target = this.#router.owners.of(this.key)?.target;
     const inOrder = [...this.#held].sort(([one], [other]) => one.serial - other.serial);
     // If all held calls were cancelled during the pause, newer ones may be in flight.
+    let hasRoom = true;
     for (const [open, resolve] of this.#inFlight > 0 ? [] : inOrder) {
+      hasRoom &&= this.#hasRoomFor(open.call);
+      if (!hasRoom) {
+        open.retriedAt = undefined; // a wait for room is no search for an owner
+        continue;
+      }
       const reply = this.#retry(open, open.formerOwner ?? target);
       if (reply === undefined) continue;
       reply.catch(() => {}); // `#hold` awaits it a few microtasks later
@@ -247,9 +273,9 @@ export class Lane {
   }
 }
 
-function tooManyHeld(actor: string): PulsingRuntimeError {
+function tooManyHeld(actor: string, limit: string): PulsingRuntimeError {
   return new PulsingRuntimeError(
-    `Cannot call ${actor}: too many calls wait for an owner (limit "maxPendingCalls")`,
+    `Cannot call ${actor}: too many calls wait to be sent (limit "${limit}")`,
     { kind: "limit-exceeded", retryable: true, actor },
   );
 }

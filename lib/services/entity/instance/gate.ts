@@ -9,7 +9,7 @@
  */
 
 import type { ActorOperations } from "../../../actors/actor/actor_ref.ts";
-import { tellPromise } from "../../../actors/actor/calls/tell_promise.ts";
+import { excuseSender } from "../../../actors/actor/calls/tell_promise.ts";
 import { captureSender, currentEnvelope, withoutGate } from "../../../actors/actor/current_call.ts";
 import type { OutputGate } from "../../../actors/actor/entity_context.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
@@ -53,6 +53,7 @@ export class Gate implements OutputGate {
       };
       this.#writer.after(sendNow).catch((error) => {
         promise.catch(() => {}); // not unhandled: the sending call fails with the same error
+        excuseSender(error);
         reject(error);
       });
       return promise;
@@ -93,6 +94,6 @@ export class Gate implements OutputGate {
     target: ActorOperations,
     ...[method, payload, options]: Parameters<ActorOperations["tell"]>
   ): Promise<void> {
-    return tellPromise(this.pass(payload, (copy) => target.tell(method, copy, options)));
+    return this.pass(payload, (copy) => target.tell(method, copy, options));
   }
 }

@@ -13,7 +13,7 @@ const link = {} as Link; // never read
 function places(dials: Dials, nodeId: string): number {
   for (let taken = 0;; taken++) {
     try {
-      dials.wait(nodeId);
+      dials.wait(nodeId, "ask");
     } catch (error) {
       assert.ok(isPulsingError(error, "limit-exceeded") && error.retryable, String(error));
       assert.equal(error.nodeId, nodeId);
@@ -32,7 +32,7 @@ test("Dials: maxPendingCalls messages wait for one dial, the next is refused as 
 
 test("Dials: without a dial nothing waits, and nothing is counted", () => {
   const dials = dialsFor(1);
-  for (let n = 0; n < 10; n++) dials.wait("a");
+  for (let n = 0; n < 10; n++) dials.wait("a", "ask");
   assert.equal(dials.get("a"), undefined);
 });
 

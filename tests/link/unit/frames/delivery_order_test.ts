@@ -15,10 +15,10 @@ test("DeliveryOrder: a message waits for the large one before it in its lane, an
   order.run("b", 0, deliver("b"));
   order.reserve("a", 2);
   order.run("a", 2, deliver("2"));
-  assert.deepEqual([done, order.deferred, order.isIdle], [["b"], 1, false]);
+  assert.deepEqual([done, order.isIdle], [["b"], false]);
   order.run("a", 1, deliver("1"));
   assert.deepEqual(done, ["b", "1", "behind 1", "2"]);
-  assert.deepEqual([order.deferred, order.isIdle], [0, true]);
+  assert.ok(order.isIdle);
 });
 
 test("DeliveryOrder: whichever message completes first, each lane keeps its order (property)", async () => {
@@ -45,7 +45,7 @@ test("DeliveryOrder: whichever message completes first, each lane keeps its orde
         order.run(lane, number, () => void done[lane]?.push(number));
       }
       assert.deepEqual(done, wanted);
-      assert.deepEqual([order.deferred, order.isIdle], [0, true]);
+      assert.ok(order.isIdle);
     }),
   );
 });
@@ -83,5 +83,5 @@ test("DeliveryOrder: close delivers what waits, but no incomplete large message"
   order.run("a", 2, () => done.push("2"));
   order.close();
   assert.deepEqual(done, ["behind 1", "2"]);
-  assert.deepEqual([order.deferred, order.isIdle], [0, true]);
+  assert.ok(order.isIdle);
 });

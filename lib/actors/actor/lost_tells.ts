@@ -1,0 +1,101 @@
+/**
+ * Logs the tells that have reached no actor, since their senders may never hear of it. Each thread
+ * has one such log.
+ *
+ * A tell whose promise rejects is logged where it was sent (`calls/tell_promise.ts`). One that had
+ * been accepted is logged where it is dropped.
+ *
+ * @module
+ */
+
+import { isPulsingError } from "../../base/errors.ts";
+import type { Clock, Timer } from "../../base/platform/clock.ts";
+import type { Logger } from "../../base/platform/logger.ts";
+import { outsideCalls } from "./current_call.ts";
+import { isDroppedOnPurpose } from "./mailbox.ts";
+
+const PERIOD_MS = 60_000;
+
+/** The most actors with entries of their own in one period. Further ones share an entry. */
+const MAX_ACTORS = 10;
+
+/** A tell that no actor has handled. */
+export interface LostTell {
+  /** The path or id of the actor that it was sent to. */
+  readonly actor: string;
+  readonly method: string | undefined;
+  readonly error: unknown;
+}
+
+/** The losses of one actor and reason since their last entry. */
+interface Unsaid {
+  count: number;
+  last: LostTell;
+}
+
+/**
+ * Logs the first loss of an actor and a reason at once, and the number of further ones once a minute
+ * and at the shutdown. The counts of all entries add up to the number of lost tells.
+ */
+export class LostTells {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #unsaid = new Map<string, Unsaid>();
+  #timer: Timer | undefined = undefined;
+  #isClosed = false;
+
+  /** @param clock Its timers must not keep the process alive. */
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Logs or counts a lost tell. */
+  add(lost: LostTell): void {
+    const reason = reasonOf(lost.error);
+    const own = `${reason} ${lost.actor}`;
+    const key = this.#unsaid.size < MAX_ACTORS || this.#unsaid.has(own) ? own : reason;
+    const unsaid = this.#unsaid.get(key);
+    if (unsaid !== undefined) {
+      unsaid.count++;
+      unsaid.last = lost;
+      return;
+    }
+    if (this.#unsaid.size === 0) this.#flushLater();
+    this.#unsaid.set(key, { count: 0, last: lost });
+    this.#log({ count: 1, last: lost });
+  }
+
+  /** Logs what was only counted. From now on, no loss waits for longer than a turn. */
+  close(): void {
+    this.#isClosed = true;
+    this.#flush();
+  }
+
+  #flushLater(): void {
+    const flush = () => this.#flush();
+    outsideCalls(() => {
+      if (this.#isClosed) this.#clock.defer(flush);
+      else this.#timer = this.#clock.setTimer(flush, PERIOD_MS);
+    });
+  }
+
+  #flush(): void {
+    this.#timer?.cancel();
+    for (const [key, unsaid] of this.#unsaid) {
+      if (unsaid.count === 0 || this.#isClosed) this.#unsaid.delete(key);
+      if (unsaid.count > 0) this.#log(unsaid);
+      unsaid.count = 0;
+    }
+    if (this.#unsaid.size > 0) this.#flushLater();
+  }
+
+  #log({ count, last: { actor, method, error } }: Unsaid): void {
+    const fields = { actor, ...(method && { method }), count, reason: reasonOf(error), error };
+    this.#logger[isDroppedOnPurpose(error) ? "warn" : "error"]("tells were lost", fields);
+  }
+}
+
+function reasonOf(error: unknown): string {
+  return isPulsingError(error) ? error.kind : "other";
+}

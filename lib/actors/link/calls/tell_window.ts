@@ -1,0 +1,159 @@
+/**
+ * The flow control of tells on a link to another node or thread (the peer).
+ *
+ * A tell has no answer, so its sender cannot hear that the receiver has no room for it. Instead, the
+ * sender may be only one window ahead of each actor's mailbox, and the receiver takes every tell
+ * within that window. The receiver returns credit in `room` frames.
+ *
+ * Each tell frame states its _cost_, the memory that it will take on arrival, and the credit repeats
+ * that number. So the two sides need not agree on how to count it.
+ *
+ * The peer's `maxHeldBytes` is shared as follows. Tells without credit take up to a quarter, for all
+ * actors together. Credit is returned early, when the mailbox has the tell, only while the link's
+ * load is below one half. The rest stays free for calls and streams.
+ *
+ * @module
+ */
+
+import { PulsingRuntimeError } from "../../../base/errors.ts";
+import type { Limits } from "../../../base/limits.ts";
+import type { InboundLoad } from "../inbound_load.ts";
+import type { Credit } from "../streams/credit.ts";
+
+/** What each tell costs beside its body. */
+export const TELL_BYTES = 256;
+
+/** The share of `maxHeldBytes` for the tells of all actors that have no credit yet. */
+const LINK_SHARE = 1 / 4;
+
+/** Tells and their summed costs. */
+interface Tally {
+  items: number;
+  bytes: number;
+}
+
+/** The sender's side: counts the tells for which the peer has returned no credit yet. */
+export class TellWindow {
+  readonly #window: Credit;
+  readonly #linkBytes: number;
+  readonly #used = new Map<string, Tally>();
+  #bytes = 0;
+
+  /**
+   * @param window The peer's window for each actor.
+   * @param maxHeldBytes The peer's limit.
+   */
+  constructor(window: Credit, maxHeldBytes: number) {
+    this.#window = window;
+    this.#linkBytes = LINK_SHARE * maxHeldBytes;
+  }
+
+  /** Whether the link has room for a tell of any size, to some actor. */
+  get isOpen(): boolean {
+    return this.#bytes < this.#linkBytes;
+  }
+
+  /** Whether a tell of any size may be sent to an actor. */
+  admits(target: string): boolean {
+    if (!this.isOpen) return false;
+    const used = this.#used.get(target);
+    return used === undefined || used.items < this.#window.items && used.bytes < this.#window.bytes;
+  }
+
+  /** Counts a tell that is sent. */
+  spend(target: string, cost: number): void {
+    count(this.#used, target, cost);
+    this.#bytes += cost;
+  }
+
+  /**
+   * Takes the credit of a `room` frame.
+   *
+   * @throws {PulsingRuntimeError} kind `"protocol-violation"`: such tells were never sent.
+   */
+  grant(target: string, { items, bytes }: Credit): void {
+    const used = this.#used.get(target);
+    if (used === undefined || items > used.items || bytes > used.bytes) {
+      throw new PulsingRuntimeError("Cannot take credit: it is for tells that were not sent", {
+        kind: "protocol-violation",
+      });
+    }
+    used.items -= items;
+    used.bytes -= bytes;
+    this.#bytes -= bytes;
+    if (used.items === 0) this.#used.delete(target);
+  }
+}
+
+/**
+ * The receiver's side: collects credit, and sends all of it once it adds up to half a window. So a
+ * sender waits only if half of its window really waits here, and rare tells cause no frames.
+ */
+export class TellCredit {
+  readonly #limits: Limits;
+  readonly #load: InboundLoad;
+  readonly #send: (target: string, credit: Credit) => void;
+  readonly #linkBytes: number;
+  #owed = new Map<string, Tally>();
+  #items = 0;
+  #bytes = 0;
+  /** The memory of the tells without credit, as measured here. */
+  #heldBytes = 0;
+
+  constructor(limits: Limits, load: InboundLoad, send: (target: string, credit: Credit) => void) {
+    this.#limits = limits;
+    this.#load = load;
+    this.#send = send;
+    this.#linkBytes = LINK_SHARE * limits.maxHeldBytes;
+  }
+
+  /** Whether the link is full and the peer has sent twice its share, which no node does. */
+  get isOverrun(): boolean {
+    return this.#load.isFull && this.#heldBytes >= 2 * this.#linkBytes;
+  }
+
+  /** Whether a tell gets its credit when the mailbox has it, and not only when it is handled. */
+  get isEarly(): boolean {
+    return 2 * this.#load.bytes < this.#limits.maxHeldBytes;
+  }
+
+  /**
+   * Counts a tell that has arrived.
+   *
+   * @param cost Its cost as the sender has stated it.
+   * @param bytes Its memory, as measured here.
+   * @returns Gives its credit back; call it once.
+   */
+  take(target: string, cost: number, bytes: number): () => void {
+    const held = Math.min(bytes, this.#linkBytes); // one tell may have any size
+    this.#heldBytes += held;
+    return () => {
+      this.#heldBytes -= held;
+      this.give(target, cost);
+    };
+  }
+
+  /** Gives the credit of a tell back. */
+  give(target: string, cost: number): void {
+    count(this.#owed, target, cost);
+    this.#items++;
+    this.#bytes += cost;
+    const { streamWindowItems, streamWindowBytes } = this.#limits;
+    const windowBytes = Math.min(streamWindowBytes, this.#linkBytes);
+    if (2 * this.#items < streamWindowItems && 2 * this.#bytes < windowBytes) return;
+    const owed = this.#owed;
+    this.#owed = new Map();
+    this.#items = 0;
+    this.#bytes = 0;
+    for (const [name, credit] of owed) this.#send(name, credit);
+  }
+}
+
+function count(tallies: Map<string, Tally>, target: string, cost: number): void {
+  const tally = tallies.get(target);
+  if (tally === undefined) tallies.set(target, { items: 1, bytes: cost });
+  else {
+    tally.items++;
+    tally.bytes += cost;
+  }
+}
