@@ -70,3 +70,8 @@ if (ownRuntime === "deno") {
     assert.match(lines.join("\n"), /--allow-read/);
   });
 }
+
+test("worker process: a program does not end before its worker has handled its tells", async () => {
+  const script = new URL("last_tell_script.ts", import.meta.url);
+  assert.deepEqual((await run("", { script })).lines.at(-1), "handled");
+}, { tier: "slow" });

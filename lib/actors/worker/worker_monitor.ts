@@ -34,13 +34,16 @@ export class WorkerMonitor {
   readonly #host: WorkerMonitorHost;
   #timer: Timer | undefined = undefined;
   #isStopped = false;
+  /** Whether something was sent since the workers were last asked for their work. */
+  #hasSent = false;
 
   constructor(host: WorkerMonitorHost) {
     this.#host = host;
   }
 
-  /** Goes on until nothing waits for a worker; the timer keeps the process alive until then. */
+  /** Goes on until no worker has work; the timer keeps the process alive until then. */
   start(): void {
+    this.#hasSent = true;
     if (this.#isStopped || this.#timer !== undefined) return;
     const { clock, limits } = this.#host;
     this.#timer = clock.setTimer(() => {
@@ -57,9 +60,19 @@ export class WorkerMonitor {
 
   #checkAll(): void {
     const workers = this.#host.workers();
-    if (workers.some(({ isNeeded }) => isNeeded)) this.start();
+    this.start();
     const toGiveUp = workers.filter((worker) => this.#check(worker));
     for (const worker of toGiveUp) this.#host.giveUp(worker);
+    if (!workers.some(({ isNeeded }) => isNeeded)) void this.#restUnlessBusy(workers);
+  }
+
+  /** Lets the process end, but not while a worker handles tells. */
+  async #restUnlessBusy(workers: readonly PoolWorker[]): Promise<void> {
+    this.#hasSent = false;
+    const answers = await Promise.all(workers.map((worker) => worker.hasWork()));
+    if (this.#hasSent || answers.includes(true)) return;
+    this.#timer?.cancel();
+    this.#timer = undefined;
   }
 
   /** Probes a worker, or judges its silence; returns whether to give it up. */
