@@ -542,3 +542,14 @@ test("closing a writer does not drop a message that waits until its entity is st
   await Till.at("a").sell();
   await eventually(() => seen.length === 1);
 });
+
+test("publishes after a shutdown are logged with their number, not one by one", async () => {
+  const counts: unknown[] = [];
+  const error: pul.Logger["error"] = (_, fields) => void counts.push(fields?.["count"]);
+  const system = await pul.actorSystem({ logger: { ...silentLogger, error } });
+  const writer = await system.topic.write("events");
+  await system.shutdown();
+  for (let count = 0; count < 100; count++) void writer.publish(count);
+  await eventually(() => counts.length === 2);
+  assert.deepEqual(counts, [1, 99]);
+});

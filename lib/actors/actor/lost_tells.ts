@@ -3,7 +3,7 @@
  * has one such log.
  *
  * A tell whose promise rejects is logged where it was sent (`calls/tell_promise.ts`). One that had
- * been accepted is logged where it is dropped.
+ * been accepted is logged where it is dropped. The lost messages of topics are logged here too.
  *
  * @module
  */
@@ -27,10 +27,16 @@ export interface LostTell {
   readonly error: unknown;
 }
 
+/** A message that readers of a topic do not get. */
+interface LostPublish {
+  readonly topic: string;
+  readonly error: unknown;
+}
+
 /** The losses of one actor and reason since their last entry. */
 interface Unsaid {
   count: number;
-  last: LostTell;
+  last: LostTell | LostPublish;
 }
 
 /**
@@ -50,20 +56,21 @@ export class LostTells {
     this.#logger = logger;
   }
 
-  /** Logs or counts a lost tell. */
-  add(lost: LostTell): void {
+  /** Logs or counts lost messages. */
+  add(lost: LostTell | LostPublish, count = 1): void {
     const reason = reasonOf(lost.error);
-    const own = `${reason} ${lost.actor}`;
-    const key = this.#unsaid.size < MAX_ACTORS || this.#unsaid.has(own) ? own : reason;
+    const shared = "topic" in lost ? `topic ${reason}` : reason;
+    const own = `${shared} ${"topic" in lost ? lost.topic : lost.actor}`;
+    const key = this.#unsaid.size < MAX_ACTORS || this.#unsaid.has(own) ? own : shared;
     const unsaid = this.#unsaid.get(key);
     if (unsaid !== undefined) {
-      unsaid.count++;
+      unsaid.count += count;
       unsaid.last = lost;
       return;
     }
     if (this.#unsaid.size === 0) this.#flushLater();
     this.#unsaid.set(key, { count: 0, last: lost });
-    this.#log({ count: 1, last: lost });
+    this.#log({ count, last: lost });
   }
 
   /** Logs what was only counted. From now on, no loss waits for longer than a turn. */
@@ -90,7 +97,12 @@ export class LostTells {
     if (this.#unsaid.size > 0) this.#flushLater();
   }
 
-  #log({ count, last: { actor, method, error } }: Unsaid): void {
+  #log({ count, last }: Unsaid): void {
+    if ("topic" in last) {
+      const fields = { ...last, count, reason: reasonOf(last.error) };
+      return this.#logger.error("messages of a topic were lost", fields);
+    }
+    const { actor, method, error } = last;
     const fields = { actor, ...(method && { method }), count, reason: reasonOf(error), error };
     this.#logger[isDroppedOnPurpose(error) ? "warn" : "error"]("tells were lost", fields);
   }

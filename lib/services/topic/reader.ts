@@ -20,7 +20,6 @@ import { WAIT_OPTIONS, within } from "../../actors/system/services/waiting.ts";
 import type { EvictionCause } from "./broker_protocol.ts";
 import type { Inbox, InboxOwner } from "./session/inbox.ts";
 import { MessageIterator } from "./message_iterator.ts";
-import { logLost } from "./topic_errors.ts";
 import { MAX_FAILURES } from "./broker/subscriber.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { ObservedWork, ServiceHost } from "../../actors/system/services/service_host.ts";
@@ -187,7 +186,8 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
 
   missedMessages(count: number): void {
     this.#missed += count;
-    logLost(this.#parts.host, this.topic, count, missed(this.topic, this.readerId));
+    const { topic, readerId, host } = this.#parts;
+    host.node.lostTells.add({ topic, error: missed(topic, readerId) }, count);
   }
 
   /**

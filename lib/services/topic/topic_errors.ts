@@ -14,7 +14,6 @@ import {
   type PulsingError,
   PulsingRuntimeError,
 } from "../../base/errors.ts";
-import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 
 /** The errors for a message that can never be sent: it is too large, or cannot be encoded. */
 const REFUSALS: ReadonlySet<ErrorKind> = new Set<ErrorKind>(["limit-exceeded", "not-encodable"]);
@@ -63,9 +62,4 @@ export function isRefusal(error: unknown): error is PulsingError {
 /** Whether a publish has failed because of its message, its options or the pace of its sender. */
 export function isSendersFault(error: unknown): boolean {
   return !isPulsingError(error) || REFUSALS.has(error.kind) || MISUSES.has(error.kind);
-}
-
-/** Logs messages that readers do not get, since their senders may never hear of it. */
-export function logLost(host: ServiceHost, topic: string, count: number, error: unknown): void {
-  host.logger.error("messages of a topic were lost", { topic, count, error });
 }

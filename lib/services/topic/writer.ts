@@ -19,7 +19,7 @@ import { WAIT_OPTIONS, within } from "../../actors/system/services/waiting.ts";
 import type { TopicSession } from "./session/topic_session.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { currentGate } from "../hosting/run_outside_call.ts";
-import { isSendersFault, logLost } from "./topic_errors.ts";
+import { isSendersFault } from "./topic_errors.ts";
 import { checkOptions, oneOf, type OptionTable } from "../../base/options.ts";
 
 const PUBLISH_OPTIONS: OptionTable<PublishOptions> = {
@@ -113,7 +113,7 @@ export class Writer<T> implements TopicWriter<T> {
       if (!isFault) result.catch(() => {});
       // One rejection does not tell all senders that share it.
       const isKnown = isGivenUp || (isFault && told.count === 1);
-      if (!isKnown) logLost(this.#parts.host, this.topic, told.count, error);
+      if (!isKnown) this.#parts.host.node.lostTells.add({ topic: this.topic, error }, told.count);
       throw error;
     });
     const told = { sent, result, count: 1 };
