@@ -40,6 +40,22 @@ if (doing === "production") {
   setTimeout(() => {}, 20_000);
 }
 
+if (doing === "plain") {
+  if (how === "signal-exit") { // as that package listens
+    Reflect.set(globalThis, Symbol.for("signal-exit emitter"), { count: 1 });
+    process.on("SIGTERM", () => {});
+  }
+  const system = await pul.init();
+  let handled = 0;
+  const mailer = await pul.spawn({
+    receive: () => new Promise((resolve) => setTimeout(resolve, 20)).then(() => handled++),
+    onStop: () => say(`handled ${handled}`),
+  });
+  const items = (await system.spawnClass(Steps)).count(1_000, 50);
+  for (let mail = 0; mail < 20; mail++) await mailer.tell(mail);
+  for await (const item of items) if (item === 0) say("begun"); // it throws at the shutdown
+}
+
 if (doing === "queue") {
   await using system = await pul.actorSystem({ ...options, limits });
   await (await system.queue.write("jobs", { numBuckets: 1 })).put([{ id: 1 }, { id: 2 }]);
@@ -72,10 +88,12 @@ if (doing.startsWith("serve")) {
   if (how === "process.on") process.on("SIGTERM", drain);
   if (how === "process.once") process.once("SIGTERM", drain);
   if (how === "Deno.addSignalListener") Deno.addSignalListener("SIGTERM", drain);
+  if (how === "once, stuck") process.once("SIGTERM", () => {});
   if (how.startsWith("stuck")) process.on("SIGTERM", () => {});
   await pul.init({
-    shutdownOnSignal: doing === "serve",
+    ...doing !== "serve by default" && { shutdownOnSignal: doing === "serve" },
     limits: how === "stuck past the deadline" ? { shutdownTimeoutMs: 300 } : limits,
   });
+  if (doing === "serve by default") await pul.spawn({ receive() {}, onStop: () => say("stopped") });
   say("begun");
 }

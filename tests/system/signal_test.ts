@@ -56,6 +56,30 @@ for (const [name, code] of [["SIGTERM", 143], ["SIGINT", 130]] as const) {
   });
 }
 
+for (const [name, code] of [["SIGTERM", 143], ["SIGINT", 130]] as const) {
+  test(`by default, accepted tells are handled at ${name}, even if the main code throws`, async () => {
+    const ended = await run("plain", name);
+    assert.deepEqual(ended, { lines: ["begun", "handled 20"], end: `with code ${code}` });
+  });
+}
+
+test("by default, the package signal-exit does not count as a handler of the app", async () => {
+  const ended = await run("plain", "SIGTERM", { how: "signal-exit" });
+  assert.deepEqual(ended, { lines: ["begun", "handled 20"], end: "with code 143" });
+});
+
+for (const how of HANDLERS) {
+  test(`by default, a signal is left to a handler that was added with ${how}`, async () => {
+    const ended = await run("serve by default", "SIGTERM", { how });
+    assert.deepEqual(ended, { lines: ["begun", "drained"], end: "with code 0" });
+  });
+}
+
+test("by default, a second signal ends an app whose handler took only the first", async () => {
+  const ended = await run("serve by default", "SIGTERM", { how: "once, stuck", again: "SIGTERM" });
+  assert.deepEqual(ended, { lines: ["begun"], end: "by SIGTERM" });
+});
+
 test("shutdownOnSignal: a loop over a queue finishes its body, commits, and gets nothing more", async () => {
   const { lines, end } = await run("queue", "SIGTERM");
   assert.deepEqual(lines.slice(0, 3), ["begun", "committed 1", "loop ended"]);

@@ -10,8 +10,9 @@
  */
 
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
-import { machineOf } from "../../base/platform/clock.ts";
-import { isFirstProcess } from "../../base/platform/runtime.ts";
+import { machineOf, systemClock } from "../../base/platform/clock.ts";
+import { isDenoTest } from "../../base/platform/fatal_rejections.ts";
+import { isFirstProcess, isMainThread } from "../../base/platform/runtime.ts";
 import type { Readiness } from "./node/http_endpoints.ts";
 import type { NodeParts } from "./node_parts.ts";
 import { NodeDrain } from "./node_drain.ts";
@@ -27,7 +28,7 @@ export class NodeLifecycle {
   readonly #threads: OtherThreads;
   #readiness: Readiness = "joining";
   /** What is done when a signal ends the process. */
-  #lastWork: Disposable | undefined = undefined;
+  readonly #lastWork: Disposable[] = [];
 
   constructor(parts: NodeParts, options: SystemOptions, threads: OtherThreads) {
     this.#parts = parts;
@@ -50,26 +51,22 @@ export class NodeLifecycle {
     this.#logIfReady();
   }
 
-  /**
-   * Whether {@link endOnSignal} is needed. Without `shutdownOnSignal` it is needed only in process
-   * 1, as in a container, since that process ignores a signal that has no handler.
-   */
+  /** Whether {@link endOnSignal} is needed. */
   get handlesSignals(): boolean {
-    const { shutdownOnSignal, clock } = this.#options;
-    return shutdownOnSignal || (machineOf(clock) === undefined && isFirstProcess());
+    return this.#shutsDownOnSignal || this.#isFirstProcess;
   }
 
-  /** Ends the process at SIGTERM and Ctrl+C; with `shutdownOnSignal`, after a shutdown. */
+  /** Ends the process at SIGTERM and Ctrl+C, after a shutdown unless `shutdownOnSignal` is off. */
   async endOnSignal(system: { shutdown(): Promise<void> }): Promise<void> {
     const { beforeTermination } = await loadOutsideCalls(() =>
       import("../../base/platform/termination.ts")
     );
     const { clock, shutdownOnSignal } = this.#options;
     const signals = ["SIGTERM", "SIGINT"] as const;
-    if (!shutdownOnSignal) {
-      this.#lastWork = beforeTermination({ signals, run: () => Promise.resolve() });
-      return;
+    if (this.#isFirstProcess) {
+      this.#lastWork.push(beforeTermination({ signals, run: () => Promise.resolve() }));
     }
+    if (!this.#shutsDownOnSignal) return;
     const run = async () => {
       const hasStarted = this.#readiness !== "joining"; // else its failure to start would be shown
       await system.shutdown();
@@ -77,7 +74,22 @@ export class NodeLifecycle {
       if (hasStarted) await new Promise<void>((resolve) => clock.defer(resolve));
     };
     const handlerMs = this.#parts.node.limits.shutdownTimeoutMs;
-    this.#lastWork = beforeTermination({ signals, run, handlerMs });
+    const isFallback = shutdownOnSignal === undefined;
+    this.#lastWork.push(beforeTermination({ signals, run, handlerMs, isFallback }));
+  }
+
+  /**
+   * A system in a thread of the program, or on a test's clock, does not own the process. And
+   * `deno test` would report the listener of a system that several tests share as a leak.
+   */
+  get #shutsDownOnSignal(): boolean {
+    const { shutdownOnSignal, clock } = this.#options;
+    return shutdownOnSignal ?? (clock === systemClock && !isDenoTest() && isMainThread());
+  }
+
+  /** Process 1, as in a container, ignores a signal that has no handler. */
+  get #isFirstProcess(): boolean {
+    return machineOf(this.#options.clock) === undefined && isFirstProcess();
   }
 
   /** Whether the options name other nodes, or a way to find them. */
@@ -122,7 +134,7 @@ export class NodeLifecycle {
     const { linksMs } = deadline;
     await Promise.all([network.close(linksMs), services.runPhase("close", linksMs)]);
     await this.#parts.closeMonitor();
-    this.#lastWork?.[Symbol.dispose]();
+    for (const work of this.#lastWork) work[Symbol.dispose]();
   }
 
   /**

@@ -44,7 +44,7 @@ export function onFatalRejection(taker: Taker): void {
 }
 
 /** Outside of `deno test`, `Deno.test` is an empty function without parameters. */
-function isDenoTest(): boolean {
+export function isDenoTest(): boolean {
   const { test } = propertiesOf(propertiesOf(globalThis)["Deno"]);
   return typeof test === "function" && test.length > 0;
 }

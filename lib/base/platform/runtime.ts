@@ -226,8 +226,12 @@ export function cpuTimeMs(): number {
 
 /** Whether this is the main thread of process 1, which is what a container starts. */
 export function isFirstProcess(): boolean {
-  if ((denoGlobal() ?? globalThis.process)?.pid !== 1) return false;
-  return globalThis.process.getBuiltinModule("node:worker_threads").isMainThread;
+  return (denoGlobal() ?? globalThis.process)?.pid === 1 && isMainThread();
+}
+
+/** Whether this is the thread that gets the signals of a process; `false` without a `process`. */
+export function isMainThread(): boolean {
+  return globalThis.process?.getBuiltinModule?.("node:worker_threads")?.isMainThread === true;
 }
 
 /** Deno's undocumented core; `undefined` on other runtimes. Check each member before using it. */

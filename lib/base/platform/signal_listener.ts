@@ -48,8 +48,12 @@ export class SignalListener implements Disposable {
     process.off(this.#signal, this.#onSignal);
   }
 
+  get #hasProcessListener(): boolean {
+    return process.listenerCount(this.#signal) > 1 + countExitHooks();
+  }
+
   readonly #onSignal = (): void => {
-    this.#hadOthers ||= this.#wasJustRemoved || process.listenerCount(this.#signal) > 1;
+    this.#hadOthers ||= this.#wasJustRemoved || this.#hasProcessListener;
     queueMicrotask(this.#callback); // after the program's listeners
   };
 
@@ -66,9 +70,11 @@ export class SignalListener implements Disposable {
   #hasDenoListener(): boolean {
     const withOwn = countDenoSignals();
     if (withOwn === 0) return false;
-    process.off(this.#signal, this.#onSignal);
+    if (this.#hasProcessListener) return true;
+    const own = process.listeners(this.#signal); // this one, and the hooks of `signal-exit`
+    for (const listener of own) process.off(this.#signal, listener);
     const withoutOwn = countDenoSignals();
-    process.on(this.#signal, this.#onSignal);
+    for (const listener of own) process.on(this.#signal, listener);
     return withoutOwn === withOwn;
   }
 }
@@ -76,6 +82,19 @@ export class SignalListener implements Disposable {
 /** Whether the process listens for a signal. On Deno, a listener of any other signal counts too. */
 export function isListenedFor(signal: Signal): boolean {
   return process.listenerCount(signal) > 0 || countDenoSignals() > 0;
+}
+
+/**
+ * How many listeners the package `signal-exit` has, on which many libraries depend. They are no
+ * handlers: they end the process only if nobody else listens, and run their hooks at any exit. Its
+ * versions 3 and 4 publish these counts so that its copies recognize each other.
+ */
+function countExitHooks(): number {
+  const emitters = [
+    Reflect.get(process, "__signal_exit_emitter__"),
+    Reflect.get(globalThis, Symbol.for("signal-exit emitter")),
+  ];
+  return emitters.reduce((sum, emitter) => sum + (Number(propertiesOf(emitter)["count"]) || 0), 0);
 }
 
 /** How many signals Deno listens to; 0 on other runtimes, and if its internals have changed. */

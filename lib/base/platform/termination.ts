@@ -7,6 +7,7 @@
  */
 
 import process from "node:process";
+import { isPulsingError } from "../errors.ts";
 import { backgroundClock } from "./clock.ts";
 import { sharedByCopies } from "./package_copies.ts";
 import { type Signal, SignalListener } from "./signal_listener.ts";
@@ -33,9 +34,15 @@ export interface LastWork {
    * signal then ends it at once. Without this, such a handler has to end the process.
    */
   readonly handlerMs?: number;
+  /**
+   * Whether it is done only if the program has no handler for the signal. Once the program has
+   * handled a signal, this work leaves that signal to it for good.
+   */
+  readonly isFallback?: boolean;
 }
 
-const works = new Set<LastWork>();
+/** Each work, with the signals that still begin it. */
+const works = new Map<LastWork, Set<Signal>>();
 const listeners = new Map<Signal, SignalListener>();
 /** The signal that is being handled. Its time is in monotonic milliseconds. */
 let request: { readonly at: number; readonly mustEnd: boolean } | undefined;
@@ -52,7 +59,7 @@ export function beforeTermination(work: LastWork): Disposable {
 }
 
 function add(work: LastWork): Disposable {
-  works.add(work);
+  works.set(work, new Set(work.signals));
   listen();
   return {
     [Symbol.dispose]: () => {
@@ -78,29 +85,55 @@ function listen(): void {
 }
 
 function worksFor(signal: Signal): readonly LastWork[] {
-  return [...works].filter(({ signals }) => signals.includes(signal));
+  return [...works].filter(([, signals]) => signals.has(signal)).map(([work]) => work);
 }
 
 async function handle(signal: Signal): Promise<void> {
   const code = EXIT_CODES[signal];
   const at = performance.now();
   if (request !== undefined) {
-    if (request.mustEnd && at - request.at >= SAME_REQUEST_MS) process.exit(code);
+    if (request.mustEnd && at - request.at >= SAME_REQUEST_MS) exit(code);
     return;
   }
+  const listener = listeners.get(signal);
+  const fallbacks = worksFor(signal).filter(({ isFallback }) => isFallback);
+  const isLeftToProgram = fallbacks.length > 0 && listener?.wasHandled() === true;
+  if (isLeftToProgram) { for (const work of fallbacks) works.get(work)?.delete(signal); }
   const begun = worksFor(signal);
   const limitsMs = begun.flatMap(({ handlerMs }) => handlerMs ?? []);
   request = { at, mustEnd: limitsMs.length > 0 };
+  if (request.mustEnd) outlastErrors();
   await Promise.all(begun.map((work) => work.run()));
-  if (!listeners.get(signal)?.wasHandled()) process.exit(code);
+  if (!isLeftToProgram && !listener?.wasHandled()) return exit(code);
   if (request.mustEnd) return exitBy(at + Math.max(...limitsMs), code);
   request = undefined;
   listen();
 }
 
+/**
+ * Keeps uncaught errors from cutting the last work short. A shutdown fails the streams and waits of
+ * the program's main code, which rarely catches that. Other errors are still printed.
+ */
+function outlastErrors(): void {
+  const { inspect } = process.getBuiltinModule("node:util");
+  const onError = (error: unknown) => {
+    if (!isPulsingError(error)) process.stderr.write(`Uncaught ${inspect(error)}\n`);
+  };
+  if (process.listenerCount("uncaughtException") > 0) return;
+  process.on("uncaughtException", onError);
+  if (process.listenerCount("unhandledRejection") === 0) process.on("unhandledRejection", onError);
+}
+
 /** Ends the process at a deadline, or as soon as it has nothing left to do. */
 function exitBy(deadline: number, code: number): void {
-  const exit = () => process.exit(code);
-  backgroundClock.setTimer(exit, deadline - performance.now());
-  process.once("beforeExit", exit);
+  backgroundClock.setTimer(() => exit(code), deadline - performance.now());
+  process.once("beforeExit", () => exit(code));
+}
+
+function exit(code: number): void {
+  try {
+    process.exit(code);
+  } catch {
+    // Under `deno run --watch` the process stays for the next run, and `exit` throws.
+  }
 }

@@ -174,7 +174,8 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
     isNetworkTrusted: passphrase === false,
     callTimeoutMs: callTimeoutMs === Infinity ? undefined : callTimeoutMs,
     // A simulated node does not own the process.
-    shutdownOnSignal: read.shutdownOnSignal ?? (read.production && !machineOf(read.clock)),
+    shutdownOnSignal: read.shutdownOnSignal ??
+      (read.production && !machineOf(read.clock) ? true : undefined),
     logger,
     limits: resolveLimits({
       ...(addr !== undefined || isVisitor(options) ? memoryDefaults(read.clock) : {}),

@@ -197,10 +197,13 @@ export interface InitOptions {
    * Whether SIGTERM and Ctrl+C shut the system down; see `ActorSystem.shutdown`.
    *
    * The process ends after that, with the exit code 143 or 130. A second signal ends it at once.
-   * If the program has its own handler for the signal, that has until `limits.shutdownTimeoutMs`
-   * after the signal to finish.
    *
-   * @default the value of `production`; without it, the signals end the process at once
+   * - Absent: only if the program has no handler of its own for the signal. Such a handler has to
+   *   call `shutdown` and end the process.
+   * - `true`: in any case. A handler has until `limits.shutdownTimeoutMs` after the signal to finish.
+   * - `false`: never. Without a handler, the signals end the process at once.
+   *
+   * @default true with `production`
    */
   readonly shutdownOnSignal?: boolean;
   /**
@@ -211,7 +214,7 @@ export interface InitOptions {
    * - A workflow or chat needs a `version`, and an entity class a `name`.
    *
    * The start checks all that has been declared before it, and a later declaration throws. The
-   * option also turns on `shutdownOnSignal`.
+   * option also sets `shutdownOnSignal` to `true`.
    *
    * @default false
    */

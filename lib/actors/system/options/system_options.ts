@@ -48,7 +48,8 @@ export interface SystemOptions {
   readonly isNetworkTrusted: boolean;
   readonly joinTimeoutMs: number;
   readonly callTimeoutMs: number | undefined;
-  readonly shutdownOnSignal: boolean;
+  /** `undefined`: only if the program has no handler for the signal. */
+  readonly shutdownOnSignal: boolean | undefined;
   readonly production: boolean;
   readonly transport?: Transport | TransportName | undefined;
   readonly workers: number;
