@@ -39,6 +39,12 @@ export class OutgoingBatch {
     this.writerId = writerId;
   }
 
+  /** Whether a publisher still waits for the readers of one of the messages. */
+  get isAwaited(): boolean {
+    return this.sealed?.awaited !== undefined &&
+      this.publications.some(({ isAwaited, isOver }) => isAwaited && !isOver);
+  }
+
   /**
    * Closes the batch, so that no message can be added any more. In the result, `seq` numbers the
    * first message among those of this node's session, and `awaited` lists the messages whose

@@ -40,6 +40,20 @@ test("ResendBuffer sends again what not all readers have handled, before new mes
   assert.ok(!buffer.isUnsent && !buffer.isUnsettled);
 });
 
+test("ResendBuffer sends a handled message again while its publisher has no outcome", async () => {
+  const buffer = bufferAt(new ManualClock());
+  const published = buffer.add("a", undefined, { mode: "wait-all" });
+  buffer.taken(buffer.next(), reply(1));
+  buffer.settled(1);
+  buffer.lost();
+  assert.deepEqual(numbersOf(buffer), [1]);
+  buffer.taken(buffer.next(), reply(1));
+  buffer.decided([{ seq: 1, subscriberCount: 1, delivered: 1, failedSubscribers: [] }]);
+  assert.equal((await published).delivered, 1);
+  buffer.settled(1);
+  assert.ok(!buffer.isUnsettled);
+});
+
 test("ResendBuffer: without a broker messages fail in time, and are not sent later", async () => {
   const clock = new ManualClock();
   const buffer = bufferAt(clock);
