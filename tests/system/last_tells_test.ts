@@ -145,3 +145,21 @@ for (const placement of ["local", "worker"] as const) {
     assert.equal(await all.count(), 5);
   }, TIMED);
 }
+
+for (const kind of ["member", "visitor", "follower"] as const) {
+  test(`calls of a ${kind} by name keep their order when their actor's node shuts down`, async () => {
+    await using all = await simulated(kind);
+    const { cluster, handled } = all;
+    const ids = Array.from({ length: 60 }, (_, id) => id);
+    const pending: Promise<void>[] = [];
+    for (const id of ids) {
+      if (id === 20) pending.push(all.old.shutdown());
+      pending.push(all.byName.note(id));
+      await cluster.advance(1);
+    }
+    await cluster.run(Promise.all(pending));
+    const fromNext = handled.slice(handled.findIndex((id) => id > 30));
+    assert.deepEqual(fromNext, fromNext.toSorted((one, other) => one - other));
+    assert.equal(handled.length, ids.length);
+  });
+}

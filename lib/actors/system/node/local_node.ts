@@ -48,6 +48,7 @@ import { TimeSlice } from "../../../base/platform/time_slice.ts";
 import type { Link } from "../../link/link.ts";
 import type { ByteCounters } from "../../link/sent_byte_counters.ts";
 import type { ZeroCopyMode } from "../../wire/zero_copy.ts";
+import { ClosingNodes } from "./closing_nodes.ts";
 import { ActorTable } from "./actor_table.ts";
 import { usualStopTime } from "./shutdown_deadline.ts";
 import { type Block, LoopWatch } from "../../actor/cell/loop_watch.ts";
@@ -131,6 +132,8 @@ export class LocalNode implements CellNode {
   readonly inMemory: Set<() => InMemory> = new Set();
   /** The links that are still being opened for tells. A shutdown waits for them. */
   readonly dialsOfTells: Set<Promise<Link>> = new Set();
+  /** The other nodes that are about to stop their actors. */
+  readonly closingNodes: ClosingNodes = new ClosingNodes();
   readonly system: unknown;
   readonly deadLetters: DeadLetters;
   readonly lostTells: LostTells;

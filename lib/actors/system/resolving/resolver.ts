@@ -132,7 +132,7 @@ export class Resolver implements Resolving {
 
   /** Changes whenever the actors of any name may have changed. */
   get revision(): number {
-    return this.#cluster.revision;
+    return this.#cluster.revision + this.#node.closingNodes.revision;
   }
 
   /** Whether the system is shut down, or is being shut down. */
@@ -209,7 +209,7 @@ export class Resolver implements Resolving {
 
   /** Whether a node shuts down, and only finishes what it is doing. */
   isDraining(nodeId: NodeId): boolean {
-    return this.#cluster.isDraining(nodeId);
+    return this.#cluster.isDraining(nodeId) || this.#node.closingNodes.has(nodeId);
   }
 
   /**
@@ -456,7 +456,11 @@ export class Resolver implements Resolving {
   #named(path: ActorPath): readonly RemoteActor[] {
     const own = this.#node.privateCellAt(path);
     if (own !== undefined) return [own];
-    return this.spawned.addTo(path, this.#cluster.names.instances(path));
+    const all = this.spawned.addTo(path, this.#cluster.names.instances(path));
+    const { closingNodes } = this.#node;
+    return closingNodes.revision === 0
+      ? all
+      : all.filter(({ nodeId }) => !closingNodes.has(nodeId));
   }
 }
 

@@ -41,6 +41,10 @@ export function threadHost(
     endOf: (actorId) => node.endOf(actorId),
     attachRef: (record) => refs.attach(record),
     detachRef: (value) => refs.detach(value),
+    onClosing: (nodeId) => {
+      node.closingNodes.add(nodeId);
+      return undefined;
+    },
     onUnwatched: () => {}, // both threads have the same limit, so a watch is not refused
   };
 }
