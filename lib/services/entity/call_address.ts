@@ -29,6 +29,8 @@ import type { EntityCall } from "./entity_target.ts";
 const HEADER = ":key";
 /** The prefix of a method whose last argument is the address. */
 const MARK = "@";
+/** The prefix of the address of a tell that has resolved. */
+const ACCEPTED = "!";
 /** Refused addresses are remembered in two generations of this size. */
 const MAX_REFUSED = 8_192;
 /** The most texts in each cache of conversions, and the greatest length of a cached text. */
@@ -38,12 +40,19 @@ const MAX_REMEMBERED = 256;
 export interface CallAddress {
   /** The key as JSON. It is not validated yet, and may come from another node. */
   readonly key: string;
+  /** Whether the call is a tell whose sender would not hear that the mailbox is full. */
+  readonly isAccepted: boolean;
   readonly headers: CallHeaders & { readonly [HEADER]: string };
 }
 
 /** Builds the address that a sender gives its calls to a key, until one of them is refused. */
 export function addressOf(laneToken: string, key: string): string {
   return `${laneToken} ${key}`;
+}
+
+/** Marks an address for a tell that has resolved; see {@link CallAddress.isAccepted}. */
+export function asAccepted(address: string): string {
+  return ACCEPTED + address;
 }
 
 /**
@@ -86,8 +95,8 @@ export function takeAddress(envelope: Envelope): CallAddress | undefined {
   const text: unknown = isMarked ? payload.pop() : headers?.[HEADER];
   if (typeof text !== "string") return undefined;
   const address = parsed(text);
-  if (!isMarked) return address;
-  envelope.method = unmarked(method);
+  if (isMarked) envelope.method = unmarked(method);
+  else if (!address.isAccepted) return address;
   envelope.headers = headers === undefined ? address.headers : { ...headers, ...address.headers };
   return address;
 }
@@ -113,10 +122,11 @@ export class RefusedAddresses {
 
 const marked = remembering((method) => MARK + method);
 const unmarked = remembering((method) => method.slice(MARK.length));
-const parsed = remembering((text): CallAddress => ({
-  key: text.slice(text.indexOf(" ") + 1),
-  headers: Object.freeze({ [HEADER]: text }),
-}));
+const parsed = remembering((text): CallAddress => {
+  const isAccepted = text.startsWith(ACCEPTED);
+  const headers = Object.freeze({ [HEADER]: isAccepted ? text.slice(ACCEPTED.length) : text });
+  return { key: text.slice(text.indexOf(" ") + 1), isAccepted, headers };
+});
 
 /**
  * Caches the results of a conversion. A newly built string would be hashed again by the next map.

@@ -25,6 +25,11 @@ export interface EntityCall {
   readonly onRefused: OnRefused | undefined;
   /** Whether it is a tell, which travels as an ask. */
   readonly isTell?: boolean | undefined;
+  /**
+   * Whether it is a tell whose sender does not wait, so that no limit may refuse it. A node has at
+   * most `limits.mailboxCapacity` of these for each class.
+   */
+  readonly isAccepted?: boolean | undefined;
 }
 
 /**

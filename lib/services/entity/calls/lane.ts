@@ -22,7 +22,7 @@ import { captureSender, type Sender } from "../../../actors/actor/current_call.t
 import { isPulsingError, PulsingRuntimeError, PulsingTimeoutError } from "../../../base/errors.ts";
 import { isElsewhere } from "../../../base/failed_calls.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
-import { addressOf, askHost } from "../call_address.ts";
+import { addressOf, asAccepted, askHost } from "../call_address.ts";
 import type { EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
@@ -134,7 +134,8 @@ export class Lane {
     this.#target = target;
     this.#countInFlight(open, 1);
     const attempt = { method, payload, options, onRefused };
-    return askHost(this.#router.services.node, target, this.#address, attempt).then((value) => {
+    const address = open.call.isAccepted ? asAccepted(this.#address) : this.#address;
+    return askHost(this.#router.services.node, target, address, attempt).then((value) => {
       this.#onEnd(open);
       if (!isRefused) this.#onAnswer(open);
       return value;
@@ -197,7 +198,8 @@ export class Lane {
     let sent: Sent;
     try {
       router.held[kind]++;
-      if (router.held[kind] > limits[limit]) throw tooManyHeld(this.#label, limit);
+      const isTooMany = router.held[kind] > limits[limit] && !open.call.isAccepted;
+      if (isTooMany) throw tooManyHeld(this.#label, limit);
       sent = await this.#whenSent(open) as Sent; // `#release` resolves with it
     } catch (error) {
       if (!isPulsingError(error) || !error.retryable) throw error;

@@ -22,6 +22,7 @@ import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import type { Runnable } from "../../../actors/actor/cell/dispatcher.ts";
 import { DELETE } from "../../../actors/actor/classes/methods.ts";
 import { mailboxFull } from "../../../actors/actor/mailbox.ts";
+import type { CallAddress } from "../call_address.ts";
 import { asError, isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
 import { isOwnConflict, labelOf, tooManyStreams } from "../errors.ts";
 import type { CellActivator, EntityCell } from "../instance/entity_cell.ts";
@@ -104,12 +105,12 @@ export class KeyActivator implements CellActivator, Runnable {
     if (this.cell !== undefined) this.cell.collections.cache = undefined;
   }
 
-  post(envelope: Envelope): PulsingRuntimeError | undefined {
+  post(envelope: Envelope, address?: CallAddress): PulsingRuntimeError | undefined {
     const { cell } = this;
     const { limits, nodeId, observer } = this.host.services.node;
     observer?.held(cell ?? this.#sleeping, envelope);
     const length = this.#waiting.length + (cell?.mailboxLength ?? 0);
-    const error = length >= limits.mailboxCapacity + limits.mailboxWaiters
+    const error = length >= limits.mailboxCapacity + limits.mailboxWaiters && !address?.isAccepted
       ? mailboxFull({ label: this.#label, nodeId }, "wait")
       : this.#refuseStream(envelope, length);
     if (error !== undefined) {
