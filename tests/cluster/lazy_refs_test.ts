@@ -175,7 +175,7 @@ test("what a policy throws fails its call only, and cannot harm who refuses", as
   const queued = own.where().catch((error: unknown) => error);
   await all.clock.settle();
   mood = "throws";
-  const stopping = all.at(0).stop("own");
+  const stopping = all.at(0).stop("own", { drain: false });
   assert.match(String(await queued), /no mood/);
   mood = "good";
   all.at(0).kill("own");

@@ -12,7 +12,10 @@ import { gateway } from "../../lib/gateway/mod.ts";
 import * as pul from "../../mod.ts";
 
 const Slow = pul.workflow("slow", (run) => run.sleep("day", { afterMs: 86_400_000 }));
-await pul.init({ storage: "memory" });
+await pul.init({
+  storage: "memory",
+  ...process.argv[2] !== "handled" && { shutdownOnSignal: false },
+});
 await Slow.at("1").start();
 
 const allowed = Promise.withResolvers<void>();

@@ -20,6 +20,17 @@ const Worker = pul.python<Api, [notes: string]>(new URL("actors.py", import.meta
 });
 const NODE = { addr: "127.0.0.1:0", logger: pul.silentLogger };
 
+test("a Python actor handles its accepted tells before it stops", async () => {
+  await using folder = await temporaryFolder();
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const notes = join(folder.path, "notes");
+  {
+    await using worker = await Worker.spawn({ system, args: [notes] });
+    for (let tell = 0; tell < 10; tell++) await pul.tell(worker).block(0);
+  }
+  assert.equal(readFileSync(notes, "utf8"), `${"blocking\n".repeat(10)}on_stop\n`);
+});
+
 test("a Python actor is drained, killed and disposed from another node", async () => {
   await using folder = await temporaryFolder();
   await using host = await pul.actorSystem(NODE);

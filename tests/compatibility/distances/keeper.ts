@@ -8,8 +8,8 @@ import * as pul from "../../../mod.ts";
 
 /** Ends actors of its own node for those who are elsewhere. */
 export class Keeper {
-  async stop(actorId: string): Promise<void> {
-    await pul.context().system.stop(actorId);
+  async stop(actorId: string, options?: pul.StopOptions): Promise<void> {
+    await pul.context().system.stop(actorId, options);
   }
   kill(actorId: string): void {
     pul.context().system.kill(actorId);

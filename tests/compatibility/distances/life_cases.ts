@@ -60,7 +60,7 @@ export const LIFE_CASES: readonly Case[] = [
       const held = subject.hold(gate.$any());
       await scene.until(async () => await gate.passing() === 1);
       const queued = [failureOf(subject.add()), failureOf(subject.add())];
-      const stopped = scene.stop(subject.$ref);
+      const stopped = scene.stop(subject.$ref, { drain: false });
       const failures = await Promise.all(queued);
       const late = await failureOf(subject.add());
       await gate.open();

@@ -85,8 +85,8 @@ export class Scene implements AsyncDisposable {
   }
 
   /** Stops an actor of the other end; resolves when it is gone. */
-  async stop({ actorId }: pul.ActorRef): Promise<void> {
-    await this.#keeper.stop(actorId);
+  async stop({ actorId }: pul.ActorRef, options?: pul.StopOptions): Promise<void> {
+    await this.#keeper.stop(actorId, options);
   }
 
   /** Kills an actor of the other end. */
