@@ -553,3 +553,23 @@ test("publishes after a shutdown are logged with their number, not one by one", 
   await eventually(() => counts.length === 2);
   assert.deepEqual(counts, [1, 99]);
 });
+
+test("what still waits for a reader when its node shuts down is logged with its number", async () => {
+  const counts: unknown[] = [];
+  const error: pul.Logger["error"] = (_, fields) => void counts.push(fields?.["count"]);
+  const system = await pul.actorSystem({ logger: { ...silentLogger, error } });
+  const [began, goOn] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const reader = await system.topic.read("events");
+  reader.onMessage(() => {
+    began.resolve();
+    return goOn.promise;
+  });
+  await reader.start();
+  const writer = await system.topic.write("events");
+  await Promise.all([1, 2, 3, 4, 5].map((number) => writer.publish(number)));
+  await began.promise;
+  const stopped = system.shutdown();
+  goOn.resolve();
+  await stopped;
+  assert.deepEqual(counts, [4]);
+});

@@ -22,6 +22,7 @@ import type { Inbox, InboxOwner } from "./session/inbox.ts";
 import { MessageIterator } from "./message_iterator.ts";
 import { MAX_FAILURES } from "./broker/subscriber.ts";
 import type { TopicSession } from "./session/topic_session.ts";
+import { shutDown } from "./topic_errors.ts";
 import type { ObservedWork, ServiceHost } from "../../actors/system/services/service_host.ts";
 import { callback as aFunction, checkArgument, checkOptions } from "../../base/options.ts";
 import { whenAborted } from "../../base/platform/when_aborted.ts";
@@ -193,6 +194,11 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
   /**
    * Called when the reader gets no more messages: it was evicted, or (no `cause`) the node ends.
    */
+  droppedMessages(count: number): void {
+    const { topic, host } = this.#parts;
+    host.node.lostTells.add({ topic, error: shutDown(topic) }, count);
+  }
+
   ended(cause: EvictionCause | undefined): void {
     const { signal } = this.#parts;
     // At a shutdown a loop normally just ends. But a reader with a signal serves some caller, who

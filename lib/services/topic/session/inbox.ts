@@ -20,6 +20,8 @@ export interface InboxOwner {
   handle(message: unknown): boolean | Promise<boolean>;
   /** Called with the number of messages that it had no room for, or that cannot be decoded. */
   missedMessages(count: number): void;
+  /** Called with the number of messages that still waited for it when its node ended. */
+  droppedMessages(count: number): void;
   /** Called when it gets no more messages: after an eviction, or when the node ends. */
   ended(cause: EvictionCause | undefined): void;
 }
@@ -54,6 +56,8 @@ export class Inbox {
   readonly #failures = new Set<string>();
   /** The position of the message that is being handled. */
   #at: { broker: string; position: number } | undefined = undefined;
+  /** The messages that follow it in its batch. */
+  #leftOfBatch = 0;
   #isStopped = false;
   /** Resolves when no message is being handled. */
   #idle: Promise<void> = Promise.resolve();
@@ -119,10 +123,14 @@ export class Inbox {
     this.#eviction ??= { cause, at };
   }
 
-  /** Stops the reader, since the node ends. */
-  end(): void {
-    this.stop();
+  /** Stops the reader, since the node ends. Resolves when the current message is handled. */
+  end(): Promise<void> {
+    const waiting = this.#batches.filter(({ isRepeated }) => !isRepeated);
+    const dropped = waiting.reduce((sum, { count }) => sum + count, this.#leftOfBatch);
+    if (dropped > 0 && !this.#isStopped) this.owner.droppedMessages(dropped);
+    const stopped = this.stop();
     this.owner.ended(undefined);
+    return stopped;
   }
 
   /** Stops handling messages. Resolves when the current message is handled. */
@@ -151,6 +159,7 @@ export class Inbox {
       const at = { broker: batch.broker, position: batch.at };
       this.#at = at;
       for (let index = 0; index < batch.count && !this.#isStopped; index++) {
+        this.#leftOfBatch = batch.isRepeated ? 0 : batch.count - index - 1;
         const handled = this.#handle(batch, index);
         const isFailed = typeof handled === "boolean" ? handled : await handled;
         if (isFailed) this.#fail(batch, index);

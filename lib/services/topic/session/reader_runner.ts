@@ -46,8 +46,7 @@ export class ReaderRunner {
     const running: Promise<void>[] = [];
     for (const inbox of [...this.readers.inboxes]) {
       const { isRunning } = inbox;
-      const stopped = inbox.stop();
-      inbox.owner.ended(undefined);
+      const stopped = inbox.end();
       if (isRunning && !isWithinWork(inbox)) running.push(stopped);
     }
     return running.length === 0 ? undefined : Promise.all(running);

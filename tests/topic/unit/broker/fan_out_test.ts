@@ -251,6 +251,7 @@ class Node {
       capacity: 1_000,
       handle,
       missedMessages() {},
+      droppedMessages() {},
       ended() {},
     };
     this.#readers.add(new Inbox(`k${index}`, owner, 0));

@@ -13,7 +13,14 @@ function startReaders(...ids: readonly string[]) {
   const readers = new SessionReaders(() => {});
   const changes = new ReaderChanges(readers);
   const joined = ids.map((readerId) => {
-    const owner = { readerId, capacity: 9, handle: () => false, missedMessages() {}, ended() {} };
+    const owner = {
+      readerId,
+      capacity: 9,
+      handle: () => false,
+      missedMessages() {},
+      droppedMessages() {},
+      ended() {},
+    };
     const inbox = new Inbox(readerId, owner, 0);
     return { inbox, started: changes.join(inbox) };
   });
