@@ -115,7 +115,7 @@ test("queued calls move on exactly once, running ones fail and are not repeated"
     await all.clock.settle();
     assert.equal(runs.size, 1);
     if (isKilled) all.at(first).kill("service");
-    else void all.at(first).stop("service");
+    else void all.at(first).stop("service", { drain: false });
     await all.clock.settle();
     const ids = await all.soon(Promise.all(queued));
     assert.equal(new Set(ids).size, 1);

@@ -137,13 +137,15 @@ test("a load balancer is probed for ever, and no link gives way to what it leads
     }
     await town.clock.advance(1_000);
     // Calls that fail with node-lost when the link they wait on is replaced.
-    const calls = await Promise.all(started.flatMap((near) =>
+    const calling = Promise.all(started.flatMap((near) =>
       started.map(async (far) => {
         const { nodeId } = systemOf(far);
         const ref = await systemOf(near).resolve("gate", { nodeId });
         return { answer: ref.ask("wait", { timeoutMs: 100 * PROBE_MS }) };
       })
     ));
+    await town.clock.advance(1_000);
+    const calls = await calling;
     await town.clock.advance(60 * PROBE_MS);
     assert.ok(dials > 100, String(dials));
     for (const one of started) assertJoined(one, 3);
@@ -186,9 +188,8 @@ test("two nodes that dial each other at once under other names keep one link", a
 async function askFor(town: Town, near: Started, far: Started): Promise<unknown> {
   await systemOf(far).spawn({ receive: () => "heard" }, { name: "ear" });
   await town.clock.advance(1_000);
-  const ref = await systemOf(near).resolve("ear");
-  const answer = ref.ask("anybody there");
-  await town.clock.settle();
+  const answer = systemOf(near).resolve("ear").then((ref) => ref.ask("anybody there"));
+  await town.clock.advance(1_000);
   return await answer;
 }
 

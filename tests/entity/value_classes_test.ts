@@ -182,14 +182,11 @@ test("entity: a change is stored however toData and compareBy build their result
   }
 });
 
-test("entity: a tell that cannot be encoded is logged", async () => {
+test("entity: a tell that cannot be encoded rejects", async () => {
   const { Box, control } = declareBox();
-  const said: string[] = [];
-  const logger = { ...pul.silentLogger, error: (message: string) => void said.push(message) };
-  await using rig = await Rig.start(1, {}, undefined, { logger });
+  await using rig = await Rig.start(1);
   control.toDataThrows = true;
   await assert.rejects(rig.run(pul.tell(rig.at("a")).add(new Box(1))), { kind: "not-encodable" });
-  assert.equal(said.length, 1);
 });
 
 test("entity: a call reads an instance as often if many others share it as if one does", async () => {

@@ -80,7 +80,7 @@ test("a stop makes one error for all the messages that it refuses", async () => 
     { length: 300 },
     () => ref.ask(0).then(() => assert.fail(), (error) => error),
   );
-  await system.stop(ref.actorId);
+  await system.stop(ref.actorId, { drain: false });
   assert.deepEqual([...new Set(await Promise.all(errors))].map(({ kind }) => kind), [
     "actor-stopped",
   ]);
@@ -207,7 +207,7 @@ for (const kind of ["ask", "tell"] as const) {
         const failed: number[] = [];
         const numbers = Array.from({ length: 3_000 }, (_, index) => index);
         for (const index of numbers) ref[kind](index).catch(() => failed.push(index));
-        await system.stop("sink");
+        await system.stop("sink", { drain: false });
         assert.deepEqual(failed, numbers);
       }
     });

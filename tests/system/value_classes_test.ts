@@ -28,7 +28,9 @@ async function start() {
   const said: string[] = [];
   const say = (message: string, fields?: pul.LogFields) =>
     void said.push(`${fields?.class ?? message}`);
-  const cluster = await TestCluster.start(2, { logger: { ...pul.silentLogger, warn: say } });
+  const cluster = await TestCluster.start(2, {
+    logger: { ...pul.silentLogger, warn: say, error: say },
+  });
   const { system } = cluster.at(0);
   await Echo.spawn({ system: cluster.at(1).system, name: "echo" });
   const echo = await Echo.resolve("echo", { system, timeoutMs: 10_000 });
@@ -62,17 +64,16 @@ test("a fromData that throws fails one call or stream as not-decodable, and the 
   assert.equal(opened(await echo.echo(new Box(2))), 2);
 });
 
-test("a tell that cannot be encoded or decoded is logged", async () => {
+test("a tell that cannot be decoded is logged, and one that cannot be encoded rejects", async () => {
   const { Box, control } = declareBox();
   await using scene = await start();
   await scene.echo.echo(1);
-  for (const fault of ["fromDataThrows", "toDataThrows"] as const) {
-    scene.said.length = 0;
-    control[fault] = true;
-    void pul.tell(scene.echo).echo(new Box(1));
-    await scene.cluster.advance(100);
-    assert.equal(scene.said.length, 1);
-  }
+  control.fromDataThrows = true;
+  await pul.tell(scene.echo).echo(new Box(1));
+  await scene.cluster.advance(100);
+  assert.equal(scene.said.length, 1);
+  control.toDataThrows = true;
+  await assert.rejects(pul.tell(scene.echo).echo(new Box(1)), { kind: "not-encodable" });
 });
 
 test("a value whose class is not declared here can be a whole message, item, job, event or state", async () => {

@@ -60,6 +60,7 @@ class Names {
   readonly clock = new ManualClock();
   revision = 0;
   readonly inFlight = new InFlightCalls();
+  readonly waitingCalls = { isFull: false };
   areDraining = false;
   #actors: readonly Actor[] = [];
 

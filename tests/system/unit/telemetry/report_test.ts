@@ -130,8 +130,9 @@ test("report: has the last warnings and dead letters from before it, short and w
   await stage.system.stop("short");
   for (let count = 0; count < 60; count++) void ref.tell("secret");
   const first = await stage.report();
-  assert.equal(first.warnings.at(-1)?.message, "a tell failed");
-  assert.equal(first.warnings.at(-1)?.fields.error?.length, 300);
+  const [failed, lost] = first.warnings.slice(-2);
+  assert.deepEqual([failed?.message, lost?.message], ["a tell failed", "tells were lost"]);
+  assert.equal(failed?.fields.error?.length, 300);
   assert.equal(first.deadLetters.length, 50);
   assert.doesNotMatch(JSON.stringify(first), /secret/);
   void ref.tell("one more");
