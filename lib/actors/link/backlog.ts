@@ -131,6 +131,8 @@ export class Backlog {
   /** The number of large calls that have left the backlog and are being sent. */
   #leaving = 0;
   #isScheduled = false;
+  /** Whether credit has come while the whole link was short of it, so that any actor may go on. */
+  #isReopened = false;
 
   constructor({ outbox, bulk, tells, limits }: BacklogParts) {
     this.#outbox = outbox;
@@ -191,13 +193,15 @@ export class Backlog {
   /** Takes the credit of a `room` frame, and releases the calls that it is enough for. */
   grant(target: string, credit: Credit): void {
     const { tells } = this;
-    const targets = tells.isOpen ? [target] : [...this.#held.keys()];
+    this.#isReopened ||= !tells.isOpen;
     tells.grant(target, credit);
-    for (const name of targets) this.#release(name, () => tells.admits(name));
+    if (this.#isReopened) this.#pumpSoon(); // once for all frames of a read
+    else this.#release(target, () => tells.admits(target));
   }
 
   /** Sends the oldest calls while there is room; called after each write and drain. */
   pump(): void {
+    if (this.#isReopened) this.#releaseInTurn();
     if (this.#ready.size === 0 && this.#onEmpty.length === 0) return;
     for (const ticket of this.#ready) {
       const encoded = ticket.encoded as EncodedCall; // set while it is in the backlog
@@ -238,6 +242,14 @@ export class Backlog {
     else {
       const tickets = new Set([ticket]);
       this.#held.set(ticket.target, { tickets, oldest: tickets.values() });
+    }
+  }
+
+  #releaseInTurn(): void {
+    this.#isReopened = false;
+    for (const target of this.#held.keys()) {
+      if (!this.tells.isOpen) return;
+      this.#release(target, () => this.tells.admits(target));
     }
   }
 
