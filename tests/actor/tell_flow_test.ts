@@ -1,6 +1,7 @@
 /** Tells wait for a slow actor instead of being dropped, and never deadlock, at every distance. */
 
 import assert from "node:assert/strict";
+import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { Gate, type Sink, SinkActor, Sinks, Source } from "./tell_flow_actors.ts";
@@ -184,6 +185,34 @@ test("tells to many busy actors stay within the memory of their link, and none i
   await at.gate.open();
   await Promise.all(sending);
   for (const sink of sinks) assert.deepEqual(await sink.seen(), upTo(20));
+  assert.deepEqual(at.lost, []);
+});
+
+test("a burst of tells to an entity does not pause behind the burst to a busy one", async () => {
+  const options = { storage: "memory", limits: { maxPendingCalls: 400 } } as const;
+  await using cluster = await TestCluster.start(1, options);
+  const { system } = cluster.at(0);
+  const sinks = pul.entity(class extends SinkActor {}, { name: `sink-${++classes}`, system });
+  const [busy, other] = [sinks.at("busy", { system }), sinks.at("other", { system })];
+  const gate = await Gate.spawn({ system });
+  await cluster.run(other.seen());
+  void pul.tell(busy).block(gate);
+  for (const mark of upTo(200)) void pul.tell(busy).take(mark);
+  for (const mark of upTo(200)) void pul.tell(other).take(mark);
+  assert.deepEqual(await cluster.run(other.$with({ timeoutMs: 200 }).seen()), upTo(200));
+  await cluster.run(gate.open());
+  assert.deepEqual(await cluster.run(busy.seen()), upTo(200));
+});
+
+test("tells to more entities than may be in flight all arrive", async () => {
+  await using at = await open("another node");
+  const name = `sink-${++classes}`;
+  pul.entity(class extends SinkActor {}, { name, system: at.system });
+  const entities = pul.entity<typeof SinkActor>(name);
+  const sinks = upTo(60).map((key) => entities.at(`${key}`, { system: at.here }));
+  await sinks[0]?.seen();
+  for (const mark of upTo(3)) for (const sink of sinks) void pul.tell(sink).take(mark);
+  for (const sink of sinks) assert.deepEqual(await sink.seen(), upTo(3));
   assert.deepEqual(at.lost, []);
 });
 

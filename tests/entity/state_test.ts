@@ -159,6 +159,16 @@ test("entity: the reason why it cannot wake reaches the caller, and the next cal
   await assert.rejects(rig.run(rig.at("b").add(1)), { kind: "storage-corrupt" });
 });
 
+test("entity: a burst of tells during an outage of the storage leaves no rejection unhandled", async () => {
+  await using rig = await Rig.start(1);
+  rig.beforeLoad = () => assert.fail("no disk");
+  const box = rig.at("a");
+  for (let item = 0; item < 300; item++) void pul.tell(box).add(item);
+  await rig.cluster.advance(60_000);
+  rig.beforeLoad = () => {};
+  assert.deepEqual(await rig.run(box.items()), []);
+});
+
 test("entity: a local caller shares no objects with the state", async () => {
   await using system = await pul.actorSystem();
   const [box, item] = [pul.entity(Box, { system }).at("a"), { n: 1 }];

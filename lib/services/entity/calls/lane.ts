@@ -26,6 +26,7 @@ import { addressOf, asAccepted, askHost } from "../call_address.ts";
 import type { EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
+import type { TellRoom } from "./tell_room.ts";
 
 /**
  * What the lanes of one class share. `owners` tracks the class's hosts (the nodes that run its
@@ -41,8 +42,7 @@ export interface LaneRouter {
   readonly laneToken: string;
   /** How many asks and tells all lanes hold together. */
   readonly held: { ask: number; tell: number };
-  /** How many tells of all lanes are in flight. */
-  sentTells: number;
+  readonly tellRoom: TellRoom;
   /** Counts the calls that a shutdown waits for. */
   countOpen(change: 1 | -1): void;
   /** Replaces `laneToken`, after a host has refused a call. */
@@ -75,7 +75,7 @@ type Sent = { readonly reply: Promise<unknown> };
 export class Lane {
   readonly key: string;
   readonly #router: LaneRouter;
-  readonly #held = new Map<OpenCall, (sent: Sent) => void>();
+  #held = new Map<OpenCall, (sent: Sent) => void>();
   readonly #pauses = searchPauses();
   #address: string;
   /** The host of the calls in flight; `undefined` after a refusal. */
@@ -84,6 +84,12 @@ export class Lane {
   #serial = 0;
   #refusal: Error | undefined = undefined;
   #isPausing = false;
+  /** Whether a refused call was held again, and so stands behind later ones. */
+  #isUnsorted = false;
+  /** Whether the oldest held call waits only for room, and not for an owner. */
+  #lacksRoom = false;
+  /** When the last wait for room has ended. The search for an owner counts from then. */
+  #resumedAt = -Infinity;
 
   constructor(router: LaneRouter, key: string) {
     this.#router = router;
@@ -106,19 +112,16 @@ export class Lane {
     if (isCounted) this.#router.countOpen(1);
     const target = owners.of(this.key)?.target;
     const isInOrder = this.#held.size === 0 && (this.#inFlight === 0 || target === this.#target);
-    const maySend = target !== undefined && isInOrder && this.#hasRoomFor(call);
-    if (maySend) return this.#send(open, target, call.options);
+    if (target !== undefined && isInOrder) {
+      this.#lacksRoom = !this.#hasRoomFor(call);
+      if (!this.#lacksRoom) return this.#send(open, target, call.options);
+    }
     return this.#hold(open).finally(() => this.#onEnd(open));
   }
 
-  /**
-   * Whether a call may be in flight. A burst of tells is held here, since a link refuses more than
-   * `maxPendingCalls`. Busy keys take a quarter of those, which leaves room for the others.
-   */
   #hasRoomFor({ isTell }: EntityCall): boolean {
-    if (!isTell) return true;
-    const { sentTells, services: { limits, ended } } = this.#router;
-    return sentTells < limits.maxPendingCalls / (this.#inFlight === 0 ? 2 : 4) || ended.aborted;
+    const router = this.#router;
+    return !isTell || router.tellRoom.admits(this.#inFlight) || router.services.ended.aborted;
   }
 
   #send(open: OpenCall, target: ActorTarget, options: CallOptions | undefined): Promise<unknown> {
@@ -168,7 +171,7 @@ export class Lane {
 
   #countInFlight({ call }: OpenCall, change: 1 | -1): void {
     this.#inFlight += change;
-    if (call.isTell) this.#router.sentTells += change;
+    if (call.isTell) this.#router.tellRoom.count(change);
   }
 
   #onAnswer(open: OpenCall): void {
@@ -181,6 +184,8 @@ export class Lane {
   #onRefusal(open: OpenCall, error: Error): void {
     this.#countInFlight(open, -1);
     this.#refusal = error;
+    this.#isUnsorted = true;
+    this.#lacksRoom = false;
     this.#renewLaneToken();
   }
 
@@ -227,26 +232,30 @@ export class Lane {
     });
   }
 
-  /** Once no call is in flight, sends the held calls after a pause or a change of the hosts. */
+  /**
+   * Once no call is in flight, sends the held calls: when there is room for them, or else after a
+   * pause or a change of the hosts.
+   */
   #advance(): void {
     if (this.#inFlight > 0 || this.#isPausing) return;
     if (this.#held.size === 0) return this.#router.onIdle(this);
     const release = () => this.#release();
     this.#isPausing = true;
-    this.#router.owners.changed(this.#pauses.next()).then(release, release);
+    if (this.#lacksRoom) this.#router.tellRoom.whenFree(release);
+    else this.#router.owners.changed(this.#pauses.next()).then(release, release);
   }
 
   #release(): void {
     const target = this.#router.owners.of(this.key)?.target;
-    const inOrder = [...this.#held].sort(([one], [other]) => one.serial - other.serial);
+    if (this.#lacksRoom) this.#resumedAt = this.#router.services.clock.now();
+    if (this.#isUnsorted) {
+      this.#held = new Map([...this.#held].sort(([one], [other]) => one.serial - other.serial));
+      this.#isUnsorted = false;
+    }
     // If all held calls were cancelled during the pause, newer ones may be in flight.
-    let hasRoom = true;
-    for (const [open, resolve] of this.#inFlight > 0 ? [] : inOrder) {
-      hasRoom &&= this.#hasRoomFor(open.call);
-      if (!hasRoom) {
-        open.retriedAt = undefined; // a wait for room is no search for an owner
-        continue;
-      }
+    for (const [open, resolve] of this.#inFlight > 0 ? [] : this.#held) {
+      this.#lacksRoom = !this.#hasRoomFor(open.call);
+      if (this.#lacksRoom) break;
       const reply = this.#retry(open, open.formerOwner ?? target);
       if (reply === undefined) continue;
       reply.catch(() => {}); // `#hold` awaits it a few microtasks later
@@ -263,7 +272,8 @@ export class Lane {
     const { sender } = open;
     const now = clock.now();
     open.retriedAt ??= now;
-    const waitedMs = sender.timeLeft() === Infinity ? now - open.retriedAt : 0;
+    const since = Math.max(open.retriedAt, this.#resumedAt);
+    const waitedMs = sender.timeLeft() === Infinity ? now - since : 0;
     const failure = owners.reasonToGiveUp(waitedMs, this.#refusal);
     if (failure !== undefined || target !== undefined) this.#held.delete(open);
     if (failure !== undefined) return refused(failure, open.call.onRefused);
