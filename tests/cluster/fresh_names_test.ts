@@ -102,6 +102,24 @@ test("tells and calls to a name that has only just been spawned arrive in order"
   assert.deepEqual(heard, [...Array(30).keys()]);
 });
 
+test("a tell to a fresh name arrives although the call that has sent it is given up", async () => {
+  await using cluster = await TestCluster.start(2, { logger, delay: { minMs: 50, maxMs: 50 } });
+  const [host, asker] = cluster.systems;
+  const caller = new AbortController();
+  const teller = await asker!.spawn({
+    async receive() {
+      const told = asker!.resolving().lazy("ear").tell("hello");
+      caller.abort();
+      await told;
+    },
+  });
+  const heard: unknown[] = [];
+  await host!.spawn({ receive: (message: unknown) => void heard.push(message) }, { name: "ear" });
+  await assert.rejects(teller.ask("go", { signal: caller.signal }), { name: "AbortError" });
+  await cluster.advance(2_000);
+  assert.deepEqual(heard, ["hello"]);
+});
+
 test("more fresh names than fit into one question are all found", async () => {
   await using cluster = await TestCluster.start(2, { logger });
   const [host, asker] = cluster.systems;

@@ -199,7 +199,11 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
     }
     if (target !== undefined) return this.#send(attempt, target);
     if (!this.#mayWait(attempt)) return refused(this.#noInstance(attempt), attempt.onRefused);
-    return this.#sendLater(attempt, (next, target) => this.#send(next, target));
+    return this.#sendLater(
+      attempt,
+      attempt.sender.signal,
+      (next, target) => this.#send(next, target),
+    );
   }
 
   #mayWait({ sender, unreached }: Attempt): boolean {
@@ -212,6 +216,7 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
   /** Waits until an actor has the name, and sends the message to it. */
   async #sendLater(
     first: Attempt,
+    signal: AbortSignal | undefined,
     sendTo: (next: Attempt, target: ActorTarget) => Promise<unknown>,
   ): Promise<unknown> {
     const attempt = { ...first, tried: first.tried.difference(first.unreached) };
@@ -229,7 +234,9 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
       reply.catch(() => {}); // awaited below, a few microtasks later
       return true;
     };
-    if (attempt.sender.timeLeft() > 0) await resolver.waitingCalls.add({ ...attempt, path }, send);
+    if (attempt.sender.timeLeft() > 0) {
+      await resolver.waitingCalls.add({ ...attempt, path, signal }, send);
+    }
     return await (reply ?? refused(this.#noInstance(attempt), attempt.onRefused));
   }
 
@@ -268,7 +275,9 @@ export class NamedTarget extends GatedTarget implements ActorTarget {
     const untimed = { ...attempt, sender };
     const mayWait = !this.#resolver.waitingCalls.isFull && this.#mayWait(untimed);
     if (!mayWait) return rejectSoon(this.#noInstance(attempt));
-    return this.#sendLater(untimed, (next, target) => this.#tellTo(next, target)).then(() => {});
+    return this.#sendLater(untimed, undefined, (next, target) => this.#tellTo(next, target)).then(
+      () => {},
+    );
   }
 
   #tellTo(attempt: Attempt, target: ActorTarget): Promise<void> {

@@ -38,8 +38,10 @@ export interface WaitingCallsOptions {
 export interface WaitingCall {
   readonly path: ActorPath;
   readonly payload: unknown;
-  /** The sender, whose deadline and signal limit the wait. */
+  /** The sender, whose deadline limits the wait. */
   readonly sender: Sender;
+  /** Ends the wait. A tell has none, since it is sent whatever becomes of its sender's call. */
+  readonly signal: AbortSignal | undefined;
 }
 
 /** The calls of one node that wait for names. */
@@ -74,7 +76,7 @@ export class WaitingCalls {
    * @throws Why the caller has given up.
    */
   async add(
-    { path, payload, sender }: WaitingCall,
+    { path, payload, sender, signal }: WaitingCall,
     send: (copy: unknown) => boolean,
   ): Promise<boolean> {
     const { maxCalls, until } = this.#options;
@@ -83,7 +85,7 @@ export class WaitingCalls {
     const timeoutMs = sender.timeLeft() === Infinity ? undefined : sender.timeLeft();
     this.#size++;
     try {
-      return await until(() => send(copy), timeoutMs, sender.signal, path);
+      return await until(() => send(copy), timeoutMs, signal, path);
     } finally {
       this.#size--;
     }
