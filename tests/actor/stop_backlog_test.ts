@@ -101,3 +101,19 @@ test("the stop of a pool handles its waiting calls, and rejects if some remain",
     assert.equal(answered.length === 10, kind === undefined);
   }
 });
+
+for (const [way, stop] of Object.entries(STOPS)) {
+  test(`${way} does not overtake the tells that an interceptor delays`, async () => {
+    await using all = await scene();
+    const journal = await Journals.spawn({ system: all.system, name: "journal" });
+    using _slow = all.system.use(async (_call, next) => {
+      await new Promise((resolve) => setTimeout(resolve, 1));
+      return await next();
+    });
+    await all.cluster.run((async () => {
+      for (const line of [0, 1, 2]) void pul.tell(journal).write(line, 1);
+      await stop(journal, all.system);
+    })());
+    assert.deepEqual(Journal.lines, [0, 1, 2]);
+  });
+}

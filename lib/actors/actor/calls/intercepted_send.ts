@@ -85,7 +85,7 @@ export function tellThrough(
 ): Promise<void> {
   const call = outgoingCall(target, random, { kind: "tell", ...traced(message, observer) });
   const last = (last: InterceptedCall) => send(last.payload, changedOptions(message.options, last));
-  return interceptors.run(call, last).then(() => {});
+  return interceptors.runTell(target.actorId, call, last);
 }
 
 /**

@@ -1,5 +1,6 @@
 /** Interceptors: functions that run around every call, for authorisation, logging or metrics. */
 
+import type { ActorId } from "../../../base/address.ts";
 import { currentEnvelope, runInEnvelope } from "../current_call.ts";
 import { Call, type CallChanges, type InterceptedCall } from "./intercepted_call.ts";
 
@@ -34,6 +35,8 @@ export type Interceptor = (call: InterceptedCall, next: NextCall) => unknown;
 /** The interceptors of one node. The first one that was added is the outermost. */
 export class Interceptors {
   #list: readonly Interceptor[] = [];
+  /** How many tells to each actor an interceptor has not passed on yet. */
+  readonly #delayedTells = new Map<ActorId, number>();
 
   /** Whether there are no interceptors. */
   get isEmpty(): boolean {
@@ -67,6 +70,33 @@ export class Interceptors {
     // An interceptor may call `next` later. The call still belongs to the message of its sender.
     const from = currentEnvelope();
     return await step(this.#list, 0, call, (changed) => runInEnvelope(from, last, changed));
+  }
+
+  /** Like {@link Interceptors.run}, for a tell to an actor. */
+  async runTell(
+    actorId: ActorId,
+    call: InterceptedCall,
+    last: (call: InterceptedCall) => unknown,
+  ): Promise<void> {
+    let isDelayed = true;
+    const goOn = () => {
+      if (isDelayed) this.#countDelayed(actorId, -1);
+      isDelayed = false;
+    };
+    this.#countDelayed(actorId, 1);
+    try {
+      await this.run(call, (changed) => {
+        goOn();
+        return last(changed);
+      });
+    } finally {
+      goOn();
+    }
+  }
+
+  /** Whether an interceptor holds back a tell to an actor, which a stop must not overtake. */
+  delaysTellTo(actorId: ActorId): boolean {
+    return this.#delayedTells.has(actorId);
   }
 
   /**
@@ -105,6 +135,12 @@ export class Interceptors {
     }
     result.then(goOn, goOn);
     return result;
+  }
+
+  #countDelayed(actorId: ActorId, change: 1 | -1): void {
+    const count = (this.#delayedTells.get(actorId) ?? 0) + change;
+    if (count === 0) this.#delayedTells.delete(actorId);
+    else this.#delayedTells.set(actorId, count);
   }
 }
 
