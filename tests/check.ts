@@ -73,6 +73,10 @@ const CHECKS: NamedCommands = {
     "tests/robustness/soak/run.ts",
     "losses, duplicates and memory under load and faults",
   ),
+  delivery: checks(
+    "robustness/delivery/",
+    "no message is lost in silence, in real processes and threads under SIGTERM",
+  ),
   queue: script("tests/queue/check/run.ts", "a queue in real processes under faults"),
   leases: checks("queue/check/leases", "leases of jobs that block their event loop"),
   entities: script("tests/entity/check/run.ts", "entities in real processes under faults"),

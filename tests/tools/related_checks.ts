@@ -18,6 +18,7 @@ export const RELATED_CHECKS: Readonly<Record<string, readonly string[]>> = {
   postgres: ["postgres"],
   python: ["python"],
   queue: ["postgres", "nats", "syncs", "leases"],
+  robustness: ["delivery"],
   sqlite: ["syncs"],
   system: ["postgres"],
   transports: ["postgres"],

@@ -1,6 +1,7 @@
 /** All scenarios of the simulation, by theme. */
 
 import { CALL_SCENARIOS } from "./call_scenarios.ts";
+import { DELIVERY_SCENARIOS } from "./delivery_scenarios.ts";
 import { ENTITY_SCENARIOS } from "./entity_scenarios.ts";
 import { JOIN_SCENARIOS } from "./join_scenarios.ts";
 import { LARGE_SCENARIOS } from "./large_scenarios.ts";
@@ -27,6 +28,7 @@ export const SCENARIOS: readonly Scenario[] = [
   ...JOIN_SCENARIOS,
   ...NAME_SCENARIOS,
   ...CALL_SCENARIOS,
+  ...DELIVERY_SCENARIOS,
   ...POOL_SCENARIOS,
   ...QUEUE_SCENARIOS,
   ...RATE_LIMIT_SCENARIOS,
