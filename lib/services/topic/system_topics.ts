@@ -101,7 +101,9 @@ class SystemTopics implements Topics {
 
   #flush(): Promise<unknown> | undefined {
     this.#isClosed = true;
-    const flushed = [...this.#sessions.values()].flatMap((session) => session.flush() ?? []);
+    const flushed = [...this.#sessions.values()]
+      .flatMap((session) => [session.flush(), session.signOff()])
+      .filter((pending) => pending !== undefined);
     return flushed.length === 0 ? undefined : Promise.all(flushed);
   }
 

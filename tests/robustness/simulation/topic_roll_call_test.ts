@@ -108,3 +108,18 @@ test("a message that a broker accepts just before it leaves is sent to the next 
   const results = (await Promise.all(published)).flat();
   assert.equal(results.length, published.length * TOPICS.length);
 });
+
+test("wait-all does not wait for a busy reader whose visitor has shut down", async () => {
+  await using cluster = await TestCluster.start(1, { logger: silentLogger });
+  const visitor = await cluster.add({ isVisitor: true });
+  cluster.delay({ minMs: 5, maxMs: 5 });
+  const reader = await visitor.system.topic.read("news");
+  reader.onMessage(() => new Promise((resolve) => setTimeout(resolve, 50)));
+  await cluster.run(reader.start());
+  const writer = await cluster.at(0).system.topic.write("news");
+  const publish = () => writer.publish(1, { mode: "wait-all", timeoutMs: 3_000 });
+  const published = Promise.all([publish(), publish()]);
+  await cluster.advance(20);
+  await visitor.stop();
+  assert.deepEqual((await cluster.run(published)).map(({ delivered }) => delivered), [1, 0]);
+});
