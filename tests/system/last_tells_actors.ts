@@ -35,6 +35,12 @@ class TellerActor {
   burst(tally: pul.ActorProxy<TallyActor>, count: number): void {
     for (let sent = 0; sent < count; sent++) void pul.tell(tally).note(new Uint8Array(4_000_000));
   }
+  /** Tells several entities, after a pause in which its node begins to shut down. */
+  async tellEntities(count: number): Promise<void> {
+    await new Promise((resolve) => setTimeout(resolve, 200));
+    const entities = pul.entity<new () => { note(): void }>("Noted");
+    for (let key = 0; key < count; key++) await pul.tell(entities.at(String(key))).note();
+  }
   burstAtStop(tally: pul.ActorProxy<TallyActor>): void {
     this.#last = tally;
   }

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TestCluster, type TestClusterOptions } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 import { Tally, Teller } from "./last_tells_actors.ts";
 
 /** Two nodes have the actor "audit", and `old` shuts down. A third one sends. */
@@ -163,3 +163,39 @@ for (const kind of ["member", "visitor", "follower"] as const) {
     assert.equal(handled.length, ids.length);
   });
 }
+
+test("last tells: those of a worker reach the entities that leave its node", async () => {
+  await using all = await real("local");
+  let handled = 0;
+  class Noted {
+    state = {};
+    note(): void {
+      handled++;
+    }
+  }
+  for (const system of [all.one, all.two]) pul.entity(Noted, { system, backend: "memory" });
+  const teller = await Teller.spawn({ system: all.two, placement: "worker" });
+  await teller.tellEntities(16);
+  await eventually(() => handled === 16);
+  void pul.tell(teller).tellEntities(16);
+  await all.two.shutdown();
+  assert.equal(handled, 32);
+}, TIMED);
+
+test("last tells: those that still wait when a late node closes its link reject", async () => {
+  const limits = { shutdownTimeoutMs: 300, mailboxCapacity: 1, streamWindowItems: 8 };
+  let logged = 0;
+  const error = (_: string, fields?: pul.LogFields) => void (logged += Number(fields?.count ?? 0));
+  const logger = { ...pul.silentLogger, error };
+  const delay = { minMs: 25, maxMs: 25 };
+  await using cluster = await TestCluster.start(2, { limits, logger, delay });
+  const [old, sender] = [cluster.at(0).system, cluster.at(1).system];
+  await old.spawn({ receive: () => new Promise(() => {}) }, { name: "stuck" });
+  const stuck = await cluster.run(sender.resolve("stuck"));
+  const tells = Promise.allSettled(Array.from({ length: 100 }, (_, id) => stuck.tell(id)));
+  await cluster.advance(100);
+  await cluster.stop(0);
+  await cluster.run(tells);
+  await cluster.stop(1);
+  assert.ok(logged >= 99, `${logged} of 99 lost tells were logged`);
+});

@@ -225,6 +225,14 @@ export class Backlog {
     for (const { tickets } of this.#held.values()) tickets.forEach(this.#withdraw);
   }
 
+  /** Gives up the tells that wait for credit, and lets the asks behind them go. */
+  withdrawTells(): void {
+    for (const [target, { tickets }] of [...this.#held]) {
+      for (const ticket of tickets) if (ticket.cost > 0) this.#withdraw(ticket);
+      this.#release(target, () => true);
+    }
+  }
+
   get #isBulkFull(): boolean {
     return this.#bulk.queuedBytes >= this.#limits.outboxCapacityBytes;
   }

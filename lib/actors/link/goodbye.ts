@@ -23,6 +23,8 @@ export interface GoodbyeLink {
   whenIdle(callback: () => void): void;
   /** Ends the connection. */
   end(): void;
+  /** Called when the peer begins to close the link. */
+  onPeerLeaving?(): void;
 }
 
 /** Closes one link, whichever side begins. */
@@ -52,6 +54,7 @@ export class Goodbye {
     if (this.#timer !== undefined) return this.#end();
     if (this.hasBegun) return; // the goodbye was answered
     this.hasBegun = true;
+    this.#link.onPeerLeaving?.();
     // Small frames overtake large messages, and the goodbye must come last.
     this.#link.whenIdle(() => this.#link.sendGoodbye());
   }
