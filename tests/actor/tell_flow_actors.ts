@@ -40,8 +40,15 @@ class SinkActor {
 }
 
 class SourceActor {
+  #held: Promise<void> | undefined = undefined;
+  /** Makes `send` wait for a gate. */
+  hold(gate: pul.ActorProxy<GateActor>): Promise<void> {
+    this.#held = gate.pass();
+    return this.#held;
+  }
   /** Tells, then asks, and returns what has become of the ask. */
   async send(sink: Sink, count: number): Promise<string> {
+    await this.#held;
     for (let mark = 0; mark < count; mark++) await pul.tell(sink).take(mark);
     try {
       await sink.seen();

@@ -145,6 +145,20 @@ for (const distance of DISTANCES) {
     assert.deepEqual(await sink.seen(), upTo(100));
   });
 
+  test(`a call in a cycle fails, also behind the waiting tells of others (${distance})`, async () => {
+    await using at = await open(distance);
+    const sink = await at.sink();
+    const source = await Source.spawn({ system: at.here });
+    const held = source.hold(at.gate);
+    const imported = sink.import(source, sink, 0);
+    for (const mark of upTo(100)) void pul.tell(sink).take(mark);
+    await roundTrips(await at.sink());
+    await at.gate.open();
+    await held;
+    assert.equal(await imported, "call-cycle");
+    assert.deepEqual(await sink.seen(), upTo(100));
+  });
+
   test(`tells beyond mailboxWaiters reject, and all others arrive (${distance})`, async () => {
     await using at = await open(distance, { mailboxWaiters: 20 });
     const sink = await at.sink();

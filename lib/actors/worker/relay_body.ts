@@ -18,6 +18,8 @@ import type { ActorHooks } from "../actor/actor_interfaces.ts";
 import type { ActorBody } from "../actor/cell/actor_body.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
 import type { Terminated, TerminationReason } from "../actor/termination_notice.ts";
+import { breakCycleEarly, type SequentialActor } from "../actor/calls/ask_cycle.ts";
+import { outsideCalls } from "../actor/current_call.ts";
 import type { Envelope } from "../actor/calls/envelope.ts";
 import type { Metadata } from "../actor/metadata.ts";
 import type { Method } from "../actor/classes/methods.ts";
@@ -102,6 +104,14 @@ export class RelayBody implements ActorBody, RelayedActor {
     return link.isCongested ? this.#whenRoom(link, answer, envelope) : answer;
   }
 
+  /**
+   * The instance refuses an ask in a cycle itself. But one that waits here behind tells would never
+   * reach it, since it takes no tells until it has the answer.
+   */
+  breakCycle(ask: Envelope, cell: SequentialActor): void {
+    breakCycleEarly(ask, cell, this.#isHandling);
+  }
+
   unwrap(_envelope: Envelope, result: object): unknown {
     return result;
   }
@@ -120,6 +130,11 @@ export class RelayBody implements ActorBody, RelayedActor {
   lost(error: Error): void {
     this.#end((cell) => cell.endedInWorker("node-lost", error));
   }
+
+  readonly #isHandling = async (serial: number): Promise<boolean> => {
+    const ask = () => this.#worker?.ask("isHandling", [this.#actorId, serial]);
+    return await outsideCalls(ask)?.catch(() => false) === true; // the worker may have ended
+  };
 
   async #start(actorId: ActorId, signal: AbortSignal): Promise<void> {
     this.#actorId = actorId;

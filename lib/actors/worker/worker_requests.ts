@@ -79,6 +79,8 @@ export interface WorkerRequests {
    * @returns How many messages the worker has handled since its start.
    */
   finishWork(timeoutMs: number): Promise<number>;
+  /** Whether an actor is handling the call with a serial. */
+  isHandling(actorId: ActorId, serial: number): boolean;
   /** Whether a user's actor has a message that is not finished, other than an open stream. */
   hasWork(): boolean;
   /** Says what to record about calls. Traces include metrics. */

@@ -93,12 +93,37 @@ export function breakCycle(ask: Envelope, actor: SequentialActor): void {
   const failInCycle = () => {
     const before = waiting((wait) => isAwaitedNow(wait, check));
     const labels = cycleOf(before, actor.actorId, (serial) => actor.isHandling(serial));
-    if (ask.isDone || ask.isCancelled || labels === undefined) return;
-    const error = callCycle(actor, labels);
-    ask.cancel(error);
-    ask.refuse(error);
+    if (labels !== undefined) refuseInCycle(ask, actor, labels);
   };
   ask.whenAwaited(check);
+}
+
+/**
+ * Like {@link breakCycle}, for an ask that has yet to be passed on to the actor's thread.
+ *
+ * @param isHandling Asks that thread whether the actor is handling the call with a serial.
+ */
+export function breakCycleEarly(
+  ask: Envelope,
+  actor: SequentialActor,
+  isHandling: (serial: number) => Promise<boolean>,
+): void {
+  const { from, remoteWaitingActors } = ask;
+  const before = from === undefined ? remoteWaitingActors : [...waitingActors(from, isAwaited)];
+  if (before.length === 0) return;
+  const own = before.find(({ actorId }) => actorId === actor.actorId);
+  const labels = cycleOf(before, actor.actorId, always);
+  if (own === undefined || labels === undefined) return;
+  ask.whenAwaited(async () => {
+    if (await isHandling(own.serial) && ask.cell === undefined) refuseInCycle(ask, actor, labels);
+  });
+}
+
+function refuseInCycle(ask: Envelope, actor: SequentialActor, labels: readonly string[]): void {
+  if (ask.isDone || ask.isCancelled) return;
+  const error = callCycle(actor, labels);
+  ask.cancel(error);
+  ask.refuse(error);
 }
 
 /** An actor whose stop waits for its handlers. */

@@ -20,6 +20,7 @@ import {
 } from "../actor_interfaces.ts";
 import { type CellContext, contextOf } from "../context.ts";
 import { GATEWAY_HEADER } from "../calls/call_user.ts";
+import type { SequentialActor } from "../calls/ask_cycle.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import {
   formOf,
@@ -68,6 +69,8 @@ export interface ActorBody {
   readonly process?: ActorProcess | undefined;
   /** Asks the worker to stop the actor after its waiting messages. Set only with `isInWorker`. */
   drain?(): Promise<void>;
+  /** Fails an ask for which the user's object waits. Set only with `isInWorker`. */
+  breakCycle?(ask: Envelope, cell: SequentialActor): void;
   /** Whether an error of a call is passed to the restart policy. Without this method, all are. */
   isFailure?(error: unknown): boolean;
   /** Called when a call has answered with a stream, which now counts as running. */

@@ -300,6 +300,9 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     // Like the getter `isSequential`, which every message would have to enter.
     const isSequential = this.#state !== "running" || this.#runner.isSequential;
     if (isSequential && envelope.wantsReply) breakCycle(envelope, this);
+    if (this.#copier !== undefined && envelope.wantsReply) {
+      this.#runner.breakCycleInWorker(envelope);
+    }
     if (!this.#mailbox.push(envelope)) {
       const { overflow } = this.#mailbox;
       const oldest = overflow === "drop-oldest" ? this.#mailbox.shift() : undefined;

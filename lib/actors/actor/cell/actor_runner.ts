@@ -326,6 +326,11 @@ export class ActorRunner implements RejectionOwner {
     return true;
   }
 
+  /** See {@link ActorBody.breakCycle}. */
+  breakCycleInWorker(ask: Envelope): void {
+    this.#body?.breakCycle?.(ask, this.cell);
+  }
+
   /** See {@link ActorBody.drain}. */
   drainInWorker(): Promise<void> | undefined {
     return this.#body?.drain?.();

@@ -284,6 +284,8 @@ export class ParentNode implements OtherThreads {
         this.#observing = this.#observe(what);
       },
       lost: (workerId) => this.#routes.lost(workerId),
+      isHandling: (actorId, serial) =>
+        this.#parts.node.cellWithId(actorId)?.isHandling(serial) === true,
       hasWork: () => this.#hasWork(),
       finishWork: (timeoutMs) => this.#finishWork(this.#beginShutdown(timeoutMs)),
       end: async () => {
