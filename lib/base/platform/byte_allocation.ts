@@ -1,6 +1,7 @@
 /** Allocates and frees memory for bytes, faster than a new array for each use. */
 
-import { Buffer } from "node:buffer";
+/** The global, since this file is loaded at every start, which an import would slow down on Deno. */
+const { Buffer } = globalThis;
 
 /** The size of the arrays that short allocations share. */
 const SHARED_BYTES = 16_384;

@@ -19,9 +19,10 @@ import { EncodedArguments } from "../../wire/encoded_arguments.ts";
 import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import { isTransferred, transferCopy } from "../../wire/transfer.ts";
 import type { ZeroCopyContext } from "../../wire/zero_copy.ts";
+import { copyBytes } from "../../../base/platform/byte_allocation.ts";
 import type { LocalNode } from "./local_node.ts";
 
-/** Fewer bytes are decoded and encoded again faster than an array for them is allocated. */
+/** A shorter snapshot is decoded at once, unless it is for a worker and so certain to be sent. */
 const MIN_SNAPSHOT_BYTES = 512;
 
 /** Where the receiver of a message is. */
@@ -92,8 +93,9 @@ export class MessageCopier {
       const buffers = large.length === 0 ? large : large.map((buffer) => this.#copyBuffer(buffer));
       this.#node.bytes.bytesCopied += writer.pending;
       const isPlain = this.#isPlain && large.length === 0 && this.#streams.length === 0;
-      if (role === "snapshot" && isPlain && writer.pending >= MIN_SNAPSHOT_BYTES) {
-        const bytes = writer.bytes.slice(writer.indexOf(0), writer.position);
+      const staysEncoded = this.#isForLink || writer.pending >= MIN_SNAPSHOT_BYTES;
+      if (role === "snapshot" && isPlain && staysEncoded) {
+        const bytes = copyBytes(writer.bytes.subarray(writer.indexOf(0), writer.position));
         return new EncodedArguments(bytes, this.#encoder.objects, this.#snapshotDecoder);
       }
       const copy = this.#decoder.decode(writer.bytes, writer.indexOf(0), writer.position, buffers);
