@@ -241,8 +241,9 @@ export interface Limits {
   /**
    * Bytes that one link takes for sending, of small messages and of large ones each.
    *
-   * Above it calls and tells wait for room in their order, within `maxHeldBytes`. Unless it has calls of its own on the link, this node also stops reading from
-   * the other side, which does not read either; earlier calls are still answered.
+   * Above it calls and tells wait for room in their order, within `maxHeldBytes`. Unless it has
+   * calls of its own on the link, this node also stops reading from the other side, which does not
+   * read either; earlier calls are still answered.
    *
    * Small calls to other actors can overtake large calls that wait. If the link is lost, a waiting
    * call fails with `"node-unreachable"`, or goes to another actor if its reference follows a name.
