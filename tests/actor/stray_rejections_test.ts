@@ -96,6 +96,17 @@ for (const runtime of ALL) {
     assert.deepEqual({ code, stdout }, { code: 0, stdout: "done\n" }, stdout + stderr);
   }, { tier: "slow" });
 
+  mixedTest(
+    `calls that a kill or a restart cancels end no process or thread, on ${runtime}`,
+    async () => {
+      for (const place of ["local", "thread"]) {
+        const { code, stdout, stderr } = await run(runtime, "./interrupted_script.ts", [place]);
+        assert.deepEqual({ code, stderr }, { code: 0, stderr: "" }, `${place}, after: ${stdout}`);
+      }
+    },
+    { tier: "slow" },
+  );
+
   mixedTest(`other rejections keep their output and exit code, on ${runtime}`, async () => {
     for (const [program, expected, runtimes = ALL] of UNCHANGED) {
       if (!runtimes.includes(runtime)) continue;

@@ -3,7 +3,8 @@
  *
  * A rejection that nobody takes goes its usual way, with the same output and exit code. Nothing is
  * offered if the program has a handler or the flag `--unhandled-rejections`, under a test runner,
- * or in a worker thread, where a rejection ends only the thread.
+ * or in a worker thread, where a rejection ends only the thread. The exception is a reason that is
+ * marked as harmless: it ends no thread either.
  *
  * @module
  */
@@ -29,18 +30,46 @@ const takers = /* @__PURE__ */ sharedByCopies("fatal-rejections", () => new Set<
 /** On Bun: the reasons of this turn that nobody has taken. */
 const untaken: unknown[] = [];
 
+/** The reasons that {@link harmless} has marked. */
+let harmlessReasons: WeakSet<object> | undefined;
+
 /** Whether this copy has a taker. Without one, a call need not note who has made it. */
 export let hasTaker = false;
 
 /** Adds a taker for good, since code can reject long after its system has shut down. */
 export function onFatalRejection(taker: Taker): void {
   hasTaker = true;
-  takers.add(taker);
-  if (takers.size > 1 || isDenoTest()) return;
+  const add = () => mayTakeAny() && addTaker(taker);
   // Deno takes 10 ms to load `process`, so that waits for the first rejection.
-  const events = globalThis as unknown as EventTarget; // true on Deno; Node's types lack it
-  if ("Deno" in globalThis) events.addEventListener("unhandledrejection", listen, { once: true });
-  else listen();
+  if (!("Deno" in globalThis)) add();
+  else if (!isDenoTest()) denoEvents().addEventListener("unhandledrejection", add, { once: true });
+}
+
+/**
+ * Marks a reason that is nobody's mistake. A rejection with it counts as handled, whichever
+ * promises have passed it on.
+ */
+export function harmless(reason: Error): Error {
+  if (harmlessReasons === undefined) {
+    harmlessReasons = new WeakSet();
+    if (!("Deno" in globalThis)) addTaker(isHarmless);
+    else denoEvents().addEventListener("unhandledrejection", preventIfHarmless);
+  }
+  harmlessReasons.add(reason);
+  return reason;
+}
+
+/** Whether {@link harmless} has marked a reason. */
+export function isHarmless(reason: unknown): boolean {
+  return reason instanceof Error && harmlessReasons?.has(reason) === true;
+}
+
+function preventIfHarmless(event: { preventDefault(): void }): void {
+  if (isHarmless(propertiesOf(event)["reason"])) event.preventDefault();
+}
+
+function denoEvents(): EventTarget {
+  return globalThis as unknown as EventTarget; // true on Deno; Node's types lack it
 }
 
 /** Outside of `deno test`, `Deno.test` is an empty function without parameters. */
@@ -49,19 +78,27 @@ export function isDenoTest(): boolean {
   return typeof test === "function" && test.length > 0;
 }
 
-function listen(): void {
+/** Whether rejections are offered in this thread. Bun 1.4 tells no async values with them. */
+function mayTakeAny(): boolean {
   const { process } = globalThis;
-  if (!process.getBuiltinModule("node:worker_threads").isMainThread) return;
+  const bun = process.versions["bun"];
+  const { isMainThread } = process.getBuiltinModule("node:worker_threads");
+  return isMainThread && (bun === undefined || !isBefore(bun, "1.5"));
+}
+
+function addTaker(taker: Taker): void {
+  takers.add(taker);
+  if (takers.size > 1) return;
+  const { process } = globalThis;
   const flags = "Deno" in globalThis ? "" : `${process.execArgv} ${process.env["NODE_OPTIONS"]}`;
   if (/--unhandled[-_]rejections/.test(flags)) return;
-  const bun = process.versions["bun"];
-  if (bun === undefined) process.on("uncaughtExceptionMonitor", onFatal);
-  // Bun 1.4 tells no async values, and with `--hot` no rejection ends the process.
-  else if (!isBefore(bun, "1.5") && !isBunHot()) listenOnBun();
+  if (process.versions["bun"] === undefined) process.on("uncaughtExceptionMonitor", onFatal);
+  else if (!isBunHot()) listenOnBun(); // with `--hot`, no rejection ends the process
 }
 
 function isTaken(reason: unknown): boolean {
   const { process } = globalThis;
+  if (isHarmless(reason)) return true; // before an owner logs it
   const hasHandler = process.listenerCount(EXCEPTION) > 0 ||
     process.hasUncaughtExceptionCaptureCallback();
   return !hasHandler && takers.values().some((taker) => taker(reason));

@@ -8,6 +8,7 @@
  */
 
 import process from "node:process";
+import { isHarmless } from "../../base/platform/fatal_rejections.ts";
 import { currentOwner, type RunHooks } from "../code_owner.ts";
 import { realClock } from "../time/real_time.ts";
 import { messageOf } from "../trace/describe.ts";
@@ -36,6 +37,7 @@ export function watchRejections(run: RunHooks): AsyncDisposable {
 }
 
 function onRejection(reason: unknown): void {
+  if (isHarmless(reason)) return;
   if (process.listenerCount("unhandledRejection") > 1) return; // the program handles them itself
   // Fails the run that the rejecting code belongs to. Bun does not tell whose code that is, so
   // there all current runs fail.

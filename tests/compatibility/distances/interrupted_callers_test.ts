@@ -159,3 +159,21 @@ test("a kill cancels a chain of calls that is deeper than the stack", async () =
   await caller.$kill();
   assert.ok(signal.aborted);
 });
+
+test("a loop with the signal of onStart ends at a kill or a restart", async () => {
+  await using system = await pul.actorSystem();
+  const callee = await Callee.spawn({ system });
+  const reasons: unknown[] = [];
+  class Follower extends Caller {
+    onStart() {
+      const { signal } = pul.context();
+      Array.fromAsync(callee.$with({ signal }).follow()).catch((error) => reasons.push(error));
+    }
+  }
+  const follower = await system.spawnClass(Follower, { restartPolicy: "on-failure" });
+  await eventually(isOpen(callee));
+  await assert.rejects(follower.fail());
+  await eventually(async () => reasons.length === 1 && (await callee.seen()).open === 1);
+  await follower.$kill();
+  await eventually(isClosed(callee));
+});

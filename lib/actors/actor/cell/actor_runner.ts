@@ -358,7 +358,7 @@ export class ActorRunner implements RejectionOwner {
 
   /** Fails the running calls at once, because the actor is interrupted. */
   interruptCalls(why: Interruption, cause?: Error): void {
-    this.#running?.abandon(() => this.#interrupted(why, cause));
+    this.#running?.interrupt(() => this.#interrupted(why, cause));
   }
 
   /** Fails the running calls at once with an error. */

@@ -6,6 +6,7 @@
  * @module
  */
 
+import { harmless } from "../../../base/platform/fatal_rejections.ts";
 import { type Clock, endsWithin } from "../../../base/platform/clock.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import type { LocalStream } from "./local_stream.ts";
@@ -134,12 +135,22 @@ export class RunningCalls {
     if (this.#envelopes.size === 0) return 0;
     await endsWithin(clock, this.whenIdle(), timeoutMs);
     const left = this.#envelopes.size;
-    this.abandon(error);
+    this.interrupt(error);
     return left;
   }
 
-  /** Fails all calls at once. Their signals abort, and later results are dropped. */
-  abandon(error: () => Error): void {
+  /**
+   * Abandons all calls because their actor ends. The calls that their methods have made then
+   * reject, which must not end the process if nobody awaits them.
+   *
+   * @param error Makes a new error each time, so that those of the callers are not harmless.
+   */
+  interrupt(error: () => Error): void {
+    this.abandon(error, () => harmless(error()));
+  }
+
+  /** Fails all calls at once. Their signals abort with `reason`, and later results are dropped. */
+  abandon(error: () => Error, reason: () => Error = error): void {
     const streams = new Map(this.#streams);
     const abandoned = [...this];
     this.#streams.clear();
@@ -148,7 +159,7 @@ export class RunningCalls {
       const stream = streams.get(envelope);
       if (stream === undefined) envelope.fail(error());
       else stream.fail(error());
-      envelope.abandon(error);
+      envelope.abandon(reason);
       envelope.done();
     }
     this.#resolveIdle();

@@ -15,7 +15,8 @@ import { actorStopped } from "../../actor/cell/stopped_target.ts";
 import { deadLetterOf } from "../../actor/dead_letters.ts";
 import { cancelRefusedStreams, cancelStreamsIn } from "../../actor/inner_streams.ts";
 import type { NodeId } from "../../../base/address.ts";
-import { PulsingRuntimeError } from "../../../base/errors.ts";
+import { isPulsingError, PulsingRuntimeError } from "../../../base/errors.ts";
+import { harmless } from "../../../base/platform/fatal_rejections.ts";
 import type { Body, BodyReader } from "../body_reader.ts";
 import type { FrameWriter } from "../frame_writer.ts";
 import { actorLane, type DeliveryOrder } from "../frames/delivery_order.ts";
@@ -104,7 +105,10 @@ export class CallReceiver implements ReplyLink {
   /** Takes a `cancel` frame: the caller has given up. */
   cancel(head: HeadReader): void {
     const call = this.#calls.get(head.varint());
-    call?.cancel(this.#parts.bodies.error(head)); // decoded only if the call is pending
+    if (call === undefined) return;
+    const reason = this.#parts.bodies.error(head);
+    // As in `RunningCalls.interrupt`: the caller's actor has ended.
+    call.cancel(isPulsingError(reason, "call-interrupted") ? harmless(reason) : reason);
   }
 
   answer(callId: number, value: unknown): readonly OutboundStream[] | undefined {
