@@ -31,6 +31,15 @@ export class LinkedQueue<T> {
     return this.#size;
   }
 
+  /** The oldest values, in their order; by default all. */
+  list(limit: number = Infinity): T[] {
+    const values: T[] = [];
+    for (let node = this.#first; node && values.length < limit; node = node.next) {
+      values.push(node.value);
+    }
+    return values;
+  }
+
   /** Adds a value at the end, and returns its node for {@link LinkedQueue.delete}. */
   add(value: T): LinkedQueueNode<T> {
     const node: LinkedQueueNode<T> = { value, queue: this, previous: this.#last, next: undefined };

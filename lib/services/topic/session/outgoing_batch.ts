@@ -8,6 +8,7 @@
  * @module
  */
 
+import type { LinkedQueueNode } from "../../../base/platform/linked_queue.ts";
 import type { Timer } from "../../../base/platform/clock.ts";
 import type { BatchResult, PublishedBatch } from "../broker_protocol.ts";
 import { lateError, type Publication } from "./publication.ts";
@@ -32,6 +33,8 @@ export class OutgoingBatch {
   end: number | undefined = undefined;
   /** One timer with the default timeout, shared by the messages that wait only for the broker. */
   timer: Timer | undefined = undefined;
+  /** Its place among the batches to send; `undefined` while it is not one of them. */
+  place: LinkedQueueNode<OutgoingBatch> | undefined = undefined;
   /** When a broker first accepted the batch. */
   #takenAt: number | undefined = undefined;
 

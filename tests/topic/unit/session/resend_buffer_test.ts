@@ -13,6 +13,7 @@ import {
   ResendBuffer,
 } from "../../../../lib/services/topic/session/resend_buffer.ts";
 import { test } from "../../../harness.ts";
+import { cpuMsOf } from "../../../platform/cpu_time.ts";
 
 const bufferAt = (clock: Clock, maxMessageBytes = Infinity) =>
   new ResendBuffer({ topic: "t", clock, maxMessageBytes, classes: DECLARED_CLASSES, giveUp() {} });
@@ -187,4 +188,18 @@ test("ResendBuffer: fewer messages may wait if each has a result of its own", ()
   assert.throws(add, { kind: "limit-exceeded", retryable: true });
   buffer.taken(buffer.next().slice(0, 1), reply(1));
   add();
+});
+
+test("ResendBuffer sends a burst of small batches in about the time that it takes to add them", () => {
+  const buffer = bufferAt({ now: () => 0, setTimer: () => ({ cancel() {} }) } as unknown as Clock);
+  const addMs = cpuMsOf(() => {
+    for (let n = 0; n < 100_000; n++) void buffer.add(n, n % 2 ? "a" : "b", {});
+  });
+  const sendMs = cpuMsOf(() => {
+    while (buffer.isUnsent) {
+      const batches = buffer.next();
+      buffer.taken(batches, { ...reply(...batches.map(() => 1)), settled: 1 });
+    }
+  });
+  assert.ok(sendMs < 3 * addMs, `${sendMs} ms to send, ${addMs} ms to add`);
 });
