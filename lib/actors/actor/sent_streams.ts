@@ -17,6 +17,12 @@ const MAX_SEARCHED = 64;
 
 const used = /* @__PURE__ */ new WeakSet<object>();
 
+/**
+ * The methods of the calls that have failed with a stream. Only their messages are searched, since
+ * that takes longer than the call itself, and grows with the size of an object.
+ */
+const failedMethods = /* @__PURE__ */ new Set<string | undefined>();
+
 /** False until a call with a stream has failed, so that other calls only pay for this flag. */
 export let mayRepeatStream = false;
 
@@ -30,22 +36,29 @@ export function useUp(stream: object): void {
   if (isReadOnce(stream)) used.add(stream);
 }
 
-/** Notes that a call over a link has failed with streams in it. It may be repeated in this thread. */
-export function expectRepeatedStream(): void {
+/** Notes that a call has failed with streams in it. It may be repeated in this thread. */
+export function expectRepeatedStream(method: string | undefined): void {
+  failedMethods.add(method);
   mayRepeatStream = true;
 }
 
 /** Marks the streams in the message of a call that has failed within this thread. */
-export function useUpStreamsIn(message: unknown): void {
+export function useUpStreamsIn(method: string | undefined, message: unknown): void {
   for (const stream of streamsIn(message)) {
     used.add(stream);
-    mayRepeatStream = true;
+    expectRepeatedStream(method);
   }
 }
 
 /** The error for a message within this thread, if it has a stream that is used up. */
-export function usedStreamError(message: unknown): Error | undefined {
-  return streamsIn(message).some((stream) => used.has(stream)) ? usedUp() : undefined;
+export function usedStreamError(method: string | undefined, message: unknown): Error | undefined {
+  const args = method !== undefined && Array.isArray(message) ? message : [message];
+  const values = failedMethods.has(method) ? streamsIn(message) : args;
+  return values.some(isUsed) ? usedUp() : undefined;
+}
+
+function isUsed(value: unknown): boolean {
+  return typeof value === "object" && value !== null && used.has(value);
 }
 
 /** Looks into arrays and plain objects, and runs no getters. */

@@ -118,6 +118,25 @@ test("within a thread, a stream passes from call to call until one has run and f
   await assert.rejects(reader.first(lines), USED_UP);
 });
 
+test("a failed upload makes the runtime search only the messages of its own method", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  const actor = await system.spawnClass(
+    class Picky {
+      refuse(_: unknown): void {
+        throw new RangeError("no");
+      }
+      accept(_: unknown): void {}
+    },
+  );
+  const lines = generate();
+  await assert.rejects(actor.refuse(lines));
+  let searches = 0;
+  await actor.accept(new Proxy({}, { ownKeys: () => Array(searches++).fill("key") }));
+  assert.equal(searches, 0);
+  await assert.rejects(actor.accept(lines), USED_UP);
+  await assert.rejects(actor.refuse({ lines }), USED_UP);
+});
+
 test("a stream stays usable after a failed dial", async () => {
   const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
   const base = { logger: pul.silentLogger, transport };

@@ -81,7 +81,7 @@ export class LocalAsk extends Envelope implements NestedAsk {
 
   /** Called when the call fails. If its method has begun, it may have read from those streams. */
   useUpStreams(): void {
-    if (this.cell !== undefined) useUpStreamsIn(this.payload);
+    if (this.cell !== undefined) useUpStreamsIn(this.method, this.payload);
   }
 
   override get hasFallback(): boolean {

@@ -59,7 +59,7 @@ export function askLocally(
   options: CallOptions | undefined,
   onRefused: OnRefused | undefined,
 ): Promise<unknown> {
-  const repeated = mayRepeatStream ? usedStreamError(payload) : undefined;
+  const repeated = mayRepeatStream ? usedStreamError(method, payload) : undefined;
   if (repeated !== undefined) return rejectSoon(repeated);
   const { clone } = inbox;
   const copy = clone === undefined ? payload : copyOf(clone, method, payload);

@@ -53,7 +53,7 @@ export class PendingCalls extends CallTable<PendingCall> {
     const call = this.take(callId);
     if (call === undefined) return false;
     call.sent.transfer?.drop();
-    if (call.sent.streams !== undefined) expectRepeatedStream();
+    if (call.sent.streams !== undefined) expectRepeatedStream(call.method);
     for (const stream of call.sent.streams ?? []) stream.fail(reason);
     return call.sent.transfer?.isWithheld !== true;
   }
@@ -74,10 +74,10 @@ export class PendingCalls extends CallTable<PendingCall> {
 
 /** Rejects a call as its caller. */
 export function fail(
-  { reject, values, sent }: Pick<PendingCall, "reject" | "values" | "sent">,
+  { reject, values, sent, method }: Omit<PendingCall, "className" | "from">,
   error: unknown,
 ): void {
-  if (sent.streams !== undefined) expectRepeatedStream();
+  if (sent.streams !== undefined) expectRepeatedStream(method);
   runWithValues(values, () => reject(error));
 }
 
