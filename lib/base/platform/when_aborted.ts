@@ -39,6 +39,16 @@ export function whenAborted(signal: AbortSignal | undefined, callback: () => voi
 }
 
 /**
+ * Makes a controller for a signal that one call after the other listens to. It keeps its listener,
+ * since adding and removing that for each call takes a twentieth of the time of a publish.
+ */
+export function busyController(): AbortController {
+  const controller = new AbortController();
+  whenAborted(controller.signal, () => {});
+  return controller;
+}
+
+/**
  * Waits for a promise until a signal aborts. The work behind the promise then goes on.
  *
  * @throws The signal's reason.

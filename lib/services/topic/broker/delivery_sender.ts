@@ -11,6 +11,7 @@
  * @module
  */
 
+import { busyController } from "../../../base/platform/when_aborted.ts";
 import { backoffMs } from "../../../base/platform/backoff.ts";
 import { type Clock, sleep } from "../../../base/platform/clock.ts";
 import { isPulsingError } from "../../../base/errors.ts";
@@ -63,7 +64,7 @@ export class DeliverySender {
    */
   isMember = false;
   readonly #options: DeliverySenderOptions;
-  readonly #ended = new AbortController();
+  readonly #ended = busyController();
   #isSending = false;
   #sending: Promise<void> = Promise.resolve();
 

@@ -8,6 +8,7 @@
  * @module
  */
 
+import { busyController } from "../../../base/platform/when_aborted.ts";
 import type { NodeId } from "../../../base/address.ts";
 import { ANSWER_MS } from "./broker_finder.ts";
 import type {
@@ -37,7 +38,7 @@ export class BrokerClient {
   isMember: boolean;
   readonly #broker: BrokerProxy;
   readonly #session: string;
-  readonly #ended = new AbortController();
+  readonly #ended = busyController();
 
   constructor(broker: BrokerProxy, session: string, isMember: boolean) {
     this.nodeId = broker.$ref.nodeId;
