@@ -144,7 +144,7 @@ export class Ledger {
 
   #owed(message: Message): string[] {
     const { sent, settled, handled } = message;
-    if (settled === undefined) return [`${show(sent)} hangs`];
+    if (settled === undefined) return this.#isAbandoned(message) ? [] : [`${show(sent)} hangs`];
     // Only a publish has a timeout, and no backlog is nearly as long.
     if (settled.error === "timeout") return [`${show(sent)} hung until its timeout`];
     if (settled.error !== undefined) return [];
@@ -154,6 +154,15 @@ export class Ledger {
     }
     const isOwed = isLostTell(message) && this.#excuseOf(message) === undefined;
     return isOwed ? [`${show(sent)} was accepted, but not handled`] : [];
+  }
+
+  /**
+   * Whether a pending promise has ended with its worker thread. A caller that ends gives up its call.
+   * Nobody has to await a tell or a publish, so those must still be handled.
+   */
+  #isAbandoned({ sent: { from, how }, handled }: Message): boolean {
+    const hasEnded = from !== nodeOf(from) && this.#endings.has(nodeOf(from));
+    return hasEnded && (how === "call" || handled.length > 0);
   }
 
   #unawaitedReaders({ sent, settled, handled }: Message): string[] {

@@ -89,6 +89,10 @@ const ALLOWED: Record<string, readonly Entry[]> = {
     settled("a"),
     settled("b"),
   ],
+  "a call that is pending when its thread ends": [
+    sent("a", { ...CALL, from: "home/thread" }),
+    ending("shutdown"),
+  ],
   "a publish before its reader has started": [...accepted("a", { to: TOPIC }), READER],
   "a publish whose reader leaves": [READER, ...accepted("a", { to: TOPIC }), ending("shutdown")],
   "a publish that two readers handle": [
@@ -101,6 +105,11 @@ const ALLOWED: Record<string, readonly Entry[]> = {
 
 const FORBIDDEN: Record<string, readonly [RegExp, ...Entry[]]> = {
   "a promise that hangs": [/hangs/, sent("a"), handled("a")],
+  "a tell that is pending when its thread ends": [
+    /hangs/,
+    sent("a", { from: "home/thread" }),
+    ending("shutdown"),
+  ],
   "a publish that times out": [/hung/, sent("a", { to: TOPIC }), settled("a", "timeout")],
   "a message that two actors handle": [/twice/, ...accepted("a"), handled("a"), handled("a", "b")],
   "a message that is overtaken": [
