@@ -34,7 +34,17 @@ async function simulated(kind: "member" | "visitor" | "follower", handleMs = 0) 
   await cluster.run(cls.spawn({ name: "audit", system: next }));
   await cluster.advance(5_000);
   const dispose = () => cluster[Symbol.asyncDispose]();
-  return { cluster, old, sender, byName, fixed, handled, warnings, [Symbol.asyncDispose]: dispose };
+  return {
+    cluster,
+    old,
+    own,
+    sender,
+    byName,
+    fixed,
+    handled,
+    warnings,
+    [Symbol.asyncDispose]: dispose,
+  };
 }
 
 for (const kind of ["member", "visitor", "follower"] as const) {
@@ -198,4 +208,16 @@ test("last tells: those that still wait when a late node closes its link reject"
   await cluster.run(tells);
   await cluster.stop(1);
   assert.ok(logged >= 99, `${logged} of 99 lost tells were logged`);
+});
+
+test("last tells: a steady sender of the node itself does not keep a mailbox full to the end", async () => {
+  await using all = await simulated("member", 5);
+  const { cluster, old, own, handled } = all;
+  let accepted = 0;
+  const send = async () => {
+    for (; accepted < 10_000; accepted++) await pul.tell(own).note(accepted);
+  };
+  const refused = assert.rejects(send(), { kind: "shutdown" });
+  await cluster.run(Promise.all([old.shutdown(), refused]));
+  assert.equal(handled.length, accepted);
 });

@@ -54,6 +54,7 @@ export class NodeDrain {
     this.deadline = this.#own.deadline;
     const keptMs = Math.min(HAND_OVER.share * shutdownTimeoutMs, HAND_OVER.mostMs);
     const handOver = () => {
+      node.refusesTells = true;
       void links.refuseTells();
       void this.#handOver();
     };

@@ -14,13 +14,14 @@
 
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import { machineOf, type Timer } from "../../../base/platform/clock.ts";
-import { asActorError, type PulsingRuntimeError } from "../../../base/errors.ts";
+import { asActorError, PulsingRuntimeError } from "../../../base/errors.ts";
 import type { ActorHooks } from "../actor_interfaces.ts";
 import { ActorRef, type ActorTarget } from "../actor_ref.ts";
 import { breakCycle } from "../calls/ask_cycle.ts";
 import type { CallOptions } from "../calls/call_options.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import type { OnRefused } from "../calls/refusal.ts";
+import { refusedTell } from "../calls/tell_promise.ts";
 import type { Wait } from "../calls/await_detection.ts";
 import type { Terminated, TerminationReason, Watcher } from "../termination_notice.ts";
 import { Mailbox, mailboxFull } from "../mailbox.ts";
@@ -42,7 +43,7 @@ import {
 } from "./local_call.ts";
 import { refuse, refuseAll } from "./call_failure.ts";
 import { actorStopped } from "./stopped_target.ts";
-import { GatedTarget } from "../current_call.ts";
+import { currentEnvelope, GatedTarget } from "../current_call.ts";
 import type { EntityScope } from "../entity_context.ts";
 
 /** One actor of this node. */
@@ -246,7 +247,10 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     options?: CallOptions,
     onRefused?: OnRefused,
   ): Promise<void> {
-    const { interceptors } = this.node;
+    const { interceptors, refusesTells } = this.node;
+    if (refusesTells && this.#mayHaveBacklog && currentEnvelope() === undefined) {
+      return refusedTell(shutsDown(this), onRefused);
+    }
     if (interceptors === undefined) return tellLocally(this, method, payload, options, onRefused);
     return tellIntercepted(this, interceptors, { method, payload, options }, onRefused);
   }
@@ -458,8 +462,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
    * {@link ActorCell.hasDiscarded} then says whether that was too short.
    */
   finish(waiter?: Envelope, timeoutMs?: number): Promise<void> {
-    // The worker of an actor has another mailbox.
-    if (this.#mailbox.length === 0 && !this.#runner.isInWorker) return this.stop("stopped", waiter);
+    if (!this.#mayHaveBacklog) return this.stop("stopped", waiter);
     return this.lifecycle.drain(waiter, timeoutMs ?? this.node.stopTime.callsMs);
   }
 
@@ -531,6 +534,11 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     return actorStopped(this.label, this.nodeId, cause ?? this.#lifecycle?.failure);
   }
 
+  /** The worker of an actor has another mailbox. */
+  get #mayHaveBacklog(): boolean {
+    return this.#mailbox.length > 0 || this.#runner.isInWorker;
+  }
+
   get #isInStart(): boolean {
     return this.#state === "starting" || this.#state === "restarting";
   }
@@ -570,6 +578,11 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
 
 const NO_TIMER: Timer = Object.freeze({ cancel: () => {} });
 const SETTLED: Promise<void> = Promise.resolve();
+
+function shutsDown({ label: actor, nodeId }: ActorCell): PulsingRuntimeError {
+  const text = `Cannot tell actor "${actor}": its node is shutting down`;
+  return new PulsingRuntimeError(text, { kind: "shutdown", actor, nodeId });
+}
 
 function answerFlush(envelope: Envelope): undefined {
   envelope.succeed(undefined);

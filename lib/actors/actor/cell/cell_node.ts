@@ -86,6 +86,11 @@ export interface CellNode {
   readonly counters: NodeCounters;
   readonly deadLetters: DeadLetters;
   readonly lostTells: LostTells;
+  /**
+   * Set late in a shutdown. An actor with a backlog then takes no more tells from code outside of
+   * all calls, so that it can handle those that it has accepted.
+   */
+  readonly refusesTells: boolean;
   /** Logs the errors that methods throw, without repeating them. */
   readonly failures: FailureLog;
   /** The listeners of `system.onFailure`. */

@@ -137,6 +137,7 @@ export class LocalNode implements CellNode {
   readonly system: unknown;
   readonly deadLetters: DeadLetters;
   readonly lostTells: LostTells;
+  refusesTells = false;
   readonly failures: FailureLog;
   readonly failureListeners: FailureListeners;
   readonly counters: NodeCounters = { messages: 0, spawned: 0, ended: 0, restarts: 0 };
