@@ -42,6 +42,9 @@ class Leaver extends Waiter {
     this.#left.resolve();
     await this.wait();
   }
+  async *leaveInStream(what: string, callees: Callees): AsyncGenerator<void> {
+    yield await this.leave(what, callees);
+  }
   async hasLeft(): Promise<void> {
     await this.#left.promise;
     this.#left = Promise.withResolvers();

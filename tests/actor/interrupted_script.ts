@@ -18,14 +18,19 @@ const farOff = await Forgetful.spawn({ placement: isThread ? "local" : "worker" 
 
 for (const what of Object.keys(LEFT_BEHIND)) {
   if (isThread && (what === "a pool" || what === "an entity")) continue;
-  for (const end of ["kill", "restart"]) {
-    const restartPolicy = end === "kill" ? "never" : "on-failure";
+  for (const end of ["kill", "kill in a stream", "restart"]) {
+    // To a callee in another thread, the end of a worker's stream is a caller that gives up.
+    if (isThread && end === "kill in a stream" && what === "a call of a call") continue;
+    const restartPolicy = end === "restart" ? "on-failure" : "never";
     const actor = await Forgetful.spawn({ placement, restartPolicy });
     const callees = { slow, farOff, ...!isThread && { pool } };
-    const running = actor.leave(what, callees).catch(() => {});
+    const left = end === "kill in a stream"
+      ? Array.fromAsync(actor.leaveInStream(what, callees))
+      : actor.leave(what, callees);
+    const running = left.catch(() => {});
     await actor.hasLeft();
     if (what === "a call of a call") await farOff.hasLeft();
-    await (end === "kill" ? actor.$kill() : actor.fail().catch(() => {}));
+    await (end === "restart" ? actor.fail().catch(() => {}) : actor.$kill());
     await running;
     for (let turns = 0; turns < 5; turns++) await new Promise((resolve) => setImmediate(resolve));
     await Promise.all([witness.ping(), farOff.ping()]);

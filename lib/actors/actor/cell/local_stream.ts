@@ -9,6 +9,7 @@
  * @module
  */
 
+import { harmless } from "../../../base/platform/fatal_rejections.ts";
 import { asActorError } from "../../../base/errors.ts";
 import type { ActorCell } from "./actor_cell.ts";
 import type { ActorRunner } from "./actor_runner.ts";
@@ -100,7 +101,9 @@ export class LocalStream implements StreamSource<unknown> {
 
   async cancel(reason?: unknown): Promise<void> {
     const isWaiting = this.#endWait !== undefined;
-    this.#envelope.cancel(reason ?? new DOMException("The stream was cancelled", "AbortError"));
+    // A reader that leaves, or a relay whose actor is killed, cancels the calls of the producer.
+    const left = () => harmless(new DOMException("The stream was cancelled", "AbortError"));
+    this.#envelope.cancel(reason ?? left());
     // While the producer works on an item, its `finally` blocks have to wait, perhaps forever.
     if (!isWaiting) await this.#closing;
   }
@@ -134,12 +137,16 @@ export class LocalStream implements StreamSource<unknown> {
     this.#end.when(callback);
   }
 
-  /** Ends the stream with an error for its consumer. The `finally` blocks of the producer run. */
-  fail(error: Error): void {
+  /**
+   * Ends the stream with an error for its consumer. The `finally` blocks of the producer run.
+   *
+   * @param reason What the producer's signal aborts with.
+   */
+  fail(error: Error, reason: Error = error): void {
     if (this.#isOver) return;
     this.#failure = error;
     this.#noteFailure(error);
-    void this.cancel(error);
+    void this.cancel(reason);
   }
 
   /** Not an async function, which would cost a second promise and a microtask for each item. */

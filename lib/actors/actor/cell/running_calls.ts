@@ -158,7 +158,7 @@ export class RunningCalls {
     for (const envelope of abandoned) {
       const stream = streams.get(envelope);
       if (stream === undefined) envelope.fail(error());
-      else stream.fail(error());
+      else stream.fail(error(), reason());
       envelope.abandon(reason);
       envelope.done();
     }
