@@ -221,3 +221,19 @@ test("last tells: a steady sender of the node itself does not keep a mailbox ful
   await cluster.run(Promise.all([old.shutdown(), refused]));
   assert.equal(handled.length, accepted);
 });
+
+test("last tells: those that a late shutdown gives up are logged before it resolves", async () => {
+  const limits = { shutdownTimeoutMs: 300, mailboxCapacity: 1, streamWindowItems: 2 };
+  let logged = 0;
+  const error = (_: string, fields?: pul.LogFields) => void (logged += Number(fields?.count ?? 0));
+  const logger = { ...pul.silentLogger, error };
+  await using cluster = await TestCluster.start(2, { limits, logger });
+  const [other, old] = [cluster.at(0).system, cluster.at(1).system];
+  await other.spawn({ receive: () => new Promise(() => {}) }, { name: "stuck" });
+  const stuck = await cluster.run(old.resolve("stuck"));
+  const tells = Promise.allSettled(Array.from({ length: 100 }, (_, id) => stuck.tell(id)));
+  const loggedAtEnd = await cluster.run(old.shutdown().then(() => logged));
+  const rejected = (await tells).filter(({ status }) => status === "rejected");
+  assert.ok(rejected.length > 90);
+  assert.equal(loggedAtEnd, rejected.length);
+});

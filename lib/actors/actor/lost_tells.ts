@@ -79,6 +79,15 @@ export class LostTells {
     this.#flush();
   }
 
+  /**
+   * Logs the tells that still waited when a shutdown cut their links, since the process may exit
+   * next. Their rejections need a turn to get here.
+   */
+  async finish(): Promise<void> {
+    await new Promise<void>((resolve) => this.#clock.defer(resolve));
+    this.#flush();
+  }
+
   #flushLater(): void {
     const flush = () => this.#flush();
     outsideCalls(() => {

@@ -133,6 +133,7 @@ export class NodeLifecycle {
     watches.close();
     const { linksMs } = deadline;
     await Promise.all([network.close(linksMs), services.runPhase("close", linksMs)]);
+    if (deadline.hookMs === 0) await this.#parts.node.lostTells.finish();
     await this.#parts.closeMonitor();
     for (const work of this.#lastWork) work[Symbol.dispose]();
   }
