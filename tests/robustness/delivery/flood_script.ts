@@ -55,7 +55,11 @@ class Slow {
 
 /** The other actor of the receiver. */
 class Other {
-  readonly #growth = watchGrowth();
+  #growth = () => 0;
+
+  watch(): void {
+    this.#growth = watchGrowth();
+  }
 
   release(): void {
     gate.resolve();
@@ -77,6 +81,7 @@ if (seed === undefined) {
 async function flood(count: number): Promise<FloodResult> {
   const slow = (await system.resolve("slow", { timeoutMs: 30_000 })).asType(Slow);
   const other = (await system.resolve("other", { timeoutMs: 30_000 })).asType(Other);
+  await other.watch(); // both begin once the link is up
   const growth = watchGrowth();
   const beganAt = performance.now();
   let accepted = 0;
