@@ -142,11 +142,12 @@ export class Handover {
   }
 
   /** Waits for gossip about new hosts. They may have records, or be the only ones to take ours. */
-  async untilNewcomersKnown(): Promise<void> {
+  async untilNewcomersKnown(signal?: AbortSignal): Promise<void> {
     const { clock, limits } = this.#services;
     const until = clock.now() + Math.min(2 * NEWCOMER_MS, limits.shutdownTimeoutMs / 4);
     while (this.#phase !== "closed" && this.hasNewcomers && clock.now() < until) {
-      await sleep(clock, FIRST_PAUSE_MS);
+      await sleep(clock, FIRST_PAUSE_MS, signal).catch(() => {});
+      if (signal?.aborted) return;
     }
   }
 
@@ -198,7 +199,7 @@ export class Handover {
     const backoff = new Backoff(FIRST_PAUSE_MS, LAST_PAUSE_MS);
     while (!signal.aborted) {
       const kept = await this.#ask(peer, signal);
-      if (this.hasNewcomers) await this.untilNewcomersKnown();
+      if (this.hasNewcomers) await this.untilNewcomersKnown(signal);
       if (signal.aborted) return;
       const isSettled = kept === "any" ? clock.now() >= skipAt : kept.size === 0;
       if (isSettled) this.#unsettled.delete(peer.nodeId);
