@@ -23,7 +23,8 @@ export interface Limits {
    * Messages that the mailbox of an actor holds.
    *
    * When it is full, the actor's option `mailboxOverflow` decides; by default senders wait in
-   * order.
+   * order. Each other node or thread may first send this many more tells to the actor, whatever the
+   * actor's own capacity is.
    *
    * @default 256
    */
@@ -202,8 +203,7 @@ export interface Limits {
    */
   readonly maxStreams: number;
   /**
-   * Items that the producer of a stream may be ahead of its consumer on another node. Also the
-   * tells that another node or thread may send to an actor whose mailbox is full.
+   * Items that the producer of a stream may be ahead of its consumer on another node.
    *
    * @default 1_024
    */

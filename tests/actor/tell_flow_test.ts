@@ -6,7 +6,7 @@ import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { Gate, type Sink, SinkActor, Sinks, Source } from "./tell_flow_actors.ts";
 
-const LIMITS = { mailboxCapacity: 4, streamWindowItems: 8, maxPendingCalls: 40 };
+const LIMITS = { mailboxCapacity: 4, maxPendingCalls: 40 };
 const DISTANCES = ["one thread", "a worker", "another node", "a worker of another node"] as const;
 
 let classes = 0;

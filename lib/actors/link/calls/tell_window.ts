@@ -5,6 +5,9 @@
  * sender may be only one window ahead of each actor's mailbox, and the receiver takes every tell
  * within that window. The receiver returns credit in `room` frames.
  *
+ * A window has the receiver's limits `mailboxCapacity` and `streamWindowBytes`. It is no longer, since
+ * a shutdown has to work off all tells that have resolved.
+ *
  * Each tell frame states its _cost_, the memory that it will take on arrival, and the credit repeats
  * that number. So the two sides need not agree on how to count it.
  *
@@ -138,9 +141,9 @@ export class TellCredit {
     count(this.#owed, target, cost);
     this.#items++;
     this.#bytes += cost;
-    const { streamWindowItems, streamWindowBytes } = this.#limits;
+    const { mailboxCapacity, streamWindowBytes } = this.#limits;
     const windowBytes = Math.min(streamWindowBytes, this.#linkBytes);
-    if (2 * this.#items < streamWindowItems && 2 * this.#bytes < windowBytes) return;
+    if (2 * this.#items < mailboxCapacity && 2 * this.#bytes < windowBytes) return;
     const owed = this.#owed;
     this.#owed = new Map();
     this.#items = 0;
