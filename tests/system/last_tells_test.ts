@@ -237,3 +237,10 @@ test("last tells: those that a late shutdown gives up are logged before it resol
   assert.ok(rejected.length > 90);
   assert.equal(loggedAtEnd, rejected.length);
 });
+
+test("last tells: a shutdown that discards a backlog names the limit", async () => {
+  await using all = await simulated("member", 1_000);
+  for (let id = 0; id < 20; id++) await all.cluster.run(pul.tell(all.fixed).note(id));
+  await all.cluster.run(all.old.shutdown());
+  assert.ok(all.warnings.some((text) => /discards messages.*shutdownTimeoutMs/.test(text)));
+});

@@ -24,6 +24,10 @@ import { ShutdownDeadline } from "./node/shutdown_deadline.ts";
 import { isRuntimeActor, isRuntimeClass } from "./services/runtime_actor_marks.ts";
 import type { ServiceHost } from "./services/service_host.ts";
 
+const CUTS_STREAMS = "the shutdown cuts streams that did not end in time, raise shutdownTimeoutMs";
+const DISCARDS_MESSAGES = "the shutdown discards messages that were not handled in time, raise " +
+  "shutdownTimeoutMs or lower mailboxCapacity";
+
 /** Ends the work of one thread, then its actors. */
 export class ThreadShutdown {
   /** The deadline that all actors of the thread share. */
@@ -91,7 +95,7 @@ export class ThreadShutdown {
 
   /** Stops the actors of users; `undefined` if they have all ended at once. */
   stopActors(): Promise<unknown> | undefined {
-    if (this.#hasWaited) this.#warnOfOpenStreams();
+    if (this.#hasWaited) this.#warnOfLeftWork();
     this.deadline.beginStop();
     const stopped = this.#node.stopActors((cell) => !isRuntimeActor(cell));
     return stopped?.then(() => this.#deliver()) ?? this.#deliver();
@@ -108,18 +112,18 @@ export class ThreadShutdown {
     await this.#node.close();
   }
 
-  /**
-   * Warns about open streams. Stopping an actor logs abandoned calls, but ends streams silently.
-   */
-  #warnOfOpenStreams(): void {
+  /** Names the cause, which the errors of cut streams and of discarded messages do not. */
+  #warnOfLeftWork(): void {
     let streams = 0;
+    let messages = 0;
     for (const cell of this.#node.cells()) {
-      if (isBusyUserActor(cell)) streams += cell.runner.openStreams;
+      if (!isBusyUserActor(cell)) continue;
+      streams += cell.runner.openStreams;
+      messages += cell.mailboxLength;
     }
-    if (streams === 0) return;
     const { logger, limits: { shutdownTimeoutMs } } = this.#node;
-    const text = "the shutdown cuts streams that did not end in time, raise shutdownTimeoutMs";
-    logger.warn(text, { streams, shutdownTimeoutMs });
+    if (streams > 0) logger.warn(CUTS_STREAMS, { streams, shutdownTimeoutMs });
+    if (messages > 0) logger.warn(DISCARDS_MESSAGES, { messages, shutdownTimeoutMs });
   }
 
   /**
