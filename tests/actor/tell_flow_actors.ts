@@ -30,6 +30,9 @@ class SinkActor {
   seen(): unknown[] {
     return [...this.state.seen];
   }
+  *progress(): Generator<number> {
+    yield this.state.seen.push("ran");
+  }
   /** Waits for a source that tells this actor. */
   async import(source: pul.ActorProxy<SourceActor>, own: Sink, count: number): Promise<string> {
     return await source.send(own, count);

@@ -15,7 +15,7 @@ let classes = 0;
 async function open(distance: string, limits: Partial<pul.Limits> = {}) {
   const lost: pul.LogFields[] = [];
   const note = (text: string, fields: pul.LogFields = {}) => {
-    if (text === "tells were lost") lost.push(fields);
+    if (["tells were lost", "a tell failed"].includes(text)) lost.push(fields);
   };
   const options = {
     addr: "127.0.0.1:0",
@@ -95,6 +95,13 @@ for (const distance of [...DISTANCES, "an entity", "an entity of another node"])
     const seen = sink.seen();
     await at.gate.open();
     assert.deepEqual([await seen, at.lost], [upTo(300), []]);
+  });
+
+  test(`a tell to a generator method, which cannot run, is logged (${distance})`, async () => {
+    await using at = await open(distance);
+    await pul.tell(await at.sink()).progress();
+    await eventually(() => at.lost.length > 0);
+    assert.deepEqual(at.lost.map(({ method }) => method), ["progress"]);
   });
 
   test(`a burst from a worker arrives whole (${distance})`, async () => {

@@ -51,6 +51,8 @@ export class EntityTarget extends GatedTarget implements ActorTarget {
   readonly entityKey: string;
   readonly identity: string;
   readonly #router: () => CallRouter;
+  /** The system of the last tell. After its shutdown, it can no longer be looked up. */
+  #teller: ServiceHost | undefined = undefined;
 
   /**
    * @param router Looked up for each call, so that a proxy can be made before its system starts.
@@ -81,14 +83,16 @@ export class EntityTarget extends GatedTarget implements ActorTarget {
   tellNow(method: string | undefined, payload: unknown, options?: CallOptions): Promise<void> {
     const call = { key: this.entityKey, method, payload, options, onRefused: undefined };
     try {
-      return this.#router().tell(call);
+      const router = this.#router();
+      this.#teller = router.services;
+      return router.tell(call);
     } catch (error) {
       return Promise.reject(error);
     }
   }
 
   logLostTell(method: string | undefined, error: unknown): void {
-    this.#router().services.node.lostTells.add({
+    (this.#teller ?? this.#router().services).node.lostTells.add({
       actor: labelOf(this.className, this.entityKey),
       method,
       error,

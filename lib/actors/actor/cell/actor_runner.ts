@@ -41,6 +41,7 @@ import {
   isCallersError,
   logFailure,
   logLateFailure,
+  logUnreadStream,
 } from "./call_failure.ts";
 import { LocalStream } from "./local_stream.ts";
 import { type RunningCall, RunningCalls } from "./running_calls.ts";
@@ -469,7 +470,7 @@ export class ActorRunner implements RejectionOwner {
     const stream = new LocalStream(this, envelope, iterator);
     if (!envelope.wantsReply) {
       void stream.cancel();
-      return;
+      return logUnreadStream(this.cell.node.logger, this.cell.label, envelope.method);
     }
     const { node } = this.cell;
     running.addStream(envelope, stream, node.loop.now);

@@ -15,8 +15,9 @@ import {
   isPulsingError,
   type PulsingActorError,
   type PulsingError,
-  type PulsingRuntimeError,
+  PulsingRuntimeError,
 } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/platform/logger.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import { Refusal } from "../calls/refusal.ts";
 import { deadLetterOf } from "../dead_letters.ts";
@@ -117,6 +118,18 @@ export function failCall(cell: ActorCell, envelope: Envelope, error: unknown): v
   leaveEnvelope(previous);
   envelope.fail(failure);
   envelope.done();
+}
+
+/** Logs that a tell has returned a stream. The body of a generator method has then never run. */
+export function logUnreadStream(logger: Logger, actor: string, method: string | undefined): void {
+  const error = new PulsingRuntimeError(
+    `Cannot run "${
+      method ?? "receive"
+    }" of "${actor}" by a tell: it returns a stream, call it and ` +
+      "read that instead",
+    { kind: "unsupported", actor },
+  );
+  logger.error("a tell failed", { actor, method, error });
 }
 
 /** Logs an error that no caller gets, because the caller has given up. */

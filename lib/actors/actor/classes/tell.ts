@@ -52,8 +52,8 @@ const PROXY = check(
  * Returns the methods of a proxy as tells: messages without an answer.
  *
  * A tell resolves and rejects as {@link ActorRef.tell} does. It stays in order with the sender's
- * calls. What the method returns is dropped, so a generator never runs. What it throws is logged on
- * the actor's node.
+ * calls. What the method returns is dropped, and what it throws is logged on the actor's node. A
+ * generator cannot run by a tell, which is logged too.
  *
  * @param proxy The proxy of an actor or an entity. The headers and the trace of its `$with` travel
  * with each tell. Its timeout and signal do not apply.
