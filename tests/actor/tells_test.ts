@@ -4,9 +4,15 @@ import assert from "node:assert/strict";
 import { StoppedTarget } from "../../lib/actors/actor/cell/stopped_target.ts";
 import { LostTells } from "../../lib/actors/actor/lost_tells.ts";
 import { ManualClock } from "../../lib/testing/mod.ts";
+import {
+  ChildProcess,
+  ownRuntime,
+  runtimeCommand,
+} from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { eventually, runtime, skip, test } from "../harness.ts";
 import { ManualNodes } from "../link/manual_nodes.ts";
+import { collectInto } from "../tools/other_runtime.ts";
 import { unhandled } from "./unhandled.ts";
 
 class Sync {
@@ -93,4 +99,24 @@ test("an un-awaited tell to a stopped target is not an unhandled rejection", asy
     new LostTells(new ManualClock(), pul.silentLogger),
   );
   assert.deepEqual(await unhandled(() => void new pul.ActorRef(target).tell(1)), []);
+});
+
+async function linesOf(ending: string): Promise<string[]> {
+  const lines: string[] = [];
+  await using child = new ChildProcess({
+    command: await runtimeCommand(ownRuntime),
+    script: new URL("lost_at_exit_script.ts", import.meta.url),
+    env: { ENDING: ending, NO_COLOR: "1" },
+    onLine: collectInto(lines),
+  });
+  await child.ended;
+  return lines;
+}
+
+test("lost tells that were only counted are logged when a script ends by itself", async () => {
+  assert.deepEqual(await linesOf("none"), ["actor-stopped 1", "actor-stopped 9"]);
+});
+
+test("an ignored tell to an entity does not end a program that shuts down at once", async () => {
+  assert.deepEqual((await linesOf("shutdown")).filter((line) => !/^[a-z-]+ 1$/.test(line)), []);
 });

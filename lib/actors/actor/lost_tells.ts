@@ -33,6 +33,8 @@ interface LostPublish {
   readonly error: unknown;
 }
 
+type AtExit = (callback: () => void) => Disposable;
+
 /** The losses of one actor and reason since their last entry. */
 interface Unsaid {
   count: number;
@@ -41,17 +43,23 @@ interface Unsaid {
 
 /**
  * Logs the first loss of an actor and a reason at once, and the number of further ones once a minute
- * and at the shutdown. The counts of all entries add up to the number of lost tells.
+ * and at the shutdown or the exit. The counts of all entries add up to the number of lost tells.
  */
 export class LostTells {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #unsaid = new Map<string, Unsaid>();
   #timer: Timer | undefined = undefined;
+  readonly #atExit: AtExit | undefined;
+  #exitListener: Disposable | undefined = undefined;
   #isClosed = false;
 
-  /** @param clock Its timers must not keep the process alive. */
-  constructor(clock: Clock, logger: Logger) {
+  /**
+   * @param clock Its timers must not keep the process alive.
+   * @param atExit Runs a callback if the process ends, until its result is disposed.
+   */
+  constructor(clock: Clock, logger: Logger, atExit?: AtExit) {
+    this.#atExit = atExit;
     this.#clock = clock;
     this.#logger = logger;
   }
@@ -92,12 +100,16 @@ export class LostTells {
     const flush = () => this.#flush();
     outsideCalls(() => {
       if (this.#isClosed) this.#clock.defer(flush);
-      else this.#timer = this.#clock.setTimer(flush, PERIOD_MS);
+      else {
+        this.#timer = this.#clock.setTimer(flush, PERIOD_MS);
+        this.#exitListener = this.#atExit?.(() => this.close());
+      }
     });
   }
 
   #flush(): void {
     this.#timer?.cancel();
+    this.#exitListener?.[Symbol.dispose]();
     for (const [key, unsaid] of this.#unsaid) {
       if (unsaid.count === 0 || this.#isClosed) this.#unsaid.delete(key);
       if (unsaid.count > 0) this.#log(unsaid);

@@ -245,3 +245,10 @@ export function denoCore(): unknown {
 function denoGlobal(): DenoGlobal | undefined {
   return (globalThis as { readonly Deno?: DenoGlobal }).Deno; // other runtimes do not declare it
 }
+
+/** Runs a callback when the process ends by itself or by `exit`, until the result is disposed. */
+export function atExit(callback: () => void): Disposable {
+  const { process } = globalThis;
+  process.once("exit", callback);
+  return { [Symbol.dispose]: () => void process.off("exit", callback) };
+}

@@ -40,7 +40,7 @@ import {
 import { backgroundClock, type Clock, systemClock } from "../../../base/platform/clock.ts";
 import { asError, PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Limits } from "../../../base/limits.ts";
-import { cpuTimeMs } from "../../../base/platform/runtime.ts";
+import { atExit, cpuTimeMs } from "../../../base/platform/runtime.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
 import { type Random, randomId } from "../../../base/platform/random.ts";
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
@@ -186,7 +186,7 @@ export class LocalNode implements CellNode {
     if (options.clone !== undefined) this.clone = options.clone;
     this.withTimeout = options.withTimeout;
     const timers = options.clock === systemClock ? backgroundClock : undefined;
-    this.lostTells = new LostTells(timers ?? options.clock, options.logger);
+    this.lostTells = new LostTells(timers ?? options.clock, options.logger, timers && atExit);
     const onBlock = (block: Block) => options.onBlock?.(block);
     this.loop = new LoopWatch(options.clock, timers, onBlock, timers && cpuTimeMs);
     this.dispatcher = new Dispatcher(options.clock, options.limits, options.logger, this.loop);
