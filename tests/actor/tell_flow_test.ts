@@ -141,6 +141,18 @@ for (const distance of [...DISTANCES, "an entity", "an entity of another node"])
 }
 
 for (const distance of DISTANCES) {
+  test(`a loop of awaited tells to a stopped actor soon fails (${distance})`, async () => {
+    await using at = await open(distance);
+    const own = await Sinks.spawn({ system: at.system, placement: at.placement });
+    const sink = (await at.here.refer(own.$ref.actorId)).asType(SinkActor);
+    const source = await Sinks.spawn({ system: at.here, placement: "worker" });
+    await own.$stop();
+    await assert.rejects(async () => {
+      for (const mark of upTo(50)) await pul.tell(sink).take(mark);
+    }, { kind: "actor-stopped" });
+    await assert.rejects(source.flood(sink, 50), { kind: "actor-stopped" });
+  });
+
   test(`a sequential producer is slowed down too (${distance})`, async () => {
     await using at = await open(distance);
     const [sink, other] = [await at.sink(), await at.sink()];

@@ -142,6 +142,8 @@ export class FrameReceiver {
           items: head.varint(),
           bytes: head.varint(),
         });
+      case FrameKind.gone:
+        return calls.onGone(this.#names.read(head));
       case FrameKind.item:
         return this.#items.item(head, body, bulkId);
       case FrameKind.end:

@@ -90,6 +90,11 @@ export class FrameWriter {
     this.#name(FrameKind.room, target, items, bytes);
   }
 
+  /** Says that a tell was for an actor that has stopped. */
+  gone(target: string): void {
+    this.#name(FrameKind.gone, target);
+  }
+
   /** Asks to be told when an actor ends. */
   watch(target: string): void {
     this.#name(FrameKind.watch, target);

@@ -67,6 +67,8 @@ export const FrameKind = {
   refusal: 0x16,
   /** The receiver of tells lets their sender send more to an actor. */
   room: 0x17,
+  /** A tell was for an actor that has stopped, so further ones need not be sent. */
+  gone: 0x18,
   /** One item of a stream. */
   item: 0x20,
   /** The stream has ended. */

@@ -169,6 +169,7 @@ class Reader {
         return { serial: head.varint() };
       case FrameKind.control:
         return { body: this.#body(head) };
+      case FrameKind.gone:
       case FrameKind.watch:
       case FrameKind.unwatch:
       case FrameKind.unwatched:
@@ -279,6 +280,11 @@ const VECTORS: Readonly<Record<string, Vector>> = {
     limits: IN_FULL,
     write: (writer) => writer.room(ACTOR, { items: 512, bytes: 131_072 }),
     fields: [{ kind: "room", target: ACTOR, items: 512, bytes: 131_072 }],
+  },
+  gone: {
+    limits: IN_FULL,
+    write: (writer) => writer.gone(ACTOR),
+    fields: [{ kind: "gone", target: ACTOR }],
   },
   "ask, all fields, names interned": {
     write: (writer) =>

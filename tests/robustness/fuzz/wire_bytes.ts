@@ -275,6 +275,7 @@ const PAYLOADS: readonly (readonly [number, Payload])[] = [
   [FrameKind.chunk, (dice) => [...varint(1 + dice.below(3)), ...dice.bytes(dice.below(9))]],
   [FrameKind.drop, (dice) => varint(1 + dice.below(3))],
   [FrameKind.room, (dice) => [...name(dice), ...id(dice), ...id(dice)]],
+  [FrameKind.gone, name],
   [FrameKind.watch, name],
   [FrameKind.unwatch, name],
   [FrameKind.terminated, (dice) => [...name(dice), dice.below(7), ...record(dice, 0)]],

@@ -64,6 +64,8 @@ export class CallReceiver implements ReplyLink {
   /** The asks without an answer, by id. */
   readonly #calls = new CallTable<InboundCall>();
   readonly #credit: TellCredit;
+  /** A burst of tells to a stopped actor gets one `gone` frame. */
+  #lastGone: string | undefined = undefined;
 
   constructor(parts: CallReceiverParts) {
     this.#parts = parts;
@@ -137,6 +139,12 @@ export class CallReceiver implements ReplyLink {
     const { link, writer } = this.#parts;
     this.#calls.take(callId);
     if (link.isUp) writer.refusal(callId, error);
+  }
+
+  gone(target: string): void {
+    const { link, writer } = this.#parts;
+    if (link.isUp && target !== this.#lastGone) writer.gone(target);
+    this.#lastGone = target;
   }
 
   drop(callId: number): void {

@@ -26,6 +26,7 @@ import { nestedAnswer } from "../../actor/calls/nested_calls.ts";
 import { type OnRefused, Refusal, refused } from "../../actor/calls/refusal.ts";
 import { unlessTellCycle } from "../../actor/calls/tell_cycle.ts";
 import { ACCEPTED } from "../../actor/calls/tell_promise.ts";
+import { actorStopped } from "../../actor/cell/stopped_target.ts";
 import { currentEnvelope } from "../../actor/current_call.ts";
 import type { ActorId, ActorPath, NodeId } from "../../../base/address.ts";
 import type { PulsingRuntimeError } from "../../../base/errors.ts";
@@ -78,6 +79,8 @@ export interface CallSenderParts {
 export class CallSender {
   readonly #parts: CallSenderParts;
   readonly #pending = new PendingCalls();
+  /** The peer's actors that have refused a tell because they have stopped, the oldest first. */
+  readonly #gone = new Set<string>();
 
   constructor(parts: CallSenderParts) {
     this.#parts = parts;
@@ -147,6 +150,7 @@ export class CallSender {
       try {
         const outbound = relayedCall(target, call, host.clock, host.random);
         if (!call.wantsReply) {
+          if (this.isGone(target)) return refuse(actorStopped(path ?? target, link.nodeId));
           const { transfer } = writer.tell(outbound);
           if (transfer === undefined) return resolve(undefined);
           return this.#whenSent(transfer).then(resolve, refuse);
@@ -171,6 +175,18 @@ export class CallSender {
         reject(error);
       }
     });
+  }
+
+  /** Whether a tell to an actor would be lost, because the peer has said that it has stopped. */
+  isGone(target: string): boolean {
+    return this.#gone.size > 0 && this.#gone.has(target);
+  }
+
+  /** Takes a `gone` frame. */
+  onGone(target: string): void {
+    this.#gone.add(target);
+    const [oldest = ""] = this.#gone;
+    if (this.#gone.size > this.#parts.host.limits.rememberedEnds) this.#gone.delete(oldest);
   }
 
   /** Takes a `reply` frame. */

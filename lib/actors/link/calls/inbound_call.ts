@@ -13,7 +13,7 @@ import { USER_HEADER, withoutUser } from "../../actor/calls/call_user.ts";
 import { Envelope } from "../../actor/calls/envelope.ts";
 import { cancelStreamsIn } from "../../actor/inner_streams.ts";
 import { ReplyStream } from "../../actor/reply_stream.ts";
-import { PulsingTimeoutError } from "../../../base/errors.ts";
+import { isPulsingError, PulsingTimeoutError } from "../../../base/errors.ts";
 import type { Clock, Timer } from "../../../base/platform/clock.ts";
 import type { InboundLoad } from "../inbound_load.ts";
 import { cancelUnread, type InboundStream } from "../streams/inbound_stream.ts";
@@ -30,6 +30,8 @@ export interface ReplyLink {
   fail(callId: number, error: unknown): void;
   /** Answers that no actor has handled the call and none will. */
   refuse(callId: number, error: unknown): void;
+  /** Says that a tell was for an actor that has stopped. */
+  gone(target: string): void;
   /** Forgets a call without sending an answer: its caller has given up. */
   drop(callId: number): void;
   /** Makes a live reference to the calling actor; `undefined` for a malformed text. */
@@ -143,6 +145,9 @@ export class InboundCall extends Envelope {
 
   override refuse(error: Error): void {
     if (this.#mayReply()) this.#link.refuse(this.#callId, error);
+    if (!this.wantsReply && isPulsingError(error, "actor-stopped")) {
+      this.#link.gone(this.#head.target);
+    }
     this.release();
   }
 

@@ -18,6 +18,7 @@ import { captureSender, currentEnvelope, GatedTarget } from "../../actor/current
 import type { Watcher } from "../../actor/termination_notice.ts";
 import type { EndMode } from "../../actor/stop_options.ts";
 import type { CellNode } from "../../actor/cell/cell_node.ts";
+import { actorStopped } from "../../actor/cell/stopped_target.ts";
 import type { Envelope, MessageKind } from "../../actor/calls/envelope.ts";
 import { type OnRefused, Refusal } from "../../actor/calls/refusal.ts";
 import {
@@ -309,7 +310,8 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     onRefused: OnRefused | undefined,
   ): Promise<void> {
     if (link.refusesTellsTo(this.nodeId)) return refusedTell(shutsDown(this), onRefused);
-    return link.calls.tell(message, options);
+    if (!link.calls.isGone(message.target)) return link.calls.tell(message, options);
+    return refusedTell(actorStopped(this.path ?? this.actorId, this.nodeId), onRefused);
   }
 
   /** Lets a shutdown of this node wait for a link for which a tell waits. */
