@@ -3,17 +3,17 @@
 import process from "node:process";
 import * as pul from "../../mod.ts";
 
-const Progress = pul.entity(
-  class {
-    add(): void {}
-  },
-  { name: "Progress" },
-);
 const error: pul.Logger["error"] = (_, fields) => {
   process.stdout.write(`${fields?.["reason"]} ${fields?.["count"]}\n`);
 };
 const system = await pul.init({ storage: "memory", logger: { ...pul.silentLogger, error } });
 if (process.env["ENDING"] === "shutdown") {
+  const Progress = pul.entity(
+    class {
+      add(): void {}
+    },
+    { name: "Progress" },
+  );
   void pul.tell(Progress.at("a")).add();
   await pul.shutdown();
 } else {

@@ -143,7 +143,7 @@ for (const distance of [...DISTANCES, "an entity", "an entity of another node"])
 for (const distance of DISTANCES) {
   test(`a loop of awaited tells to a stopped actor soon fails (${distance})`, async () => {
     await using at = await open(distance);
-    const own = await Sinks.spawn({ system: at.system, placement: at.placement });
+    const own = await Sinks.spawn({ system: at.system, placement: at.placement, name: "ended" });
     const sink = (await at.here.refer(own.$ref.actorId)).asType(SinkActor);
     const source = await Sinks.spawn({ system: at.here, placement: "worker" });
     await own.$stop();
