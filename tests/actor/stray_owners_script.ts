@@ -195,7 +195,7 @@ const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
   },
   async "a poller that works between its rejections does not run out of restarts"() {
     const clock = new ManualClock();
-    const system = await pul.actorSystem({ clock, logger });
+    const system = await pul.actorSystem({ clock, logger, storage: "memory" });
     let poll = Promise.withResolvers<void>();
     class Poller {
       onStart() {

@@ -134,10 +134,14 @@ const PROGRAMS: Record<string, (actor: Actor) => unknown> = {
 async function main(): Promise<void> {
   await pul.init({ logger });
   await PROGRAMS[program]?.(await Runner.spawn(options));
+  // The runtimes report a rejection before any timer. But Bun still runs those that are due by then,
+  // as the first one is on a busy machine.
   setTimeout(() => {
-    say("went on");
-    process.exit();
-  }, 100); // the runtimes report a rejection before any timer
+    setTimeout(() => {
+      say("went on");
+      process.exit();
+    }, 10);
+  }, 100);
 }
 
 // While a top-level await is pending, Bun reports an unhandled rejection but goes on.
