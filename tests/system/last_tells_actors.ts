@@ -21,6 +21,7 @@ class TallyActor {
 }
 
 class TellerActor {
+  #finish: (() => Promise<void>) | undefined;
   #last: pul.ActorProxy<TallyActor> | undefined;
   /** Tells until a tell is refused, and returns how many were accepted. */
   async untilRefused(tally: pul.ActorProxy<TallyActor>): Promise<number> {
@@ -30,6 +31,16 @@ class TellerActor {
       await new Promise((resolve) => setTimeout(resolve, 0));
     }
     throw new Error("no tell was refused");
+  }
+  /** Goes on telling after its answer, and writes how many tells were accepted at its stop. */
+  inBackground(tally: pul.ActorProxy<TallyActor>, report: string): void {
+    let accepted = 0;
+    const send = () => pul.tell(tally).note().then(() => accepted++, () => {});
+    const timer = setInterval(send, 0);
+    this.#finish = async () => {
+      clearInterval(timer);
+      await writeFile(report, String(accepted));
+    };
   }
   /** Sends large tells, and does not wait for them. */
   burst(tally: pul.ActorProxy<TallyActor>, count: number): void {
@@ -44,8 +55,9 @@ class TellerActor {
   burstAtStop(tally: pul.ActorProxy<TallyActor>): void {
     this.#last = tally;
   }
-  onStop(): void {
+  async onStop(): Promise<void> {
     if (this.#last !== undefined) this.burst(this.#last, 3);
+    await this.#finish?.();
   }
 }
 

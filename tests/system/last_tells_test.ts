@@ -121,7 +121,7 @@ async function real(placement: "worker" | "local") {
     await Promise.all([one.shutdown(), two.shutdown()]);
     await rm(folder, { recursive: true });
   };
-  return { one, two, tally, count, [Symbol.asyncDispose]: dispose };
+  return { one, two, tally, folder, count, [Symbol.asyncDispose]: dispose };
 }
 
 const TIMED = { tier: "timed" } as const;
@@ -145,6 +145,22 @@ for (const placement of ["local", "worker"] as const) {
     await all.one.shutdown();
     assert.equal(await all.count(), 8);
   }, TIMED);
+
+  for (const sender of ["local", "worker"] as const) {
+    test(
+      `last tells: a ${placement} actor gets those of a timer in a ${sender} actor`,
+      async () => {
+        await using all = await real(placement);
+        const tally = await Tally.resolve("tally", { system: all.one });
+        const teller = await Teller.spawn({ system: all.one, placement: sender });
+        const report = join(all.folder, "accepted");
+        await teller.inBackground(tally, report);
+        await all.one.shutdown();
+        assert.equal(await all.count(), Number(await readFile(report, "utf8")));
+      },
+      TIMED,
+    );
+  }
 
   test(`last tells: a ${placement} actor gets the large tells of its node's workers`, async () => {
     await using all = await real(placement);

@@ -55,6 +55,12 @@ export function isRunningCall(envelope: Envelope | undefined): boolean {
     envelope.cell?.runner.isOfHooks(envelope) !== true;
 }
 
+/** Whether a shutdown waits for the running code: it is that of a running call, or of a stop. */
+export function isAwaitedByShutdown(): boolean {
+  const envelope = currentEnvelope();
+  return isRunningCall(envelope) || envelope?.cell?.state === "stopping";
+}
+
 /**
  * Makes a message the current one until {@link leaveEnvelope}. Async work does not inherit it.
  *

@@ -76,9 +76,10 @@ export interface WorkerRequests {
    * Says that the node shuts down; answers when no call or stream is running any more.
    *
    * @param timeoutMs How long that may take.
+   * @param refusesTells Whether all threads have finished once; see `CellNode.refusesTells`.
    * @returns How many messages the worker has handled since its start.
    */
-  finishWork(timeoutMs: number): Promise<number>;
+  finishWork(timeoutMs: number, refusesTells: boolean): Promise<number>;
   /** Whether an actor is handling the call with a serial. */
   isHandling(actorId: ActorId, serial: number): boolean;
   /** Whether a user's actor has a message that is not finished, other than an open stream. */

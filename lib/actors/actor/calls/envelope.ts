@@ -73,6 +73,7 @@ export interface HandlingActor {
   readonly nodeId: NodeId;
   readonly label: string;
   readonly ref: ActorRef;
+  readonly state?: string;
   readonly isSequential: boolean;
   readonly mustWait: boolean;
   readonly queued: readonly Envelope[];

@@ -43,7 +43,7 @@ import {
 } from "./local_call.ts";
 import { refuse, refuseAll } from "./call_failure.ts";
 import { actorStopped } from "./stopped_target.ts";
-import { currentEnvelope, GatedTarget } from "../current_call.ts";
+import { GatedTarget, isAwaitedByShutdown } from "../current_call.ts";
 import type { EntityScope } from "../entity_context.ts";
 
 /** One actor of this node. */
@@ -248,7 +248,7 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     onRefused?: OnRefused,
   ): Promise<void> {
     const { interceptors, refusesTells } = this.node;
-    if (refusesTells && this.#mayHaveBacklog && currentEnvelope() === undefined) {
+    if (refusesTells && this.#mayHaveBacklog && !isAwaitedByShutdown()) {
       return refusedTell(shutsDown(this), onRefused);
     }
     if (interceptors === undefined) return tellLocally(this, method, payload, options, onRefused);

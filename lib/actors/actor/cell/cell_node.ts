@@ -87,8 +87,8 @@ export interface CellNode {
   readonly deadLetters: DeadLetters;
   readonly lostTells: LostTells;
   /**
-   * Set late in a shutdown. An actor with a backlog then takes no more tells from code outside of
-   * all calls, so that it can handle those that it has accepted.
+   * Set late in a shutdown. An actor with a backlog, or in another thread, then takes no more tells
+   * from code outside of all calls, so that it can handle those that it has accepted.
    */
   readonly refusesTells: boolean;
   /** Logs the errors that methods throw, without repeating them. */

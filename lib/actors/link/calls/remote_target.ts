@@ -14,7 +14,12 @@ import {
   NO_CALL_OPTIONS,
   withCallOptions,
 } from "../../actor/calls/call_options.ts";
-import { captureSender, currentEnvelope, GatedTarget } from "../../actor/current_call.ts";
+import {
+  captureSender,
+  currentEnvelope,
+  GatedTarget,
+  isAwaitedByShutdown,
+} from "../../actor/current_call.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
 import type { EndMode } from "../../actor/stop_options.ts";
 import type { CellNode } from "../../actor/cell/cell_node.ts";
@@ -56,6 +61,7 @@ export type CallingNode =
     CellNode,
     "clock" | "random" | "lostTells" | "withTimeout" | "interceptors" | "observer" | "terminate"
   >
+  & Pick<CellNode, "nodeId" | "refusesTells">
   & {
     /** The links that are still being opened for tells. A shutdown waits for them. */
     readonly dialsOfTells?: Set<Promise<Link>>;
@@ -309,7 +315,11 @@ export class RemoteTarget extends GatedTarget implements ActorTarget, Addressee 
     options: CallOptions | undefined,
     onRefused: OnRefused | undefined,
   ): Promise<void> {
-    if (link.refusesTellsTo(this.nodeId)) return refusedTell(shutsDown(this), onRefused);
+    const { refusesTells, nodeId } = this.#node.local;
+    const isTooLate = refusesTells && nodeId === this.nodeId && !isAwaitedByShutdown();
+    if (isTooLate || link.refusesTellsTo(this.nodeId)) {
+      return refusedTell(shutsDown(this), onRefused);
+    }
     if (!link.calls.isGone(message.target)) return link.calls.tell(message, options);
     return refusedTell(actorStopped(this.path ?? this.actorId, this.nodeId), onRefused);
   }

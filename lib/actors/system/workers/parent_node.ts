@@ -287,7 +287,10 @@ export class ParentNode implements OtherThreads {
       isHandling: (actorId, serial) =>
         this.#parts.node.cellWithId(actorId)?.isHandling(serial) === true,
       hasWork: () => this.#hasWork(),
-      finishWork: (timeoutMs) => this.#finishWork(this.#beginShutdown(timeoutMs)),
+      finishWork: (timeoutMs, refusesTells) => {
+        this.#parts.node.refusesTells = refusesTells;
+        return this.#finishWork(this.#beginShutdown(timeoutMs));
+      },
       end: async () => {
         const shutdown = this.#beginShutdown(this.#settings.limits.shutdownTimeoutMs);
         await shutdown.stopActors();

@@ -207,12 +207,15 @@ export class Workers implements OtherThreads {
 
   /**
    * Asks the workers until none has handled a message since it was last asked, since a worker that
-   * has finished may still get a tell from another.
+   * has finished may still get a tell from another. After the first round, background work can send
+   * none, or the last one would come after its actor's stop.
    */
   async #finishWork(deadline: number): Promise<void> {
-    const { clock } = this.#parts.node;
+    const { node } = this.#parts;
+    const { clock } = node;
     const finish = async (worker: PoolWorker) => {
-      const handled = await worker.ask("finishWork", [Math.max(0, deadline - clock.now())]);
+      const leftMs = Math.max(0, deadline - clock.now());
+      const handled = await worker.ask("finishWork", [leftMs, node.refusesTells]);
       await worker.link.flush();
       return handled;
     };
@@ -223,6 +226,7 @@ export class Workers implements OtherThreads {
       const counts = await Promise.all(asked.map((worker) => finish(worker).catch(() => 0)));
       if (counts.join() === before) return;
       before = counts.join();
+      node.refusesTells = true;
     } while (clock.now() < deadline);
   }
 
