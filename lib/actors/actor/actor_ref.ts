@@ -87,6 +87,8 @@ export interface ActorTarget extends ActorOperations {
   terminate?(mode: EndMode, options?: CallOptions): Promise<void>;
   /** Logs a tell through this target that has reached no actor. */
   logLostTell?(method: string | undefined, error: unknown): void;
+  /** Offers to handle and log the rejection of the last tell; returns whether it will. */
+  adoptTell?(sent: Promise<void>): boolean;
 }
 
 const UNCLONEABLE = Symbol("a reference to an actor, which only messages to actors can carry");

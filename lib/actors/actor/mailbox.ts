@@ -67,6 +67,11 @@ export class Mailbox {
     return this.#slots[this.#head];
   }
 
+  /** The newest envelope. */
+  get last(): Envelope | undefined {
+    return this.#slots[(this.#head + this.#length - 1) & (this.#slots.length - 1)];
+  }
+
   /** Whether the sender of the next envelope has to wait. */
   get isFull(): boolean {
     return this.#length >= this.#capacity;

@@ -37,13 +37,20 @@ export class WaitingTell extends Envelope {
   onRefused: OnRefused | undefined = undefined;
 
   override get isAccepted(): boolean {
-    return this.#resolve === undefined;
+    return this.#resolve === undefined || this.onRefused === rejectLogged;
+  }
+
+  /** Leaves it to the mailbox to log a refusal, which can only mean that the actor has ended. */
+  logByMailbox(): void {
+    this.onRefused = rejectLogged;
   }
 
   override accepted(refusal?: Error): void {
     const resolve = this.#resolve;
     this.#resolve = undefined;
-    resolve?.(refusal && refusedTell(refusal, this.onRefused));
+    if (refusal === undefined) return resolve?.();
+    if (this.onRefused === rejectLogged) this.taken.catch(ignore);
+    resolve?.(refusedTell(refusal, this.onRefused));
   }
 }
 
@@ -55,7 +62,10 @@ export function sendTell(
   options?: CallOptions,
 ): Promise<void> {
   const sent = target.tell(method, payload, options);
-  return sent === ACCEPTED ? sent : withLossLogged(sent, target, method);
+  // A second promise for each waiting tell makes a burst 30 % slower (`bench peers local-tell`).
+  return sent === ACCEPTED || target.adoptTell?.(sent)
+    ? sent
+    : withLossLogged(sent, target, method);
 }
 
 /** Marks an error as no fault of the sender of a tell, although its kind does not say so. */
@@ -81,6 +91,11 @@ function withLossLogged(
     throw error;
   });
   return told;
+}
+
+/** Marks a waiting tell whose refusal its mailbox logs. A field would make each one larger. */
+function rejectLogged(error: Error): Promise<never> {
+  return rejectSoon(error);
 }
 
 function isExcused(error: unknown): boolean {

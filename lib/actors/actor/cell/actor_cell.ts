@@ -21,7 +21,7 @@ import { breakCycle } from "../calls/ask_cycle.ts";
 import type { CallOptions } from "../calls/call_options.ts";
 import type { Envelope } from "../calls/envelope.ts";
 import type { OnRefused } from "../calls/refusal.ts";
-import { refusedTell } from "../calls/tell_promise.ts";
+import { refusedTell, WaitingTell } from "../calls/tell_promise.ts";
 import type { Wait } from "../calls/await_detection.ts";
 import type { Terminated, TerminationReason, Watcher } from "../termination_notice.ts";
 import { Mailbox, mailboxFull } from "../mailbox.ts";
@@ -253,6 +253,13 @@ export class ActorCell extends GatedTarget implements ActorTarget, Inbox, Runnab
     }
     if (interceptors === undefined) return tellLocally(this, method, payload, options, onRefused);
     return tellIntercepted(this, interceptors, { method, payload, options }, onRefused);
+  }
+
+  adoptTell(sent: Promise<void>): boolean {
+    const { last } = this.#mailbox;
+    if (!(last instanceof WaitingTell) || last.taken !== sent) return false;
+    last.logByMailbox();
+    return true;
   }
 
   logLostTell(method: string | undefined, error: unknown): void {
