@@ -250,5 +250,9 @@ function denoGlobal(): DenoGlobal | undefined {
 export function atExit(callback: () => void): Disposable {
   const { process } = globalThis;
   process.once("exit", callback);
-  return { [Symbol.dispose]: () => void process.off("exit", callback) };
+  return {
+    [Symbol.dispose]() {
+      process.off("exit", callback);
+    },
+  };
 }

@@ -212,13 +212,13 @@ export function name(dice: Dice): number[] {
     : [0, ...varint(length(dice, bytes.length)), ...bytes];
 }
 
-/** What stands in front of a call's body, from its flags on. */
-export function tellHead(dice: Dice): number[] {
+function tellHead(dice: Dice): number[] {
   const cost = Array.from({ length: 4 }, () => dice.of([0, 1, 255]));
   return [...cost, ...callHead(dice)];
 }
 
-function callHead(dice: Dice): number[] {
+/** What stands in front of a call's body, from its flags on. */
+export function callHead(dice: Dice): number[] {
   const flags = dice.onceIn(4) ? dice.below(256) : dice.of([0, 1, 1, 1, 3, 7, 9, 17, 33, 63]);
   const has = (flag: number) => (flags & flag) !== 0;
   const waiting = dice.below(3);

@@ -18,6 +18,8 @@ function arrival() {
   const clock = new ManualClock();
   const said: string[] = [];
   const link: ReplyLink = {
+    givesCreditEarly: true,
+    gone() {},
     answer: (_, value) => void said.push(`answer ${value}`),
     fail: (_, error) => said.push(`fail ${error}`),
     refuse: (_, error) => said.push(`refuse ${error}`),

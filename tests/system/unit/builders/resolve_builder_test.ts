@@ -13,7 +13,7 @@ test("ResolveBuilder: each method returns a new object and leaves the old one un
   const base = new ResolveBuilder({
     resolve: (name, steps) => Promise.resolve((seen.push(["resolve", name, steps]), ref)),
     lazy: (name, steps) => (seen.push(["lazy", name, steps]), ref),
-    list: (name, steps) => (seen.push(["list", name, steps]), [ref]),
+    list: (name, steps) => (seen.push(["list", name, steps]), Promise.resolve([ref])),
   });
   const policy = new RoundRobinPolicy();
   const { signal } = new AbortController();
