@@ -69,6 +69,7 @@ const logger = recordingLogger();
 const transport = pul.memory(new pul.MemoryNetwork(clock));
 const node = new BareNode({ clock, transport, limits: LIMITS, logger });
 const victim = await node.spawn(Victim, "actors/victim");
+node.node.lostTells.close(); // or its summary would leave a timer, and reach the log of a later input
 let lost: Error | undefined;
 const host = {
   ...node.host,
