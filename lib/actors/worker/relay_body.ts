@@ -109,6 +109,8 @@ export class RelayBody implements ActorBody, RelayedActor {
    * reach it, since it takes no tells until it has the answer.
    */
   breakCycle(ask: Envelope, cell: SequentialActor): void {
+    // Most asks come from no actor, and so need not allocate for the check.
+    if (ask.from === undefined && ask.remoteWaitingActors.length === 0) return;
     breakCycleEarly(ask, cell, this.#isHandling);
   }
 
