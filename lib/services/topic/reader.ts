@@ -191,14 +191,14 @@ export class Reader<T> implements TopicReader<T>, InboxOwner {
     host.node.lostTells.add({ topic, error: missed(topic, readerId) }, count);
   }
 
-  /**
-   * Called when the reader gets no more messages: it was evicted, or (no `cause`) the node ends.
-   */
   droppedMessages(count: number): void {
     const { topic, host } = this.#parts;
     host.node.lostTells.add({ topic, error: shutDown(topic) }, count);
   }
 
+  /**
+   * Called when the reader gets no more messages: it was evicted, or (no `cause`) the node ends.
+   */
   ended(cause: EvictionCause | undefined): void {
     const { signal } = this.#parts;
     // At a shutdown a loop normally just ends. But a reader with a signal serves some caller, who
