@@ -30,7 +30,9 @@ export class Chat {
 if (import.meta.main) {
   const system = await pul.actorSystem({ addr: "127.0.0.1:0" });
   await system.spawnClass(Chat, { name: "plain" });
-  for (const options of JSON.parse(process.argv.at(-1) ?? "")) pul.entity(Chat, options);
+  for (const options of JSON.parse(process.argv.at(-1) ?? "")) {
+    pul.entity(Chat, { name: "Chat", ...options });
+  }
   process.on("disconnect", () => process.exit());
   process.send?.(system.addr);
 }

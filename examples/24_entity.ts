@@ -23,6 +23,7 @@ const Cart = pul.entity(
       return this.state.items;
     }
   },
+  { name: "Cart" },
 );
 
 using cleanup = new DisposableStack();

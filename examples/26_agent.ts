@@ -29,7 +29,7 @@ class Agent {
 }
 
 if (argv[2] !== undefined) {
-  pul.entity(Agent);
+  pul.entity(Agent, { name: "Agent" });
   await joinTestCluster({ storage: argv[2] }); // in production: pul.init({ addr, seeds, storage })
 } else {
   await using cleanup = new AsyncDisposableStack();

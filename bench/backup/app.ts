@@ -18,6 +18,7 @@ const Account = pul.entity(
       return ++this.state.changes;
     }
   },
+  { name: "Account" },
 );
 
 const [storage = "", accounts, active] = process.argv.slice(2);

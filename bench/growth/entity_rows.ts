@@ -34,7 +34,11 @@ export const ENTITY_ROWS: Readonly<Record<string, Row>> = {
     about: "awake entities; a call that writes",
     size: 900,
     async open(stage) {
-      const counters = pul.entity(Counter, { system: await stage.sqliteNode(), idleMs: DAY_MS });
+      const counters = pul.entity(Counter, {
+        name: "Counter",
+        system: await stage.sqliteNode(),
+        idleMs: DAY_MS,
+      });
       return things({
         add: (key) => counters.at(key).add().then(() => key),
         use: async (key) => assert.equal(await counters.at(key).add(), 2),
@@ -47,7 +51,7 @@ export const ENTITY_ROWS: Readonly<Record<string, Row>> = {
     size: 1_000,
     async open(stage) {
       const system = await stage.sqliteNode();
-      const counters = pul.entity(Counter, { system, maxAwake: FEW_AWAKE });
+      const counters = pul.entity(Counter, { name: "Counter", system, maxAwake: FEW_AWAKE });
       return things({
         add: (key) => counters.at(key).remind(DAY_MS).then(() => key),
         use: (key) => bell.after(() => counters.at(key).remind(0)),
@@ -60,7 +64,7 @@ export const ENTITY_ROWS: Readonly<Record<string, Row>> = {
     size: 800,
     async open(stage) {
       const system = await stage.sqliteNode();
-      const counters = pul.entity(Counter, { system, maxAwake: FEW_AWAKE });
+      const counters = pul.entity(Counter, { name: "Counter", system, maxAwake: FEW_AWAKE });
       return things({
         async add(key) {
           await counters.at(key).add();

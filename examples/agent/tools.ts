@@ -24,7 +24,7 @@ const Library = pul.entity(
       return found.sort((a, b) => b.score - a.score).slice(0, 3).map(({ text }) => text);
     }
   },
-  { readOnly: ["nearest"] },
+  { name: "Library", readOnly: ["nearest"] },
 );
 
 // The vectors of two models cannot be compared, so each model has its own library.

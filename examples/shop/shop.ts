@@ -24,7 +24,7 @@ const Account = pul.entity(
       this.state = { orders: this.state.orders + 1, lastItem: item };
     }
   },
-  { backend: "memory", idleMs: 2_000 },
+  { name: "Account", backend: "memory", idleMs: 2_000 },
 );
 
 const Refund = pul.workflow("refund", async (run, cents: number) => {

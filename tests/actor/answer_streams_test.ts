@@ -131,7 +131,7 @@ test("a stream inside an answer outlasts a stop of its actor", async () => {
 test("a signal ends the streams inside the answer of an entity and of a pool", async () => {
   await using scene = await start();
   const { host, system } = scene;
-  await using _hosted = pul.entity(Speaker, { system: host });
+  await using _hosted = pul.entity(Speaker, { name: "Speaker", system: host });
   await using pool = await pul.remote(Speaker).pool({
     system,
     size: 1,

@@ -37,7 +37,7 @@ const KINDS: Readonly<Record<string, Kind>> = {
     return await askByName(caller);
   },
   "entity"(home, caller) {
-    pul.entity(Witness, { system: home });
+    pul.entity(Witness, { name: "Witness", system: home });
     const proxy = pul.entity("Witness").at("key", { system: caller });
     return Promise.resolve((way, options = {}) => proxy.$with(options).work!(way));
   },
@@ -126,7 +126,7 @@ test("an entity stores its state before a message of a then, also after a plain 
       });
     }
   }
-  await using shops = pul.entity(Shop, { system });
+  await using shops = pul.entity(Shop, { name: "Shop", system });
   assert.equal(await shops.at("ann").order(0), 0);
   await assert.rejects(shops.at("ann").order(1), { code: 402 });
   assert.equal(await shops.at("ann").order(0), 1);

@@ -48,7 +48,7 @@ for (const how of ["plain", "behind an interceptor", "entity"]) {
     const { system } = node;
     if (how === "behind an interceptor") system.use((_call, next) => next());
     const shop = how === "entity"
-      ? pul.entity(Shop, { system }).at("a")
+      ? pul.entity(Shop, { name: "Shop", system }).at("a")
       : await system.spawnClass(Shop);
     await assert.rejects(shop.greet(NO_ORDER), { className: "Shop", method: "greet" });
     await assert.rejects(shop.greetLater());

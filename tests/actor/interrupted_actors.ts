@@ -16,7 +16,7 @@ class Waiter {
 
 const module = import.meta.url;
 export const Slow: pul.RemoteClass<typeof Waiter> = pul.remote(Waiter, { module });
-const SlowEntity = pul.entity(class SlowEntity extends Waiter {});
+const SlowEntity = pul.entity(class SlowEntity extends Waiter {}, { name: "SlowEntity" });
 
 interface Callees {
   readonly slow: { wait(): Promise<void>; follow(): AsyncIterable<void> };

@@ -273,7 +273,7 @@ simulated("keepOpen follows a list through a deploy and a crash", async (_, run)
   })();
   for (const end of ["stop", "kill", undefined] as const) {
     const { system, index } = await cluster.add();
-    pul.entity(Room, { system, storagePath: "rooms" });
+    pul.entity(Room, { name: "Room", system, storagePath: "rooms" });
     await pause(10_000);
     await room.say(index);
     if (end !== undefined) await cluster[end](index);

@@ -55,8 +55,12 @@ for (const [kept, keep] of Object.entries(KEPT)) {
       controller.abort();
       await assert.rejects(call);
     }
-    await using Triers = pul.entity(Trier, { system });
-    await using Hasty = pul.entity(class Hasty extends Trier {}, { system, maxCallMs: 200 });
+    await using Triers = pul.entity(Trier, { name: "Trier", system });
+    await using Hasty = pul.entity(class Hasty extends Trier {}, {
+      name: "Hasty",
+      system,
+      maxCallMs: 200,
+    });
     await using Trial = pul.workflow(
       "trial",
       (run) => run.step("try", ({ signal }) => tryFor(signal)),

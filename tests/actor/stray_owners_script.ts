@@ -75,6 +75,7 @@ const Account = pul.entity(
       throw new pul.PulsingBusinessError(402, "declined");
     }
   },
+  { name: "Account" },
 );
 
 let spawned = 0;

@@ -68,6 +68,7 @@ const Account = pul.entity(
   class Account extends Failing {
     state = {};
   },
+  { name: "Account" },
 );
 
 const Batched = pul.remote(class Batched extends Failing {}, { batch: { fail: { maxItems: 2 } } });
@@ -104,7 +105,7 @@ class Cart {
  * moves to another node leaves no stray rejection, and the script would wait for ever.
  */
 function ownersIn(system: pul.ActorSystem): Record<string, (name: string) => Promise<unknown>> {
-  const carts = pul.entity(Cart, { system });
+  const carts = pul.entity(Cart, { name: "Cart", system });
   const runs = pul.workflow("stepping", (run) => run.step("one", () => void forget()), {
     version: 1,
     system,

@@ -35,7 +35,11 @@ async function start() {
   const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
   const home = await pul.actorSystem(options);
   const other = await pul.actorSystem({ ...options, seeds: [home.addr!] });
-  const Stored = pul.entity(class Stored extends Talker {}, { system: home, backend: "memory" });
+  const Stored = pul.entity(class Stored extends Talker {}, {
+    name: "Stored",
+    system: home,
+    backend: "memory",
+  });
   return {
     Stored,
     home,

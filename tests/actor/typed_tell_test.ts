@@ -25,7 +25,7 @@ class Notes {
 
 test("tell: reaches actors by name, entities, members of pools and hand-written proxies", async () => {
   await using system = await pul.actorSystem({ storage: "memory" });
-  await using Stored = pul.entity(Notes, { system });
+  await using Stored = pul.entity(Notes, { name: "Notes", system });
   await using pool = await pul.remote(Notes).pool({ system, size: 1, placement: "local" });
   await system.spawnClass(Notes, { name: "notes" });
   const actor = await system.spawnClass(Notes);
@@ -46,7 +46,7 @@ test("tell: reaches actors by name, entities, members of pools and hand-written 
 
 test("tell: carries the headers of $with, and ignores its timeout and signal", async () => {
   await using system = await pul.actorSystem({ storage: "memory" });
-  await using Stored = pul.entity(Notes, { system });
+  await using Stored = pul.entity(Notes, { name: "Notes", system });
   const actor = await system.spawnClass(Notes, { name: "notes" });
   const named = (await system.resolve("notes")).asAny();
   const options = { headers: { tenant: "t" }, timeoutMs: 0, signal: AbortSignal.abort() };

@@ -47,7 +47,8 @@ function boundTo(system: pul.ActorSystem) {
       body
         ? pul.workflow(name, body, { system })
         : { at: (id: pul.EntityKey) => pul.workflow(name).at(id, { system }) },
-    entity: (cls: new () => object, options: object) => pul.entity(cls, { ...options, system }),
+    entity: (cls: new () => object, options: { name: string }) =>
+      pul.entity(cls, { ...options, system }),
   };
 }
 

@@ -263,7 +263,7 @@ test("small classes and queues are read before large ones, so that their logs do
   {
     await using filled = await start(`sqlite:${folder.path}`);
     await new Shop(filled).carts.at("ann").fill("Ann", 20, "x".repeat(10_000));
-    await pul.entity(Tally, { system: filled }).at("a").add();
+    await pul.entity(Tally, { name: "Tally", system: filled }).at("a").add();
     await using writer = await filled.queue.write("notes", { numBuckets: 1 });
     await writer.put({ id: "a" });
   }

@@ -110,7 +110,11 @@ function declareApp(system: pul.ActorSystem) {
     await run.waitFor("approval");
     return [order, found];
   }, { system });
-  return { steps, ledger: pul.entity(Ledger, { system }).at("a"), sale: sales.at("a") };
+  return {
+    steps,
+    ledger: pul.entity(Ledger, { name: "Ledger", system }).at("a"),
+    sale: sales.at("a"),
+  };
 }
 
 /** Leaves the order in an entity, in a run that waits, and in a job. */

@@ -54,7 +54,7 @@ for (const own of BACKENDS) {
     const { restorer, other } = await neighbours(stack, "sqlite", own);
     await restorer.shutdown();
     await eventually(() => hostOf(other).cluster.reachable().length === 1);
-    await pul.entity(Tally, { system: other }).at("a").add();
+    await pul.entity(Tally, { name: "Tally", system: other }).at("a").add();
     await assert.rejects(other.restore(await backUpShop("memory")), /the storage has data/);
   });
 }

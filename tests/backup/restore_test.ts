@@ -80,7 +80,7 @@ test("an export, other bytes and a later format are refused before anything is w
 
 test("a backup or an export that was compressed or saved as text is refused with that cause", async () => {
   await using system = await start("memory");
-  const notes = pul.entity(class Note {}, { system });
+  const notes = pul.entity(class Note {}, { name: "Note", system });
   const asText = (bytes: Uint8Array) => Buffer.from(bytes).toString("latin1");
   const forms: [(bytes: Uint8Array) => Uint8Array, RegExp][] = [
     [(bytes) => gzipSync(bytes), /compressed with gzip, unpack it/],
@@ -291,7 +291,7 @@ test("a second restore replaces one that stands still, which then fails and dele
 
 test("a failed restore leaves the classes and queues that it has not filled", async () => {
   await using system = await start("memory");
-  const tallies = pul.entity(Tally, { system });
+  const tallies = pul.entity(Tally, { name: "Tally", system });
   async function* cut() {
     yield VERSION_1.subarray(0, -20);
     await tallies.at("a").add();

@@ -55,7 +55,7 @@ export class Shop {
 
   constructor(system: pul.ActorSystem) {
     this.#system = system;
-    this.carts = pul.entity(Cart, { system });
+    this.carts = pul.entity(Cart, { name: "Cart", system });
     const note = (step: string) => () => {
       this.executed.push(step);
       return step;

@@ -203,7 +203,7 @@ onSmallDisk(
     await using folder = await temporaryFolder();
     {
       await using system = await start(`sqlite:${data}`);
-      await pul.entity(Tally, { system }).at("a").add();
+      await pul.entity(Tally, { name: "Tally", system }).at("a").add();
       await (await system.queue.write("q", { numBuckets: 1 })).put({ id: 1 });
     }
     const expectWhole = async () => {

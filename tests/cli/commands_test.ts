@@ -108,7 +108,7 @@ test("pulsing calls and lists an entity by its key", async () => {
         return this.state.sum += amount;
       }
     },
-    { backend: "memory" },
+    { name: "Tally", backend: "memory" },
   );
   await using system = await pul.actorSystem(NODE);
   await Tally.at(["eu", "7"], { system }).add(1);

@@ -20,7 +20,7 @@ class Crate {
   }
 }
 
-const crates = pul.entity(Crate, { system });
+const crates = pul.entity(Crate, { name: "Crate", system });
 const orders = pul.workflow("order", async (run, id: string, plan: "waits" | "fails") => {
   if (plan === "fails") await run.step("pay", () => failOnce(id), { attempts: 1 });
   await run.waitFor("approval");

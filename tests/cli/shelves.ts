@@ -29,7 +29,7 @@ export async function expectPages(storage: string): Promise<void> {
     storage,
     logger: pul.silentLogger,
   });
-  const shelves = pul.entity(Shelf, { system });
+  const shelves = pul.entity(Shelf, { name: "Shelf", system });
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   /** Follows the notes, and returns the keys of each page. */
   const pages = async (words: string, after = ""): Promise<unknown[][]> => {

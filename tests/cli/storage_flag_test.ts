@@ -37,7 +37,7 @@ onSmallDisk(
     const storage = `sqlite:${folder}`;
     {
       await using system = await pul.actorSystem({ storage });
-      await pul.entity(Tally, { system }).at("a").add();
+      await pul.entity(Tally, { name: "Tally", system }).at("a").add();
       await (await system.queue.write("q", { numBuckets: 1 })).put({ id: 1 });
     }
     const expectShown = async () => {

@@ -58,7 +58,7 @@ export async function expectReadable(
 
 async function startShop(storage: string) {
   const system = await pul.actorSystem({ storage, logger: pul.silentLogger });
-  const carts = pul.entity(Cart, { system });
+  const carts = pul.entity(Cart, { name: "Cart", system });
   const packing = pul.workflow("packing", (run) => run.step("pack", () => "packed"), { system });
   const orders = pul.workflow("order", async (run, plan: string) => {
     if (plan === "fails") await run.step("pay", () => assert.fail("no funds"), { attempts: 1 });
@@ -104,7 +104,7 @@ async function expectShown(url: string): Promise<void> {
   const file = `${folder.path}/carts`;
   assert.equal((await first(`entity Cart --export ${file}`)).entities, 2);
   await using copy = await pul.actorSystem({ logger: pul.silentLogger });
-  const carts = pul.entity(Cart, { system: copy });
+  const carts = pul.entity(Cart, { name: "Cart", system: copy });
   await carts.import(readFileSync(file));
   assert.equal(await carts.at("ann").add("milk"), 2);
 

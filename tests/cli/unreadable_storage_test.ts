@@ -20,7 +20,7 @@ test("the list of entities fails with the error of a storage that cannot count i
     storage,
     logger: pul.silentLogger,
   });
-  await pul.entity(Tally, { system }).at("a").add();
+  await pul.entity(Tally, { name: "Tally", system }).at("a").add();
   const file = new DatabaseSync(`${folder.path}/Tally.sqlite`);
   file.exec("PRAGMA busy_timeout = 10000; ALTER TABLE entities RENAME TO moved");
   file.close();

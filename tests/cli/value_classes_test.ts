@@ -31,7 +31,7 @@ class Till {
 
 /** Stores a value as a state, an item, a dead letter, and a run's argument, step and result. */
 async function store(system: pul.ActorSystem, value: unknown): Promise<void> {
-  await pul.entity(Shelf, { system }).at("a").put(value);
+  await pul.entity(Shelf, { name: "Shelf", system }).at("a").put(value);
   const order = (run: pul.WorkflowContext, given: unknown) => run.step("pack", () => given);
   const run = pul.workflow("order", order, { system }).at("a");
   await run.start(value);

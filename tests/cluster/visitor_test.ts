@@ -136,7 +136,7 @@ test("options that only a member can have still need an address", async () => {
 test("entities and runs stay on the members, although the visitor declares them", async () => {
   await using member = await pul.actorSystem({ addr, logger });
   await using system = await pul.actorSystem({ seeds: [member.addr!], logger });
-  await using Tallies = pul.entity(Tally);
+  await using Tallies = pul.entity(Tally, { name: "Tally" });
   await using Where = pul.workflow("where", (run) => {
     return run.step("look", async () => (await Tallies.at("run", { system: member }).add()).count);
   }, { backend: "memory" });

@@ -196,7 +196,7 @@ test("dashboard names an entity by its key, also if that looks like a path", asy
     class Room {
       enter() {}
     },
-    { system: cluster.at(0).system },
+    { name: "Room", system: cluster.at(0).system },
   );
   await cluster.run(rooms.at("eu/7").enter());
   const look = viewerOf(cluster);

@@ -12,7 +12,7 @@ const SHELF = "view=entities&name=Shelf&key=";
 test("the page shows the items of a sleeping entity on any node as text, and does not wake it", async () => {
   await using cluster = await TestCluster.start(2, { logger: pul.silentLogger });
   const [shelves] = [0, 1].map((index) =>
-    pul.entity(Shelf, { system: cluster.at(index).system, idleMs: 100 })
+    pul.entity(Shelf, { name: "Shelf", system: cluster.at(index).system, idleMs: 100 })
   );
   await cluster.advance(2_000);
   for (const key of "abcdef") await cluster.run(shelves!.at(key).add(2, `<b>${key}\u202e`));
@@ -41,6 +41,7 @@ test("a page of a long list or map reads a bounded number of items, and links to
   }
   await using cluster = await TestCluster.start(1, { logger: pul.silentLogger });
   const shelves = pul.entity(Shelf, {
+    name: "Shelf",
     system: cluster.at(0).system,
     backend: () => new Counting(),
   });

@@ -21,7 +21,7 @@ async function start(limits: Partial<pul.Limits> = {}) {
       await new Promise((resolve) => setTimeout(resolve, ms));
     }
   }
-  pul.entity(Log, { system: host });
+  pul.entity(Log, { name: "Log", system: host });
   const log = pul.entity<typeof Log>("Log").at("key", { system: sender });
   await cluster.run(log.pause(0));
   const tell = (id: number, key = "key") => {
@@ -35,7 +35,7 @@ async function start(limits: Partial<pul.Limits> = {}) {
 test("a node that shuts down accepts only the tells that their entity gets", async () => {
   await using all = await start();
   const { cluster, handled, accepted } = all;
-  pul.entity(all.Log, { system: all.sender }); // its keys move during the shutdown
+  pul.entity(all.Log, { name: "Log", system: all.sender }); // its keys move during the shutdown
   await cluster.advance(2_000);
   cluster.delay({ minMs: 20, maxMs: 20 });
   all.tell(0);

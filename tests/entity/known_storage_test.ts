@@ -86,7 +86,12 @@ test("entity storage: a copied sqlite folder gets no keys, and the original does
   await using folder = await temporaryFolder();
   const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
   const host = (system: pul.ActorSystem, name: string) =>
-    pul.entity(Box, { system, backend: "sqlite", storagePath: `${folder.path}/${name}` });
+    pul.entity(Box, {
+      name: "Box",
+      system,
+      backend: "sqlite",
+      storagePath: `${folder.path}/${name}`,
+    });
   await using one = await pul.actorSystem(options);
   {
     await using boxes = host(one, "original");

@@ -200,9 +200,9 @@ test("entity: disposing of a class ends its live streams", async () => {
 test("entity: the option live takes a list of the public methods", () => {
   const { Room } = rooms();
   // @ts-expect-error no such method
-  assert.throws(() => pul.entity(Room, { live: ["absence"] }), TypeError);
+  assert.throws(() => pul.entity(Room, { name: "Room", live: ["absence"] }), TypeError);
   // @ts-expect-error a hook
-  assert.throws(() => pul.entity(Room, { live: ["onStop"] }), TypeError);
+  assert.throws(() => pul.entity(Room, { name: "Room", live: ["onStop"] }), TypeError);
   // @ts-expect-error no list
-  assert.throws(() => pul.entity(Room, { live: "presence" }), TypeError);
+  assert.throws(() => pul.entity(Room, { name: "Room", live: "presence" }), TypeError);
 });

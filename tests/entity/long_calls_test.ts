@@ -76,9 +76,9 @@ test("maxCallMs: a call that blocks the thread fails when it returns", async () 
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
     }
   }
-  const box = pul.entity(Blocking, { maxCallMs: 5, system }).at("a");
+  const box = pul.entity(Blocking, { name: "Blocking", maxCallMs: 5, system }).at("a");
   await assert.rejects(box.block(), { kind: "timeout" });
-  assert.deepEqual(await pul.entity(Blocking, { system }).at("a").items(), []);
+  assert.deepEqual(await pul.entity(Blocking, { name: "Blocking", system }).at("a").items(), []);
 }, { tier: "timed" });
 
 test("entities that wait for each other: one call fails within seconds without running, and all go on", async () => {

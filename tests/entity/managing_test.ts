@@ -49,7 +49,8 @@ async function bytesOf(stream: ReadableStream<Uint8Array>): Promise<Uint8Array> 
 /** Simulated nodes, of which the first only calls. */
 async function start(backend: "memory" | "sqlite", hosts = 2) {
   const cluster = await TestCluster.start(4, { logger });
-  const host = (index: number) => pul.entity(Chat, { backend, system: cluster.at(index).system });
+  const host = (index: number) =>
+    pul.entity(Chat, { name: "Chat", backend, system: cluster.at(index).system });
   const declared = Array.from({ length: hosts }, (_, index) => host(index + 1));
   await cluster.advance(1_000);
   const on = { system: cluster.at(0).system };
@@ -143,7 +144,7 @@ for (const backend of ["memory", "sqlite"] as const) {
 
 async function roundTrip(options: pul.EntityOptions<Chat["state"], never>): Promise<void> {
   await using system = await pul.actorSystem({ logger });
-  const first = pul.entity(Chat, { system });
+  const first = pul.entity(Chat, { name: "Chat", system });
   const second = pul.entity(Chat, { system, name: "Second", ...options });
   const third = pul.entity(Chat, { system, name: "Third" });
   await Promise.all([first.at("small").say(""), first.at(["large"]).say(LONG, 700)]);
@@ -180,7 +181,7 @@ else {
 
 test("entity import: a cut or changed byte anywhere is noticed, and no entity is half stored", async () => {
   await using system = await pul.actorSystem({ logger, limits: { maxMessageBytes: 4_096 } });
-  const chats = pul.entity(Chat, { system });
+  const chats = pul.entity(Chat, { name: "Chat", system });
   await chats.at("a").say("small");
   await chats.at("b").say("in several frames", 20);
   const whole = [await chats.at("a").all(), await chats.at("b").all()];
@@ -235,7 +236,7 @@ test("entity import: a sweep drops the old staged items of a crashed import that
   let storage!: Required<pul.EntityStorage>;
   const backend: pul.EntityBackend = async (opening) =>
     storage = await openSqliteStorage(opening) as typeof storage;
-  const chats = pul.entity(Chat, { system, backend });
+  const chats = pul.entity(Chat, { name: "Chat", system, backend });
   await cluster.run(chats.at("old").say("kept"));
   for (const key of ["whole", "old", "new"]) {
     await cluster.run(source.at(key).say(LONG, 20));
@@ -266,7 +267,9 @@ test("entity import: a slow sweep keeps what an import on another node has just 
     let storage!: Required<pul.EntityStorage>;
     const backend: pul.EntityBackend = async (opening) =>
       storage = await openSqliteStorage(opening) as typeof storage;
-    await cluster.run(pul.entity(Chat, { system: cluster.at(0).system, backend }).at("b").say(""));
+    await cluster.run(
+      pul.entity(Chat, { name: "Chat", system: cluster.at(0).system, backend }).at("b").say(""),
+    );
     const [key, crashed, running] = ['"a"', "1".repeat(32), "2".repeat(32)];
     const stage = (collection: string) =>
       storage.stageItems(key, [{ kind: "put", collection, key: 0, bytes: Uint8Array.of(1) }]);
@@ -287,7 +290,7 @@ test("entity import: a slow sweep keeps what an import on another node has just 
 test("entity import: a node that freezes before its commit leaves no record without items", async () => {
   await using system = await pul.actorSystem({ logger });
   const [source, storage] = [pul.entity(Chat, { system, name: "Source" }), new MemoryStorage()];
-  const chats = pul.entity(Chat, { system, backend: () => storage });
+  const chats = pul.entity(Chat, { name: "Chat", system, backend: () => storage });
   await source.at("a").say(LONG, 20);
   storage.commit = (...write) => {
     Reflect.deleteProperty(storage, "commit");
@@ -306,7 +309,7 @@ test("entity import: an importer that stalls for an hour stores no record withou
     await using cluster = await TestCluster.start(1, { logger });
     const [{ system }, storage] = [cluster.at(0), new MemoryStorage()];
     const source = pul.entity(Chat, { system, name: "Source" });
-    const chats = pul.entity(Chat, { system, backend: () => storage });
+    const chats = pul.entity(Chat, { name: "Chat", system, backend: () => storage });
     await cluster.run(source.at("a").say(LONG, 700));
     if (isOld) await cluster.run(chats.at("a").say("old"));
     const bytes = await cluster.run(bytesOf(source.export()));
@@ -338,7 +341,12 @@ test("entity import: a sweep keeps the items of a record that is stored while it
   let storage!: Required<pul.EntityStorage>;
   const backend: pul.EntityBackend = async (opening) =>
     storage = await openSqliteStorage(opening) as typeof storage;
-  const chats = pul.entity(Chat, { system: cluster.at(0).system, backend, idleMs: 100 });
+  const chats = pul.entity(Chat, {
+    name: "Chat",
+    system: cluster.at(0).system,
+    backend,
+    idleMs: 100,
+  });
   await cluster.run(chats.at("a").say(""));
   const [key, collection] = ['"a"', "1".repeat(32)];
   const put = { kind: "put", collection, key: 0, bytes: Uint8Array.of(1) } as const;
@@ -359,7 +367,7 @@ test("entity import: a sweep keeps the items of a record that is stored while it
 test("entity import: stores nothing if another node has dropped its staged items", async () => {
   await using system = await pul.actorSystem({ logger });
   const [source, storage] = [pul.entity(Chat, { system, name: "Source" }), new MemoryStorage()];
-  const chats = pul.entity(Chat, { system, backend: () => storage });
+  const chats = pul.entity(Chat, { name: "Chat", system, backend: () => storage });
   await source.at("a").say(LONG, 2_000);
   const onProgress = () => storage.remove('"a"');
   await assert.rejects(chats.import(source.export(), { from: "Source", onProgress }), {
@@ -370,7 +378,7 @@ test("entity import: stores nothing if another node has dropped its staged items
 
 test("entity import: an export of format 1 opens", async () => {
   await using system = await pul.actorSystem();
-  const chats = pul.entity(Chat, { system });
+  const chats = pul.entity(Chat, { name: "Chat", system });
   await chats.import(readFileSync(new URL("./fixtures/Chat.export", import.meta.url)));
   assert.deepEqual(await chats.at(["ann", "é"]).all(), {
     count: 2,
@@ -387,7 +395,7 @@ test("entity import: an abort ends the wait for bytes", async () => {
     highWaterMark: 0,
   });
   await assert.rejects(
-    pul.entity(Chat, { system }).import(bytes, { signal: end.signal }),
+    pul.entity(Chat, { name: "Chat", system }).import(bytes, { signal: end.signal }),
     /enough/,
   );
 });
@@ -401,7 +409,7 @@ test("entity keys: a backend without them is refused by name, and a static metho
     class Own {
       static keys: () => string = () => "mine";
     },
-    { system },
+    { name: "Own", system },
   );
   assert.equal(own.keys(), "mine");
 });
@@ -428,7 +436,11 @@ test("entity import: a failed sweep speaks of a crashed import only if it has fo
         throw error;
       },
     });
-    const chats = pul.entity(Chat, { system: cluster.at(0).system, backend: () => storage });
+    const chats = pul.entity(Chat, {
+      name: "Chat",
+      system: cluster.at(0).system,
+      backend: () => storage,
+    });
     await cluster.run(chats.at("a").say("hello"));
     await cluster.advance(120_000);
     assert.deepEqual(warnings, warned);

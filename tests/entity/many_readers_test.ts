@@ -141,7 +141,13 @@ async function startDoors(storagePath: string, staleReadMs = 0) {
   const clock = new ManualClock();
   clock.defer = (task) => pul.systemClock.defer(task);
   const system = await pul.actorSystem({ clock, logger: pul.silentLogger });
-  const doors = pul.entity(Door, { system, backend: "sqlite", storagePath, staleReadMs });
+  const doors = pul.entity(Door, {
+    name: "Door",
+    system,
+    backend: "sqlite",
+    storagePath,
+    staleReadMs,
+  });
   async function hold(key: string): Promise<{ ended: Promise<unknown> }> {
     await doors.at(key).knock();
     const stream = doors.at(key).hold();

@@ -45,7 +45,10 @@ test("entity: a read-only call holds nothing up, and cannot change anything", as
   ];
   for (const change of changes) await assert.rejects(rig.run(book.look(change)));
   assert.deepEqual([await rig.run(waiting), rig.writes], [FILLED, 1]);
-  assert.throws(() => pul.entity(Book, { readOnly: ["pages" as never] }), /"pages" is no public/);
+  assert.throws(
+    () => pul.entity(Book, { name: "Book", readOnly: ["pages" as never] }),
+    /"pages" is no public/,
+  );
 });
 
 test("entity: maxCallMs fails a read-only call, and leaves its instance alone", async () => {

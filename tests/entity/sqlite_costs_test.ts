@@ -18,7 +18,12 @@ class Counter {
 test("entity sqlite: a call that writes takes 4 statements, whichever key was written last", async () => {
   await using folder = await temporaryFolder();
   await using system = await pul.actorSystem();
-  const counters = pul.entity(Counter, { system, backend: "sqlite", storagePath: folder.path });
+  const counters = pul.entity(Counter, {
+    name: "Counter",
+    system,
+    backend: "sqlite",
+    storagePath: folder.path,
+  });
   for (const key of "ab") await counters.at(key).add();
   using database = new DatabaseSync(":memory:");
   // With that bug, each commit also looks for other writers, to warn of them.

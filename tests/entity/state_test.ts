@@ -29,9 +29,11 @@ test("entity: wrong keys and options are refused at once", () => {
     { name: "a/b" },
     { migrate: 1 },
   ];
-  for (const options of wrong) assert.throws(() => pul.entity(Box, options as never), TypeError);
+  for (const options of wrong) {
+    assert.throws(() => pul.entity(Box, { name: "Box", ...options as object }), TypeError);
+  }
   for (const options of [{ idleMs: -1 }, { maxAwake: NaN }, { version: 1.5 }]) {
-    assert.throws(() => pul.entity(Box, options), RangeError);
+    assert.throws(() => pul.entity(Box, { name: "Box", ...options }), RangeError);
   }
 });
 
@@ -171,7 +173,7 @@ test("entity: a burst of tells during an outage of the storage leaves no rejecti
 
 test("entity: a local caller shares no objects with the state", async () => {
   await using system = await pul.actorSystem();
-  const [box, item] = [pul.entity(Box, { system }).at("a"), { n: 1 }];
+  const [box, item] = [pul.entity(Box, { name: "Box", system }).at("a"), { n: 1 }];
   await box.items();
   await box.add(item);
   item.n++;

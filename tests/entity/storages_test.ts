@@ -33,7 +33,9 @@ test("entity: a sqlite file of format 1 opens, and its timer runs", async () => 
   await using folder = await temporaryFolder();
   copyFileSync(new URL("Box.sqlite", FORMAT_1), `${folder.path}/Box.sqlite`);
   await using system = await pul.actorSystem();
-  await expectFixture(pul.entity(Box, { system, backend: "sqlite", storagePath: folder.path }));
+  await expectFixture(
+    pul.entity(Box, { name: "Box", system, backend: "sqlite", storagePath: folder.path }),
+  );
 });
 
 test("entity: a file of something else or of a later version is refused and left alone", async () => {
@@ -83,7 +85,7 @@ else {
     });
     await client.close();
     await using system = await pul.actorSystem({ logger });
-    const boxes = pul.entity(Box, { system, backend: "nats", backendOptions });
+    const boxes = pul.entity(Box, { name: "Box", system, backend: "nats", backendOptions });
     await expectFixture(boxes);
     await assert.rejects(boxes.at("a").add(new Uint8Array(2e6)), { kind: "limit-exceeded" });
     assert.equal(await boxes.at("a").add(1), 1);
@@ -92,7 +94,7 @@ else {
 
 test("entity: a worker calls it by its key and through a proxy that it was sent", async () => {
   await using system = await pul.actorSystem();
-  const box = pul.entity(Box, { system }).at("a");
+  const box = pul.entity(Box, { name: "Box", system }).at("a");
   const caller = await WorkerCaller.spawn({ system, placement: "worker" });
   assert.deepEqual(await caller.call(box.$any()), { items: [1, 2] });
 });
@@ -119,7 +121,11 @@ test("entity: a storage that opens slowly is waited for, not called an undeclare
     Promise.withResolvers<void>(),
     Promise.withResolvers<pul.EntityStorage>(),
   ];
-  const boxes = pul.entity(Box, { system, backend: () => (asked.resolve(), opened.promise) });
+  const boxes = pul.entity(Box, {
+    name: "Box",
+    system,
+    backend: () => (asked.resolve(), opened.promise),
+  });
   const adding = boxes.at("a").add(1);
   await asked.promise;
   await clock.advance(30_000);

@@ -34,7 +34,7 @@ test("gateway: the key of an entity comes from the URL, and allow sees the same 
     identify: byToken,
     allow: ({ kind, actor, key }) => kind === "entity" && actor === "Room" && key !== "secret",
   });
-  pul.entity(Room, { system: site.system });
+  pul.entity(Room, { name: "Room", system: site.system });
   const post = (path: string) => brief(site.post(`/entities/${path}`, [], by("ann")));
   const keys = {
     "a": "a",
@@ -66,7 +66,7 @@ test("gateway: the key of an entity comes from the URL, and allow sees the same 
 test("gateway: streams of entities are events, and resume only for the same key", async () => {
   const entities = { Room: ["lines", "$changes"] };
   await using site = await startSite({ entities, resumable: { Room: ["lines"] } });
-  await pul.entity(Room, { system: site.system }).at("a").say("hi");
+  await pul.entity(Room, { name: "Room", system: site.system }).at("a").say("hi");
   const [, id] = /id: (\w+):/.exec(await (await site.post("/entities/Room/a/lines")).text())!;
   const resume = (key: string) =>
     brief(
@@ -84,7 +84,8 @@ test("gateway: streams of entities are events, and resume only for the same key"
 test("gateway: a reader of changes beyond the host's limit gets 429", async () => {
   const limits = { runningCalls: 2 };
   await using site = await startSite({ entities: { Room: ["$changes"] } }, "node port", { limits });
-  await using changes = await pul.entity(Room, { system: site.system }).at("a").$changes();
+  await using changes = await pul.entity(Room, { name: "Room", system: site.system }).at("a")
+    .$changes();
   await changes.next();
   changes.next().catch(() => {});
   await eventually(async () => {
@@ -99,7 +100,7 @@ for (const transport of ["websocket", "http"] as const) {
     const entities = { Room: ["say", "$changes"] };
     await using first = await startSite({ entities });
     await using second = await startSite({ entities }, "node port", { seeds: [first.addr] });
-    const Rooms = pul.entity(Room, { system: second.system, idleMs: 10 });
+    const Rooms = pul.entity(Room, { name: "Room", system: second.system, idleMs: 10 });
     await using relay = await startRelay(first.addr);
     await using cluster = await connect([relay.url, second.url], { transport });
     const room = cluster.entity<typeof Rooms>("Room").at(["a", "b/c"]);
@@ -125,7 +126,7 @@ for (const transport of ["websocket", "http"] as const) {
 
 test("gateway: entities are found when the app is mounted below /entities", async () => {
   await using system = await pul.actorSystem();
-  pul.entity(Room, { system });
+  pul.entity(Room, { name: "Room", system });
   const app = new Hono().route("/entities", gateway({ system, entities: { Room: ["say"] } }));
   const response = await app.request("/entities/entities/Room/a/say", {
     method: "POST",
@@ -139,7 +140,7 @@ test("gateway: a shutdown ends subscriptions as unavailable, and logs no failure
   const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
   const exposed = { entities: { Room: ["$changes"] }, topics: { news: ["read" as const] } };
   await using site = await startSite(exposed, "node port", { logger });
-  pul.entity(Room, { system: site.system });
+  pul.entity(Room, { name: "Room", system: site.system });
   await using cluster = await connect(site.url, { reconnectMs: 1 });
   const changes = cluster.entity<typeof Room>("Room").at("a").$changes();
   await changes.next();
@@ -166,7 +167,8 @@ for (const event of ["a node joins", "another node leaves", "the gateway's node 
     const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
     await using site = await startSite({ entities: { Log: ["follow"] } }, "node port", { logger });
     await using other = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [site.addr], logger });
-    const host = (system: pul.ActorSystem) => pul.entity(Log, { system, readOnly: ["follow"] });
+    const host = (system: pul.ActorSystem) =>
+      pul.entity(Log, { name: "Log", system, readOnly: ["follow"] });
     host(event === "another node leaves" ? other : site.system);
     await using cluster = await connect(site.url, { reconnectMs: 1 });
     const errors: pul.PulsingError[] = [];
@@ -198,7 +200,7 @@ test("gateway: a stream that calls a stopped actor has failed, and has not moved
       yield await stopped.ask("next");
     }
   }
-  pul.entity(Relay, { system });
+  pul.entity(Relay, { name: "Relay", system });
   const app = gateway({ system, entities: { Relay: ["follow"] } });
   const response = await app.request("/entities/Relay/a/follow", { method: "POST", body: "[]" });
   assert.match(await response.text(), /"actor-stopped".*it failed on the server/);

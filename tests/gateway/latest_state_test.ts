@@ -21,7 +21,9 @@ async function start(methods: string[] = []) {
     resumable,
     limits: NO_HEARTBEAT,
   });
-  return Object.assign(site, { score: pul.entity(Score, { system: site.system }).at("a") });
+  return Object.assign(site, {
+    score: pul.entity(Score, { name: "Score", system: site.system }).at("a"),
+  });
 }
 
 for (const transport of TRANSPORTS) {

@@ -35,7 +35,7 @@ test("gateway: a shutdown ends live streams, even one that opens late, and waits
     seeds: [site.addr],
     logger: pul.silentLogger,
   });
-  pul.entity(Room, { system, live: ["presence", "late"] });
+  pul.entity(Room, { name: "Room", system, live: ["presence", "late"] });
   await using cluster = await connect(site.url, { reconnectMs: 1 });
   const room = cluster.entity<typeof Room>("Room").at("lobby");
   const [presence, answer] = [room.presence(), room.answer()];

@@ -40,7 +40,7 @@ async function startBanning(server = SERVERS[0]) {
     },
     allow: ({ user, method, args }) => (asked.push(args[0]), method === "add" || !user.isBanned),
   }, server);
-  pul.entity(Room, { system: site.system });
+  pul.entity(Room, { name: "Room", system: site.system });
   return Object.assign(site, { banned, asked });
 }
 

@@ -119,7 +119,7 @@ test(
       ...init,
       addr: await freeAddress(),
     });
-    entity(Room, { system: site.system });
+    entity(Room, { name: "Room", system: site.system });
     await using cluster = await connect(site.url, { reconnectMs: Infinity });
     const stop = new AbortController();
     const read = (onGap: () => unknown, signal?: AbortSignal) =>
@@ -137,7 +137,7 @@ test(
     stop.abort("stopped");
     assert.deepEqual(await Promise.all(reads.slice(1, 3)), [undefined, "stopped"]);
     await using again = await startSite(options, "node port", { ...init, addr: site.addr });
-    entity(Room, { system: again.system });
+    entity(Room, { name: "Room", system: again.system });
     const expected = ["back", undefined, "stopped", "Error: no reload", { lines: 0 }];
     assert.deepEqual(await Promise.all(reads), expected);
     const closing = assert.rejects(lasting.next(), { kind: "shutdown", retryable: false });

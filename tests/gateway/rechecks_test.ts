@@ -44,7 +44,7 @@ for (const transport of TRANSPORTS) {
         },
       });
       const { system } = site;
-      const score = pul.entity(Score, { system }).at("a");
+      const score = pul.entity(Score, { name: "Score", system }).at("a");
       const order = pul.workflow("order", async (run) => await run.waitFor("paid"), {
         backend: "memory",
         system,
@@ -203,7 +203,7 @@ for (const kind of ["not-owner", "shutdown"] as const) {
     test(`client: subscriptions that are ${when} end at once with a retryable "${kind}" of their signal`, async () => {
       await using site = await startSite({ ...EXPOSED, limits: NO_HEARTBEAT });
       const { system } = site;
-      pul.entity(Score, { system });
+      pul.entity(Score, { name: "Score", system });
       const body = async (run: pul.WorkflowContext) => await run.waitFor("paid");
       await pul.workflow("order", body, { backend: "memory", system }).at("a").start();
       await using page = await openPage(site.url, { transport: "websocket", closeOnHide: true });

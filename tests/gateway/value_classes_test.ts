@@ -57,7 +57,7 @@ async function serving(value: unknown, { exposeErrors = false, warn = (_: string
     await run.step("say", ({ emit }) => emit(value));
     return value;
   }, options);
-  return { ...site, orders, shelves: pul.entity(Shelf, options) };
+  return { ...site, orders, shelves: pul.entity(Shelf, { name: "Shelf", ...options }) };
 }
 
 async function firstOf<T>(items: AsyncIterable<T>): Promise<T | undefined> {

@@ -17,7 +17,9 @@ async function start(limits: Partial<GatewayLimits> = {}) {
     resumable: { desk: ["story"] },
     limits: { ...NO_HEARTBEAT, ...limits },
   });
-  return Object.assign(site, { score: pul.entity(Score, { system: site.system }).at("a") });
+  return Object.assign(site, {
+    score: pul.entity(Score, { name: "Score", system: site.system }).at("a"),
+  });
 }
 
 const follow = ({ cluster }: Page) => watch(cluster.entity<Score>("Score").at("a").$changes());
@@ -163,7 +165,7 @@ test("client: a resumable $changes that has expired subscribes again", async () 
     resumeMs: 1,
     limits,
   });
-  const score = pul.entity(Score, { system: site.system }).at("a");
+  const score = pul.entity(Score, { name: "Score", system: site.system }).at("a");
   await using page = await openPage(site.url, { transport: "websocket", closeOnHide: true });
   const seen = follow(page);
   await eventually(() => seen.items.length === 1);

@@ -49,7 +49,7 @@ test("memory that was chosen, plain queues, unused classes and a TestCluster sta
   await useBoth(chosen);
   await using bare = await pul.actorSystem({ logger });
   await useBoth(bare, { backend: "memory" });
-  pul.entity(Counter, { system: bare });
+  pul.entity(Counter, { name: "Counter", system: bare });
   await (await bare.queue.write("plain")).put({ id: 1 });
   await (await bare.queue.read("plain", { group: "g" })).get();
   await using cluster = await TestCluster.start(1, { logger });

@@ -25,7 +25,7 @@ natsTest(
     await using copy = await NatsProcess.start();
     await using nodes = new Nodes();
     const host = (system: pul.ActorSystem, { address }: NatsProcess) =>
-      pul.entity(Counter, { ...storageAt(address), system });
+      pul.entity(Counter, { name: "Counter", ...storageAt(address), system });
     const Counters = host(await nodes.start(), original);
     const keys = Array.from({ length: 20 }, (_, n) => `key-${n}`);
     await Promise.all(keys.map((key) => Counters.at(key).add()));
@@ -71,8 +71,12 @@ natsTest("nats: a node that alone has lost the server gives its keys to the othe
   const relay = route.use(await Relay.to(server.address));
   const healthy = await nodes.start();
   const cut = await nodes.join();
-  const Counters = pul.entity(Counter, { ...storageAt(server.address), system: healthy });
-  pul.entity(Counter, { ...storageAt(relay.address), system: cut });
+  const Counters = pul.entity(Counter, {
+    name: "Counter",
+    ...storageAt(server.address),
+    system: healthy,
+  });
+  pul.entity(Counter, { name: "Counter", ...storageAt(relay.address), system: cut });
   await healthy.resolve("system/entities/Counter", { nodeId: cut.nodeId, ...PATIENT });
   await route.disposeAsync();
   await nodes.untilWarned(/gives its keys to others/);

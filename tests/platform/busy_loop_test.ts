@@ -82,7 +82,7 @@ const CHAINS: Record<string, Chain> = {
           work.step();
         }
       },
-      { system, backend: "memory" },
+      { name: "Counter", system, backend: "memory" },
     );
     await work.repeat(() => Counter.at("one").add());
   },

@@ -140,10 +140,11 @@ test("postgres: a node warns of another cluster on its schema, but not of its me
   const member = await together.start();
   for (const system of [member, await together.join()]) {
     const storage = storageAt(server.url, { schema: "together" });
-    await pul.entity(Counter, { ...storage, system }).at("a").add();
+    await pul.entity(Counter, { name: "Counter", ...storage, system }).at("a").add();
   }
   const replica = await apart.start();
-  await pul.entity(Counter, { ...storageAt(server.url), system: replica }).at("a").add();
+  await pul.entity(Counter, { name: "Counter", ...storageAt(server.url), system: replica }).at("a")
+    .add();
   await (await apart.start()).queue.write("orders", storageAt(server.url));
   await eventually(() => apart.warnings(ANOTHER).length === 2, PATIENT);
   assert.deepEqual(together.warnings(ANOTHER), []);

@@ -55,7 +55,12 @@ for (const pgbouncer of isLong ? [false, true] : [false]) {
     await using folder = await temporaryFolder();
     await using system = await pul.actorSystem({ logger: pul.silentLogger });
     const backendOptions = { ...setup.backendOptions, retryForMs: 120_000 };
-    const from = pul.entity(Chat, { system, backend: "sqlite", storagePath: folder.path });
+    const from = pul.entity(Chat, {
+      name: "Chat",
+      system,
+      backend: "sqlite",
+      storagePath: folder.path,
+    });
     const to = pul.entity(Chat, { system, name: "Copy", backend: "postgres", backendOptions });
     await Promise.all(ODD.map((key) => from.at(key).say(key)));
     await Promise.all([from.at("large").say("x".repeat(500), 3_000), from.at("large").remind()]);
@@ -234,6 +239,7 @@ test("postgres: an append to a stored list does not log the unchanged state agai
   await using server = await PostgresProcess.start({ autovacuum: "off" });
   await using system = await pul.actorSystem();
   const notes = pul.entity(Notes, {
+    name: "Notes",
     system,
     backend: "postgres",
     backendOptions: { url: server.url },

@@ -87,7 +87,7 @@ if (isLong) {
       const flows = ["order", "refund", "report", "mail"].map((name) =>
         pul.workflow(name, (run) => run.step("do", () => 1), { version: 1, keepMs: 1e6, system })
       );
-      const Counters = pul.entity(Counter, { system });
+      const Counters = pul.entity(Counter, { name: "Counter", system });
       const mails = await system.queue.write("mails");
       await system.queue.work("mails", () => {});
       uses.push(() =>

@@ -34,7 +34,7 @@ async function busyCluster(nodes: Nodes, urls: readonly string[]) {
     });
     await system.queue.work<{ id: string }>("jobs", ({ id }) => work(id), { leaseMs: 120_000 });
     const jobs = await system.queue.write("jobs");
-    return { system, Slow, jobs, Counters: pul.entity(Counter, { system }) };
+    return { system, Slow, jobs, Counters: pul.entity(Counter, { name: "Counter", system }) };
   }));
   for (const { Counters } of members) await Counters.at("warm").add();
   await Promise.all(members.flatMap(({ Slow, jobs }, index) => [
@@ -155,7 +155,7 @@ if (isLong) {
           passphrase,
           gossip: undefined,
         });
-        const Counters = pul.entity(Counter, { system });
+        const Counters = pul.entity(Counter, { name: "Counter", system });
         const variables = {
           PULSING_ADDR: "storage",
           PULSING_STORAGE: server.url,

@@ -37,7 +37,7 @@ for (const way of ["directly", "through PgBouncer"]) {
     const systems = await Promise.all([1, 2, 3].map(() => nodes.start(options)));
     const [first, , last] = systems as [pul.ActorSystem, unknown, pul.ActorSystem];
 
-    const declared = systems.map((system) => pul.entity(Counter, { system }));
+    const declared = systems.map((system) => pul.entity(Counter, { name: "Counter", system }));
     const adds = Array.from({ length: 60 }, (_, index) => declared[index % 3]!.at("one").add());
     assert.equal(new Set(await Promise.all(adds)).size, 60);
 
@@ -95,9 +95,9 @@ test("links: visitors and the command reach the cluster, and nodes with a port s
   await assert.rejects(pul.actorSystem({ ...visiting, joinTimeoutMs: 300 }), /lists none/);
 
   const member = await nodes.start({ addr: "storage", storage });
-  await pul.entity(Counter, { system: member }).at("one").add();
+  await pul.entity(Counter, { name: "Counter", system: member }).at("one").add();
   await using visitor = await pul.actorSystem({ ...visiting, joinTimeoutMs: PATIENT.timeoutMs });
-  assert.equal(await pul.entity(Counter, { system: visitor }).at("one").add(), 2);
+  assert.equal(await pul.entity(Counter, { name: "Counter", system: visitor }).at("one").add(), 2);
 
   const pulsing = inThisProcess({ PULSING_STORAGE: storage });
   const shown = [
@@ -159,7 +159,7 @@ test("links: a backup and an export read the database, and know what is stored e
       this.state.photo = new Uint8Array(randomBytes(200_000));
     }
   }
-  const albums = pul.entity(Album, { system });
+  const albums = pul.entity(Album, { name: "Album", system });
   for (let key = 0; key < 20; key++) await albums.at(`${key}`).add();
   await pul.entity(Counter, { system, name: "Cache", backend: "memory" }).at("a").add();
   await (await system.queue.write("mails")).put({ id: 1 });

@@ -6,7 +6,7 @@ import * as pul from "../../mod.ts";
 import { Counter } from "./nodes.ts";
 
 await pul.init({ logger: pul.silentLogger });
-const Counters = pul.entity(Counter);
+const Counters = pul.entity(Counter, { name: "Counter" });
 const server = createServer(async (request, response) => {
   const keys = String(request.url).slice(1).split(",");
   const counts = keys.map((key) => Counters.at(key).add().catch((error) => error.message));

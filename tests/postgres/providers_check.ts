@@ -203,7 +203,7 @@ test("postgres: a node is ready once it has reached its storage", async () => {
   const system = await nodes.start();
   const readiness = async () => (await (await fetch(`http://${system.addr}/ready`)).json()).status;
   endpoint.refusal = "hang up";
-  pul.entity(Counter, { ...storageAt(endpoint.url), system });
+  pul.entity(Counter, { name: "Counter", ...storageAt(endpoint.url), system });
   assert.equal(await readiness(), "opening storage");
   await nodes.untilWarned(/cannot be opened/);
   assert.equal(await readiness(), "opening storage");
@@ -215,9 +215,13 @@ test("postgres: a node that alone has lost the server gives its keys up, and tak
   await using server = await PostgresProcess.start();
   await using endpoint = await Endpoint.to(server);
   await using nodes = new Nodes();
-  const Counters = pul.entity(Counter, { ...storageAt(server.url), system: await nodes.start() });
+  const Counters = pul.entity(Counter, {
+    name: "Counter",
+    ...storageAt(server.url),
+    system: await nodes.start(),
+  });
   const cut = await nodes.join();
-  pul.entity(Counter, { ...storageAt(endpoint.url), system: cut });
+  pul.entity(Counter, { name: "Counter", ...storageAt(endpoint.url), system: cut });
   const addAll = () => Promise.all(RECORDS.map(({ id }) => Counters.at(`${id}`).add()));
   const hasKeys = async () => {
     await addAll();

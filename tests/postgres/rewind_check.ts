@@ -23,7 +23,9 @@ test("postgres: all that is confirmed after a failover to a standby that lags is
   const systems = [await nodes.start(), await nodes.join()] as const;
   const [one, other] = systems;
   const seen = { group: new Set(), plain: new Set(), job: new Set(), run: new Set() };
-  const [Counters] = systems.map((system) => pul.entity(Counter, { ...storage, system }));
+  const [Counters] = systems.map((system) =>
+    pul.entity(Counter, { name: "Counter", ...storage, system })
+  );
   const [Notes] = systems.map((system) =>
     pul.workflow("note", (run, id: string) => run.step("note", () => void seen.run.add(id)), {
       ...storage,
@@ -111,7 +113,9 @@ test("postgres: a lost write of an entity gets one warning, and a restart gets n
   await using stack = new AsyncDisposableStack();
   await using nodes = new Nodes();
   const system = await nodes.start();
-  const counter = pul.entity(Counter, { ...storageAt(endpoint.url), system }).at("a");
+  const counter = pul.entity(Counter, { name: "Counter", ...storageAt(endpoint.url), system }).at(
+    "a",
+  );
   await counter.add();
   await primary.restart();
   assert.equal(await persist(() => counter.add()), 2);
@@ -139,7 +143,7 @@ test("postgres: a reader of a list that has lost items is told to begin again", 
     }
   }
   const options = { ...storageAt(endpoint.url), system: await nodes.start(), staleReadMs: 60_000 };
-  const chat = pul.entity(Chat, options).at("a");
+  const chat = pul.entity(Chat, { name: "Chat", ...options }).at("a");
   await chat.say("kept");
   const standby = stack.use(await primary.copy());
   await chat.say("lost");
@@ -194,7 +198,7 @@ test("postgres: entities and buckets share nothing when the sequences start over
   const storage = storageAt(server.url);
   const use = async (name: string) => {
     await using system = await pul.actorSystem();
-    const Chats = pul.entity(Chat, { ...storage, system });
+    const Chats = pul.entity(Chat, { name: "Chat", ...storage, system });
     await Chats.at(name).say(name);
     await (await system.queue.write(name, storage)).put({ id: name });
     return [
@@ -215,7 +219,7 @@ test("postgres: a node on a snapshot gets no keys, and one on the promoted stand
   await using stack = new AsyncDisposableStack();
   await using nodes = new Nodes();
   const host = (system: pul.ActorSystem, url: string) =>
-    pul.entity(Counter, { ...storageAt(url), system });
+    pul.entity(Counter, { name: "Counter", ...storageAt(url), system });
   const Counters = host(await nodes.start(), endpoint.url);
   const keys = Array.from({ length: 20 }, (_, n) => `key-${n}`);
   await Promise.all(keys.map((key) => Counters.at(key).add()));

@@ -53,7 +53,7 @@ test("postgres: reading a list takes 2 round trips, a lone job 3, and a run of t
       return this.messages.slice(-10);
     }
   }
-  const chat = pul.entity(Chat, { ...storage, system }).at("a");
+  const chat = pul.entity(Chat, { name: "Chat", ...storage, system }).at("a");
   await chat.say("hello");
   const list = await roundTrips(() => chat.recent());
 

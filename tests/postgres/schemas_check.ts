@@ -17,11 +17,15 @@ longTest(
     const uses: Record<string, (nodes: Nodes, url: string) => Promise<unknown>> = {
       async storage(nodes, storage) {
         const system = await nodes.start({ addr: "storage", storage });
-        await pul.entity(Counter, { system }).at("a").add();
+        await pul.entity(Counter, { name: "Counter", system }).at("a").add();
       },
       discovery: (nodes, discovery) => nodes.start({ discovery }),
       async entity(nodes, url) {
-        await pul.entity(Counter, { ...storageAt(url), system: await nodes.start() }).at("a").add();
+        await pul.entity(Counter, {
+          name: "Counter",
+          ...storageAt(url),
+          system: await nodes.start(),
+        }).at("a").add();
       },
       queue: async (nodes, url) => await (await nodes.start()).queue.write("mails", storageAt(url)),
     };
@@ -40,7 +44,7 @@ longTest(
 test("schemas: each command notes the schema in its URL once", async ({ server }) => {
   await using nodes = new Nodes();
   const system = await nodes.start({ addr: "storage", storage: server.url });
-  await pul.entity(Counter, { system }).at("a").add();
+  await pul.entity(Counter, { name: "Counter", system }).at("a").add();
   const url = `${server.url}?schema=staging`;
   const lines = [
     "status --seed storage --expect 1 --timeout 2m",

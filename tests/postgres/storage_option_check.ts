@@ -54,7 +54,7 @@ test(
         storage,
         logger: loggerOf((one) => logged.push(one)),
       });
-      const tally = pul.entity(Tally, { system }).at("a");
+      const tally = pul.entity(Tally, { name: "Tally", system }).at("a");
       await eventually(() => logged.some(({ message }) => message.includes("cannot be opened")));
       const error = await tally.add().catch((error) => error);
       assert.equal(error.kind, "storage-failed");

@@ -191,7 +191,7 @@ test("the actors of the runtime and entities refuse to be ended", async () => {
       state = {};
       ping() {}
     },
-    { system: there },
+    { name: "EndingCart", system: there },
   );
   await Cart.at("ann", { system: there }).ping();
   await using writer = await there.queue.write("kept", { numBuckets: 4 });
@@ -258,7 +258,7 @@ test("a drain follows the messages that an entity holds until its changes are st
         await addAndDrain(system, clerk, way);
       }
     },
-    { system },
+    { name: "EndingBoss", system },
   );
   for (const { placement, way } of DRAINS) {
     const clerk = await Clerk.spawn({ system, placement, name: "clerk", args: [desk] });

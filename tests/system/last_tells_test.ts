@@ -199,7 +199,9 @@ test("last tells: those of a worker reach the entities that leave its node", asy
       handled++;
     }
   }
-  for (const system of [all.one, all.two]) pul.entity(Noted, { system, backend: "memory" });
+  for (const system of [all.one, all.two]) {
+    pul.entity(Noted, { name: "Noted", system, backend: "memory" });
+  }
   const teller = await Teller.spawn({ system: all.two, placement: "worker" });
   await teller.tellEntities(16);
   await eventually(() => handled === 16);

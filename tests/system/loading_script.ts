@@ -40,7 +40,7 @@ await pul.init({ logger: pul.silentLogger });
 await (await pul.topic.write("news")).publish(1);
 await (await pul.queue.write("jobs")).put({ id: 1 });
 after.queue = loaded();
-await pul.entity(Counter, { backend: "memory" }).at("ann").add();
+await pul.entity(Counter, { name: "Counter", backend: "memory" }).at("ann").add();
 after.entity = loaded();
 await pul.shutdown();
 writeFileSync(process.argv[2]!, JSON.stringify(after));

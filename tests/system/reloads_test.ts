@@ -97,7 +97,7 @@ if (runtime === "bun") {
           return ++this.state.starts;
         }
         tick() { console.log("tick ${version}"); }
-      }, storage);
+      }, { name: "Clock", ...storage });
       const http = () => new Response("${version}");
       const system = await pul.init({ addr: globalThis.addr ?? "127.0.0.1:0", http });
       globalThis.addr = system.addr;

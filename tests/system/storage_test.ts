@@ -90,18 +90,18 @@ test("storage: the same program runs in memory and on SQLite", async () => {
 
 test("storage: each system hosts a declaration in its own storage", async () => {
   await using folder = await temporaryFolder();
-  await using first = pul.entity(Tally);
+  await using first = pul.entity(Tally, { name: "Tally" });
   await using one = await pul.actorSystem({ storage: "memory" });
   await using other = await pul.ActorSystem.builder().with({ storage: `sqlite:${folder.path}` })
     .build();
   const add = () => Promise.all([one, other].map((system) => first.at("a", { system }).add()));
   assert.deepEqual(await add(), [1, 1]);
   {
-    await using _second = pul.entity(Tally);
+    await using _second = pul.entity(Tally, { name: "Tally" });
     await first[Symbol.asyncDispose]();
     assert.deepEqual(await add(), [2, 2]);
   }
-  await using _third = pul.entity(Tally);
+  await using _third = pul.entity(Tally, { name: "Tally" });
   assert.deepEqual(await add(), [1, 3]);
 });
 
@@ -109,7 +109,7 @@ test("storage: what names a storage of its own takes nothing from the system's",
   await using folder = await temporaryFolder();
   const storagePath = join(folder.path, "own");
   await using system = await pul.actorSystem({ storage: `sqlite:${folder.path}/unused` });
-  await pul.entity(Tally, { system, storagePath }).at("a").add();
+  await pul.entity(Tally, { name: "Tally", system, storagePath }).at("a").add();
   assert.ok(existsSync(join(storagePath, "Tally.sqlite")));
   await pul.workflow("own", () => {}, { system, backend: "memory" }).at("a").start();
   assert.equal(await backendOfQueue(system, "a", { storagePath }), "sqlite");
@@ -183,7 +183,7 @@ test("storage: a path that would make another folder than was meant is refused",
   for (const storagePath of ["~/data", ":memory:", " data"]) {
     const message = /Cannot use the folder of "storagePath"/;
     await assert.rejects(system.queue.write("q", { storagePath }), { message });
-    await using tallies = pul.entity(Tally, { system, storagePath });
+    await using tallies = pul.entity(Tally, { name: "Tally", system, storagePath });
     await assert.rejects(tallies.at("a").add(), { message });
     assert.ok(!existsSync(storagePath));
   }
@@ -196,7 +196,7 @@ test("storage: such a folder that exists stays in use, with one warning", async 
   const warnings: string[] = [];
   const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
   await using system = await pul.actorSystem({ storage: `sqlite:${path}`, logger });
-  await pul.entity(Tally, { system }).at("a").add();
+  await pul.entity(Tally, { name: "Tally", system }).at("a").add();
   await backendOfQueue(system, "q");
   assert.ok(existsSync(join(path, "Tally.sqlite")) && existsSync(join(path, "q")));
   assert.equal(warnings.filter((message) => message.includes("stays in use")).length, 1);
@@ -206,7 +206,7 @@ test("storage: a node is ready from when it has reached it until its shutdown be
   await using folder = await temporaryFolder();
   await using system = await pul.actorSystem({ storage: `sqlite:${folder.path}` });
   assert.equal(system.isReady(), true);
-  pul.entity(Tally, { system });
+  pul.entity(Tally, { name: "Tally", system });
   assert.equal(system.isReady(), false);
   await eventually(() => system.isReady());
   const ended = system.shutdown();

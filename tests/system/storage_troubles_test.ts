@@ -23,7 +23,7 @@ test("a failing storage is in the status and the metrics until it is written aga
     storage: `sqlite:${folder.path}`,
     logger: { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) },
   });
-  const tally = pul.entity(Tally, { system }).at("a");
+  const tally = pul.entity(Tally, { name: "Tally", system }).at("a");
   const writer = await system.queue.write("q", { numBuckets: 1, durability: "always" });
   const observe = async () => {
     const [{ troubles }] = await inThisProcess({ PULSING_SEEDS: system.addr! })("status").values();
@@ -100,7 +100,7 @@ test("only faults of a storage count, and they end after five minutes without an
 test("a storage that fails to read for an entity that is awake is a trouble too", async () => {
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   const storage = new MemoryStorage();
-  const tally = pul.entity(Tally, { system, backend: () => storage }).at("a");
+  const tally = pul.entity(Tally, { name: "Tally", system, backend: () => storage }).at("a");
   await tally.add();
   storage.revision = () => assert.fail("the disk is gone");
   await assert.rejects(tally.add(), { kind: "storage-failed" });

@@ -101,6 +101,7 @@ test("an entity that awaits a run whose step calls it gets call-cycle, on any no
   }
   for (const index of [0, 1]) {
     await using Chats = pul.entity(Chat, {
+      name: "Chat",
       system: rig.cluster.at(index).system,
       readOnly: ["peek"],
     });

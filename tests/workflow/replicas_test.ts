@@ -511,7 +511,9 @@ test("replicas repeat no method of an entity, but each may run its timer", async
       await pul.context().schedule<Counter>("add", { afterMs: 5_000 }).add();
     }
   }
-  const all = await replicas.declare((options) => pul.entity(Counter, options).at("c"));
+  const all = await replicas.declare((options) =>
+    pul.entity(Counter, { name: "Counter", ...options }).at("c")
+  );
   const answers = await Promise.all(all.map((one) => one.add().catch(({ kind }) => kind)));
   assert.deepEqual(answers.sort(), [1, "not-owner", "not-owner"]);
   assert.equal(effects, 3);

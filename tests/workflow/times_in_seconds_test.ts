@@ -66,7 +66,9 @@ test("an entity's timer at a time in seconds gets a warning", async () => {
       }
       end() {}
     }
-    await cluster.run(pul.entity(Trial, { system: cluster.at(0).system }).at("ann").begin());
+    await cluster.run(
+      pul.entity(Trial, { name: "Trial", system: cluster.at(0).system }).at("ann").begin(),
+    );
     const timers = warned.map(({ fields }) => fields?.["timer"]);
     assert.deepEqual(timers, isMistake ? ["end"] : [], `${when}`);
   }

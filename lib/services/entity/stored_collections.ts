@@ -118,7 +118,7 @@ export interface StoredMap<V> {
  *   last(count: number) {
  *     return this.messages.slice(-count);
  *   }
- * });
+ * }, { name: "Chat" });
  * await pul.init();
  * for (const text of ["hi", "hello", "bye"]) await Chat.at("ann").say(text);
  * assert.deepEqual(await Chat.at("ann").last(2), ["hello", "bye"]);
@@ -149,7 +149,7 @@ export function storedList<T>(): StoredList<T> {
  *   list(folder: string) {
  *     return Array.fromAsync(this.files.entries({ prefix: folder }), ([path]) => path);
  *   }
- * });
+ * }, { name: "Project" });
  * await pul.init();
  * for (const path of ["src/b", "docs/a", "src/a"]) await Project.at("site").write(path, "…");
  * assert.deepEqual(await Project.at("site").list("src/"), ["src/a", "src/b"]);

@@ -48,7 +48,7 @@ import { abortableCall, abortableWork } from "./within_work.ts";
  *   async *follow(from: number) {
  *     yield* this.messages.follow(from);
  *   }
- * });
+ * }, { name: "Room" });
  * await pul.init({ storage: "memory" });
  * const room = Room.at("lobby");
  * await room.say("hello");
@@ -98,7 +98,7 @@ export function keepOpen<T>(
  *   vote(user: string) {
  *     return this.state.voters.add(user).size;
  *   }
- * });
+ * }, { name: "Poll" });
  * await pul.init({ storage: "memory" });
  * assert.equal(await pul.keepTrying(() => Poll.at("lunch").vote("ann")), 1);
  * await pul.shutdown();

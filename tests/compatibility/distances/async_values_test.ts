@@ -148,7 +148,12 @@ for (const distance of ownRuntime === "node" ? NEAR : SAME_RUNTIME) {
 
 /** Entities, jobs and topics, whose callbacks run on `host` and are caused on `caller`. */
 async function services(host: pul.ActorSystem, caller: pul.ActorSystem, storage: object) {
-  const Accounts = pul.entity(TenantAccount, { ...storage, system: host, readOnly: ["read"] });
+  const Accounts = pul.entity(TenantAccount, {
+    name: "TenantAccount",
+    ...storage,
+    system: host,
+    readOnly: ["read"],
+  });
   const Report = pul.workflow("report", async (run, inner?: string) => {
     const step = () => run.step("query", seen);
     if (inner !== undefined) return await tenant.run(inner, step);

@@ -127,7 +127,7 @@ test("a kill cancels a call to an entity, and one that an interceptor still hold
       ran.push("aborted");
     }
   }
-  await using Slows = pul.entity(Slow, { system });
+  await using Slows = pul.entity(Slow, { name: "Slow", system });
   const [slow, caller] = [await system.spawnClass(Slow), await system.spawnClass(Caller)];
   const ended = Promise.withResolvers();
   Caller.work = () => Promise.allSettled([slow.held(), Slows.at("a").wait()]).then(ended.resolve);

@@ -67,7 +67,7 @@ for (const distance of NEAR) {
 
 test("a repeated call does not send a stream that is used up (an entity)", async () => {
   await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
-  await using Stores = pul.entity(class Stores extends FileStore {}, { system });
+  await using Stores = pul.entity(class Stores extends FileStore {}, { name: "Stores", system });
   const lines = generate();
   await assert.rejects(pul.keepTrying(() => Stores.at("a").replace(lines)), USED_UP);
 });

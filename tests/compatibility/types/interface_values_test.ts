@@ -41,6 +41,7 @@ export async function written(mail: Mail, delta: Delta): Promise<void> {
     class Box {
       state = mail;
     },
+    { name: "Box" },
   );
   await pul.workflow("mail", (run, given: Mail) => run.step("send", () => given))
     .at("one").start(mail);

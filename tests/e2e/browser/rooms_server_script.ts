@@ -53,7 +53,7 @@ export interface RoomsServerOptions {
 }
 
 const { addr, seeds, folder, origin }: RoomsServerOptions = JSON.parse(process.argv[2]!);
-pul.entity(Room, { live: ["follow", "presence"] });
+pul.entity(Room, { name: "Room", live: ["follow", "presence"] });
 const app = gateway({
   entities: { Room: ["say", "count", "follow", "presence"] },
   cors: { origin },

@@ -32,14 +32,15 @@ export interface Subject {
 export const LEDGERS: Subject = {
   name: "Ledger",
   Callers: LedgerCallers,
-  declare: (options) => void pul.entity(Ledger, options),
+  declare: (options) => void pul.entity(Ledger, { name: "Ledger", ...options }),
 };
 
 /** Collections, deletes and read-only calls. */
 export const JOURNALS: Subject = {
   name: "Journal",
   Callers: JournalCallers,
-  declare: (options) => void pul.entity(Journal, { ...options, readOnly: READ_ONLY }),
+  declare: (options) =>
+    void pul.entity(Journal, { name: "Journal", ...options, readOnly: READ_ONLY }),
 };
 
 /** What real processes host: both classes, or workflows if there is a file for their trace. */

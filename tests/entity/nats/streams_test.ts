@@ -358,7 +358,7 @@ test("a list that has lost an item cannot be read or exported", async (_, admin,
   }
   await using system = await pul.actorSystem({ logger: pul.silentLogger });
   const backendOptions = { servers: server.address, ...SLOW_DIAL };
-  const carts = pul.entity(Cart, { system, backend: "nats", backendOptions });
+  const carts = pul.entity(Cart, { name: "Cart", system, backend: "nats", backendOptions });
   await carts.at("a").fill();
   await admin.manager.streams.purge(ITEMS, { filter: "pulsing_items.Cart.*.*.0.1" });
   await assert.rejects(carts.at("a").all(), /"lines" of .* items are missing/);

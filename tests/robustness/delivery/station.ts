@@ -64,7 +64,7 @@ export class Station {
 
   /** Makes this node one of those that host the entities. */
   host(): void {
-    pul.entity(Tally, { system: this.#system });
+    pul.entity(Tally, { name: "Tally", system: this.#system });
   }
 
   /** Spawns an actor, and returns its id. */

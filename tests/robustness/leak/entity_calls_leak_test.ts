@@ -23,7 +23,7 @@ test("an awake entity does not keep the arguments of its last call", async () =>
       throw new pul.PulsingBusinessError(400, "No");
     }
   }
-  const Inboxes = pul.entity(Inbox, { system });
+  const Inboxes = pul.entity(Inbox, { name: "Inbox", system });
   for (const method of ["read", "store", "refuse"] as const) {
     for (let key = 0; key < 50; key++) await Inboxes.at(method + key)[method]({}).catch(() => {});
   }

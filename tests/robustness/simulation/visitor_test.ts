@@ -151,7 +151,7 @@ test("a visitor knows at once that its last member has left", async () => {
 });
 
 test("with no member in reach, no bucket, broker or entity falls back on a visitor", async () => {
-  await using Tallies = pul.entity(Tally);
+  await using Tallies = pul.entity(Tally, { name: "Tally" });
   await using cluster = await TestCluster.start(1);
   const { system } = await cluster.add({ isVisitor: true });
   const member = () => cluster.at(0).system;
@@ -231,7 +231,7 @@ test("a visitor with joinTimeoutMs 0 starts without its cluster, and finds it la
 });
 
 test("a visitor's calls succeed again after any crashes and partitions", async () => {
-  await using Tallies = pul.entity(Tally);
+  await using Tallies = pul.entity(Tally, { name: "Tally" });
   await simulate(
     { name: "visitor", seeds: repetitions({ short: 2, long: 100 }) },
     async (_, run) => {

@@ -17,5 +17,5 @@ export class Tally {
 if (import.meta.main) {
   const storage = `sqlite:${process.argv[2]}`;
   const system = await joinTestCluster({ storage, logger: pul.silentLogger });
-  pul.entity(Tally, { system });
+  pul.entity(Tally, { name: "Tally", system });
 }

@@ -19,7 +19,7 @@ for (const nodes of [2, 3]) {
       args: [folder.path],
       system: { storage: `sqlite:${folder.path}`, logger: pul.silentLogger },
     });
-    await using Tallies = pul.entity(Tally, { system: cluster.system });
+    await using Tallies = pul.entity(Tally, { name: "Tally", system: cluster.system });
     const { nodeId: victim } = cluster.nodes[0]!;
     let key = 0;
     const add = () => Tallies.at(`${key}`, { system: cluster.system }).add();

@@ -23,7 +23,9 @@ function syncs(): number {
 const clock = new ManualClock();
 clock.defer = (work) => pul.systemClock.defer(work);
 const system = await pul.actorSystem({ clock });
-const counter = pul.entity(Counter, { system, backend: "sqlite", storagePath }).at("a");
+const counter = pul.entity(Counter, { name: "Counter", system, backend: "sqlite", storagePath }).at(
+  "a",
+);
 await counter.add();
 const before = syncs();
 for (let call = 0; call < CALLS; call++) {

@@ -152,7 +152,10 @@ test("entities and the runtime's own actors are not reported", async () => {
   const { lines } = await reportsOf(async (system) => {
     await assert.rejects(pul.remote(runtimeActor(Unbuildable)).spawn({ system }), /broken/);
     await assert.rejects(system.spawn(runtimeActor({ receive() {}, onStart: breakDown })));
-    await assert.rejects(pul.entity(Unstartable, { system }).at("a").ping(), /broken/);
+    await assert.rejects(
+      pul.entity(Unstartable, { name: "Unstartable", system }).at("a").ping(),
+      /broken/,
+    );
   });
   assert.deepEqual(lines, []);
 });

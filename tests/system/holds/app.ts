@@ -35,7 +35,7 @@ export class App {
           begun.push(`timer ${pul.context().key}`);
         }
       },
-      { system },
+      { name: "Alarm", system },
     );
     await this.work(system, "emails");
     await this.work(system, "prints");

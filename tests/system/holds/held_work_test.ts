@@ -131,7 +131,7 @@ test("hold: schedules and repeating timers pause, also across a restart", async 
   await using cluster = await startNode((system) => {
     const schedule = { cron: "* * * * *" };
     pul.workflow("w", () => begun.push("run"), { system, schedule });
-    pul.entity(Ticker, { system });
+    pul.entity(Ticker, { name: "Ticker", system });
   });
   await pul.entity("Ticker").at("a", { system: cluster.at(0).system }).start();
   await cluster.until(() => begun.length === 2, { withinMs: 2 * MINUTE });
@@ -161,7 +161,7 @@ test("hold: a timer that waits behind a running call does not fire", async () =>
       rings++;
     }
   }
-  await using cluster = await startNode((system) => pul.entity(Busy, { system }));
+  await using cluster = await startNode((system) => pul.entity(Busy, { name: "Busy", system }));
   const { system } = cluster.at(0);
   const busy = pul.entity("Busy").at("a", { system });
   await busy.set();

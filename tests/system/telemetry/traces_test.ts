@@ -118,7 +118,7 @@ test("traces: calls that wait for an entity to wake or to store keep their paren
         void stage.near.target.tell("here", []);
       }
     },
-    { system: stage.one },
+    { name: "Tab", system: stage.one },
   );
   const call = () => Tab.at("key", { system: stage.one }).add();
   await Promise.all([inSpan("a", call), inSpan("b", call)]);
@@ -147,7 +147,7 @@ test("traces: the timer of an entity begins a trace of its own", async () => {
       }
       ring(): void {}
     },
-    { system: stage.one },
+    { name: "Bell", system: stage.one },
   );
   await Bell.at("key", { system: stage.one }).set();
   await stage.expect("SERVER Bell/ring", "SERVER Bell/set");
@@ -163,7 +163,7 @@ test("traces: a call to an entity that cannot wake has a failed span, and counts
       }
       get(): void {}
     },
-    { system: stage.one },
+    { name: "Broken", system: stage.one },
   );
   const core = await stage.one.resolve("system/core", { nodeId: stage.one.nodeId });
   const errors = async () => (await core.asType(pul.SystemActor).report()).total.errors;

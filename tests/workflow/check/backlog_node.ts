@@ -118,10 +118,10 @@ async function ringTimers(): Promise<void> {
       finish(this.state.text);
     }
   }
-  const Reminders = pul.entity(Reminder, { ...storage, system });
+  const Reminders = pul.entity(Reminder, { name: "Reminder", ...storage, system });
   await startAll((id) => Reminders.at(id).set());
   await restartLater();
-  pul.entity(Reminder, { ...storage, system });
+  pul.entity(Reminder, { name: "Reminder", ...storage, system });
   await until(() => finished >= runs);
 }
 

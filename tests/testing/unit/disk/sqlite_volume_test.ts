@@ -14,7 +14,7 @@ test("a stored list is read from simulated sqlite after a crash", async () => {
         return this.lines.slice();
       }
     },
-    { backend: "sqlite", storagePath: "simulated_only" },
+    { name: "SimulatedNotes", backend: "sqlite", storagePath: "simulated_only" },
   );
   await simulate({ seeds: 1 }, async (_, run) => {
     await run.start(1);

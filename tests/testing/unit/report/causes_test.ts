@@ -353,7 +353,7 @@ test("the report names a retry that changed an entity twice", async () => {
         await pause(200);
       }
     },
-    { backend: "sqlite", storagePath: "simulated_only" },
+    { name: "SimulatedWallet", backend: "sqlite", storagePath: "simulated_only" },
   );
   const report = await reportOf(async (run) => {
     await run.start(2);

@@ -65,7 +65,7 @@ test("an entity on sqlite survives a crash, and the report shows its key and sta
         return ++this.state.items;
       }
     },
-    { backend: "sqlite", storagePath: "simulated_only" },
+    { name: "SimulatedCart", backend: "sqlite", storagePath: "simulated_only" },
   );
   const report = await reportOf(async (run) => {
     await run.start(1);
