@@ -9,7 +9,6 @@ import type { StorageOptions } from "../base/contracts/storage_options.ts";
 import { asError } from "../base/errors.ts";
 import { discoveryFault, readStorage } from "../actors/system/options/default_storage.ts";
 import { type Environment, settingOf } from "../base/platform/environment.ts";
-import { postgresOptions } from "../databases/postgres/options.ts";
 import { type Arguments, type Flags, misused } from "./arguments.ts";
 import { databaseIn } from "./cluster_options.ts";
 import type { CommandVisitor } from "./command.ts";
@@ -46,8 +45,8 @@ export async function storageIn(
 }
 
 /**
- * A note about a PostgreSQL schema that the command ignores; `undefined` if there is none. A node
- * logs this as a warning, but commands show no log.
+ * A note if the command looks for nodes in another PostgreSQL schema than that of
+ * `PULSING_STORAGE`; `undefined` if it does not.
  */
 export async function schemaNote(
   args: Arguments,
@@ -55,13 +54,9 @@ export async function schemaNote(
 ): Promise<string | undefined> {
   try {
     const database = args.has("storage") ? undefined : databaseIn(args, environment);
-    const { backend, backendOptions = {} } = args.has("storage")
-      ? await storageIn(args, environment)
-      : await readStorage(database ?? "memory");
-    if (backend !== "postgres") return undefined;
     const stored = settingOf(environment, "PULSING_STORAGE");
-    return postgresOptions(backendOptions).schemaWarning ??
-      (database === stored ? undefined : discoveryFault(await readStorage(stored), database));
+    if (database === undefined || database === stored) return undefined;
+    return discoveryFault(await readStorage(stored), database);
   } catch {
     return undefined; // the visit that follows reports wrong options
   }

@@ -9,7 +9,6 @@ import { uncheckedIn } from "../../lib/operations/queries/alerts.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { freePort } from "../transports/loopback.ts";
 import { Desk } from "./desk.ts";
 import { inThisProcess } from "./running_command.ts";
 
@@ -107,19 +106,6 @@ test("pulsing top does not hide a failing queue behind many healthy ones", () =>
   const state = { snapshot, sort: "load", now: 0, alert: undefined } as const;
   const lines = topScreen(state, { columns: 80, rows: 24 }).map((one) => one.map(textOf).join(""));
   assert.deepEqual(lines.join("\n").match(/^q\d+/gm), ["q29", "q20", "q0"]);
-});
-
-test("pulsing log has the warnings of a node's storage", async () => {
-  const database = crypto.randomUUID(); // a process warns once for each URL
-  const storage = `postgresql://app@127.0.0.1:${await freePort()}/${database}?schema=staging`;
-  const logged: string[] = [];
-  const logger = { ...pul.silentLogger, warn: (message: string) => void logged.push(message) };
-  await using system = await pul.actorSystem({ ...NODE, logger, storage });
-  const expected = [...logged];
-  assert.match(expected.join(), /"schema"/);
-  const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
-  const shown = (await pulsing("log").values()).map(({ message }) => message);
-  assert.deepEqual(expected.filter((message) => !shown.includes(message)), []);
 });
 
 test("status counts a death for five minutes, whether or not the dialled member lists it", () => {

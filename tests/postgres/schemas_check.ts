@@ -1,65 +1,22 @@
-/** Apps that share a database: the schemas of their URLs and variables, and the advice they get. */
+/** Apps that share a database: the schemas of their URLs and variables. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
-import { isLong } from "../tools/test_length.ts";
 import { test } from "./buckets.ts";
 import { Counter, Nodes, storageAt } from "./nodes.ts";
 
-const IGNORED = /of the PostgreSQL connection is ignored/;
-
-const longTest: typeof test = isLong ? test : () => {};
-
-longTest(
-  "schemas: a node warns once of the schema in any of its URLs, and stores as before",
-  async ({ server }) => {
-    const uses: Record<string, (nodes: Nodes, url: string) => Promise<unknown>> = {
-      async storage(nodes, storage) {
-        const system = await nodes.start({ addr: "storage", storage });
-        await pul.entity(Counter, { name: "Counter", system }).at("a").add();
-      },
-      discovery: (nodes, discovery) => nodes.start({ discovery }),
-      async entity(nodes, url) {
-        await pul.entity(Counter, {
-          name: "Counter",
-          ...storageAt(url),
-          system: await nodes.start(),
-        }).at("a").add();
-      },
-      queue: async (nodes, url) => await (await nodes.start()).queue.write("mails", storageAt(url)),
-    };
-    for (const [database, use] of Object.entries(uses)) {
-      await server.psql(`CREATE DATABASE ${database}`);
-      await using nodes = new Nodes();
-      await use(nodes, `${server.url}?dbname=${database}&schema=staging`);
-      assert.equal(nodes.warnings(IGNORED).length, 1, database);
-    }
-    const plain = `${server.url}?dbname=storage`;
-    const [value] = await inThisProcess()(["entity", "Counter", "a", "--storage", plain]).values();
-    assert.match(JSON.stringify(value), /"count":1/);
-  },
-);
-
-test("schemas: each command notes the schema in its URL once", async ({ server }) => {
-  await using nodes = new Nodes();
-  const system = await nodes.start({ addr: "storage", storage: server.url });
-  await pul.entity(Counter, { name: "Counter", system }).at("a").add();
+test("schemas: with the option, a URL that names a schema reaches the data so far", async ({ server }) => {
+  const countIn = async (storage: pul.InitOptions["storage"] & {}) => {
+    await using nodes = new Nodes();
+    const system = await nodes.start({ addr: "storage", storage });
+    await (await system.queue.write("mails")).put({ id: 1 });
+    return await pul.entity(Counter, { name: "Counter", system }).at("a").add();
+  };
   const url = `${server.url}?schema=staging`;
-  const lines = [
-    "status --seed storage --expect 1 --timeout 2m",
-    "entity --storage env",
-    `backup ${server.path}/app.backup --hold --storage env`,
-    `status --discovery ${url} --timeout 1s`,
-  ];
-  for (const line of lines) {
-    const command = inThisProcess({ PULSING_STORAGE: url })(line);
-    await command.code;
-    assert.equal(command.stderr.split(IGNORED).length, 2, `${line}: ${command.stderr}`);
-  }
-  const plain = inThisProcess({ PULSING_STORAGE: server.url })("entity --storage env");
-  await plain.values();
-  assert.doesNotMatch(plain.stderr, IGNORED);
+  assert.equal(await countIn(server.url), 1);
+  assert.equal(await countIn(storageAt(url, { schema: "pulsing" })), 2);
+  assert.equal(await countIn(storageAt(url, { schema: "staging" })), 1);
 });
 
 test("schemas: with JSON in PULSING_STORAGE, a command reaches the cluster of that schema", async ({ server }) => {

@@ -67,7 +67,6 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/cluster",
     "lib/actors/worker",
     "lib/databases/nats/options.ts",
-    "lib/databases/postgres/ignored_schema.ts",
     "lib/databases/postgres/options.ts", // to check the option `storage`
   ],
   "lib/actors/pool": [

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import { readStorage, storageOf } from "../../lib/actors/system/options/default_storage.ts";
-import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
@@ -57,11 +56,11 @@ test("storage: wrong JSON fails init and the command, says why, and shows no pas
   }
 });
 
-test("storage: each way to name a schema in a URL gets a warning, unless that is a usual one", () => {
-  const warningFor = (query: string, others: object = {}, PGOPTIONS = "") =>
-    postgresOptions({ url: `${URL}?${query}`, ...others }, new Map([["PGOPTIONS", PGOPTIONS]]))
-      .schemaWarning;
-  const ignored = {
+test("storage: each way to name a schema in a URL is refused, unless that is a usual one", () => {
+  const read = (query: string, others: object = {}, PGOPTIONS = "") =>
+    postgresOptions({ url: `${URL}?${query}`, ...others }, new Map([["PGOPTIONS", PGOPTIONS]]));
+  const refused = {
+    "schema=${STAGE}": "schema",
     "schema=review": "schema",
     "currentSchema=review,public": "currentSchema",
     "search_path=review": "search_path",
@@ -69,28 +68,50 @@ test("storage: each way to name a schema in a URL gets a warning, unless that is
     "options=-c%20search_path%3Dreview": "search_path",
     "options=-c%20jit=off%20-csearch_path=review,public": "search_path",
     "options=--search-path=review": "search_path",
+    "options=-csearch_path=public%20-csearch_path=review": "search_path",
   };
-  for (const [query, name] of Object.entries(ignored)) {
-    assert.match(warningFor(query) ?? "", new RegExp(`^the "${name}" .* "pulsing".*"schema":`));
-    assert.doesNotMatch(warningFor(query) ?? "", /review|hunter2/);
-    assert.equal(warningFor(query, { schema: "pulsing" }), undefined);
+  for (const [query, name] of Object.entries(refused)) {
+    const message = new RegExp(`^Cannot use the "${name}" (?!.*(review|hunter2)).*"schema":`);
+    assert.throws(() => read(query), { name: "TypeError", message });
+    assert.equal(read(query, { schema: "pulsing" }).schemaName, "pulsing");
   }
-  assert.match(warningFor("", {}, "-c search_path=review") ?? "", /"search_path"/);
+  assert.throws(() => read("", {}, "-c search_path=review"), /"search_path"/);
   const usual = ["schema=public", "schema=pulsing", "schema=", 'search_path="$user",public'];
   for (const query of [...usual, "options=-csearch_path=public,extensions", "options=-cjit=off"]) {
-    assert.equal(warningFor(query), undefined, query);
+    assert.equal(read(query).schemaName, "pulsing");
   }
 });
 
-test("storage: init warns of the schema in a URL, and starts", async () => {
-  const logged: LogEntry[] = [];
-  const logger = loggerOf((entry) => logged.push(entry));
-  const database = crypto.randomUUID(); // a process warns once for each URL
-  const url = `postgresql://app:hunter2@127.0.0.1:${await freePort()}/${database}?schema=staging`;
-  await using _system = await pul.init({ ...variable(url), logger });
-  const warnings = logged.filter(({ message }) => message.includes('"schema"'));
-  assert.deepEqual(warnings.map(({ level }) => level), ["warn"]);
-  assert.doesNotMatch(inspect(warnings), /hunter2/);
+test("storage: whatever takes a PostgreSQL URL refuses one that names a schema", async () => {
+  const url = `postgresql://app:hunter2@127.0.0.1:${await freePort()}/shop?schema=staging`;
+  const own = { backend: "postgres", backendOptions: { url } } as const;
+  const logger = pul.silentLogger;
+  await using system = await pul.actorSystem({ logger, storage: "memory" });
+  class Counter {
+    state = { count: 0 };
+    add() {
+      return ++this.state.count;
+    }
+  }
+  const uses = [
+    () => pul.init(variable(url)),
+    () => pul.actorSystem({ logger, addr: "storage", storage: url }),
+    () => pul.actorSystem({ logger, addr: "127.0.0.1:0", storage: "memory", discovery: url }),
+    () => pul.actorSystem({ logger, addr: "127.0.0.1:0", storage: "memory", discovery: own }),
+    () => pul.entity(Counter, { ...own, name: "Counter", system }).at("a").add(),
+    () => system.queue.write("mails", own),
+    () => system.queue.work("mails", () => {}, own),
+  ];
+  const refusal = /only the option "schema"/;
+  for (const use of uses) {
+    const error = await use().then(() => assert.fail(`${use}`), (error) => error);
+    assert.match(error.message, refusal, `${use}`);
+    assert.doesNotMatch(inspect(error), /hunter2/);
+  }
+  for (const flags of ["--seed storage", "--storage env", `--discovery ${url}`]) {
+    const command = inThisProcess({ PULSING_STORAGE: url })(`status ${flags}`);
+    assert.match((await command.error(2)).message, refusal);
+  }
 });
 
 test("storage: with its own schema, it does not join the nodes of a URL in discovery", async () => {
@@ -115,15 +136,19 @@ test("storage: with its own schema, it does not join the nodes of a URL in disco
   await read({ storage: url, discovery: url });
 });
 
-test("storage: a schema with an unexpanded variable stays in use, with a warning", async () => {
+test("storage: a schema with an unexpanded variable is refused", async () => {
+  const storageIn = (schema: string) => ({
+    backend: "postgres",
+    backendOptions: { url: URL, schema },
+  });
   const unexpanded = ["${STAGE}", "$STAGE", "app_$STAGE", "app${stage}", "%STAGE%", "{{stage}}"];
-  for (const [index, schema] of [...unexpanded, "staging", "app$1", "OPS$APP"].entries()) {
-    const entries: LogEntry[] = [];
-    const storage = { backend: "postgres", backendOptions: { url: `${URL}_${index}`, schema } };
-    const logger = loggerOf((entry) => void entries.push(entry), "system");
-    assert.deepEqual(await readStorage(JSON.stringify(storage), logger), storage);
-    const said = entries.map(({ level, message }) => [level, message.includes(schema)]);
-    assert.deepEqual(said, unexpanded.includes(schema) ? [["warn", true]] : [], schema);
-    assert.ok(!inspect(entries).includes("hunter2"));
+  for (const schema of unexpanded) {
+    await assert.rejects(readStorage(storageIn(schema)), {
+      name: "TypeError",
+      message: /expanded/,
+    });
+  }
+  for (const schema of ["staging", "app$1", "OPS$APP"]) {
+    assert.deepEqual(await readStorage(storageIn(schema)), storageIn(schema));
   }
 });

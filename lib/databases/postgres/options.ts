@@ -14,8 +14,8 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { type Environment, systemEnvironment } from "../../base/platform/environment.ts";
-import { ignoredSchemaWarning, unexpandedSchemaWarning } from "./ignored_schema.ts";
 import { bytesOfName, quoted } from "./names.ts";
+import { checkExpanded, checkNamesNoSchema } from "./schema_choice.ts";
 import { settingsIn } from "./url.ts";
 
 const WHAT = 'the backend "postgres"';
@@ -132,8 +132,6 @@ export interface PostgresOptions {
   /** The name of the schema in quotes, ready for SQL. */
   readonly schema: string;
   readonly schemaName: string;
-  /** What to tell the user if the schema is probably not the one that was meant. */
-  readonly schemaWarning: string | undefined;
   /** How long to retry a request while the server is unavailable. */
   readonly retryForMs: number;
 }
@@ -143,7 +141,8 @@ type Setting = (keyword: keyof typeof VARIABLES) => string | undefined;
 /**
  * Checks the options. What the URL leaves out comes from the `PG…` variables.
  *
- * @throws {TypeError} A name is unknown, or a value has the wrong type or form.
+ * @throws {TypeError} A name is unknown, a value has the wrong type or form, or the schema is not
+ * the one that was meant; see `schema_choice.ts`.
  * @throws {RangeError} A number is not an integer in its range.
  */
 export function postgresOptions(
@@ -170,10 +169,9 @@ export function postgresOptions(
     `${host.includes(":") ? `[${host}]` : host}:${port}`
   );
   const address = `${hosts.join()}/${pool.database}`;
-  const schemaWarning = options["schema"] === undefined
-    ? ignoredSchemaWarning(given, pool.serverOptions)
-    : unexpandedSchemaWarning(schema);
-  return { pool, address, schema: quoted(schema), schemaName: schema, schemaWarning, retryForMs };
+  if (options["schema"] === undefined) checkNamesNoSchema(given, pool.serverOptions);
+  checkExpanded(schema);
+  return { pool, address, schema: quoted(schema), schemaName: schema, retryForMs };
 }
 
 function knownSettingsIn(url: string): Map<string, string> {

@@ -10,7 +10,6 @@ import type { Logger } from "../../base/platform/logger.ts";
 import { INDEXES_ONLY, PostgresClient } from "./client.ts";
 import { postgresFailure } from "./failure.ts";
 import { Heartbeat } from "./heartbeat.ts";
-import { logIgnoredSchema } from "./ignored_schema.ts";
 import { NODE_TABLES, NodeList } from "./node_list.ts";
 import type { PostgresOptions } from "./options.ts";
 import { keyOf, type PostgresNode } from "./pool.ts";
@@ -46,7 +45,6 @@ export class SharedSchema {
       void this.#prepare();
     });
     this.nodes = new NodeList(this.client, node);
-    logIgnoredSchema(options, node.logger);
   }
 
   /** Each call needs one `leave`. */

@@ -34,7 +34,6 @@ const NATS_FORM = '"nats://user:password@host:port", with the password through e
 
 const nats = new LateModule(() => import("../../../databases/nats/options.ts"));
 const postgres = new LateModule(() => import("../../../databases/postgres/options.ts"));
-const schemas = new LateModule(() => import("../../../databases/postgres/ignored_schema.ts"));
 
 /**
  * Checks the option, and returns it as an object with a `backend`. It opens no file or connection.
@@ -50,10 +49,7 @@ export async function readStorage(
   const { backend, backendOptions = {} } = storage;
   checkFolderPath('"storage" or PULSING_STORAGE', storage.storagePath, logger);
   if (backend === "nats") (await nats.load()).natsOptions(backendOptions);
-  if (backend === "postgres") {
-    const options = (await postgres.load()).postgresOptions(backendOptions);
-    (await schemas.load()).logIgnoredSchema(options, logger);
-  }
+  if (backend === "postgres") (await postgres.load()).postgresOptions(backendOptions);
   return storage;
 }
 
