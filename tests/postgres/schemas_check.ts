@@ -3,11 +3,14 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
+import { isLong } from "../tools/test_length.ts";
 import { test } from "./buckets.ts";
 import { Counter, Nodes, storageAt } from "./nodes.ts";
 
+const longTest: typeof test = isLong ? test : () => {};
+
 test("schemas: with the option, a URL that names a schema reaches the data so far", async ({ server }) => {
-  const countIn = async (storage: pul.InitOptions["storage"] & {}) => {
+  const countIn = async (storage: string | pul.StorageOptions) => {
     await using nodes = new Nodes();
     const system = await nodes.start({ addr: "storage", storage });
     await (await system.queue.write("mails")).put({ id: 1 });
