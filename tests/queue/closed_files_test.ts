@@ -242,7 +242,9 @@ test("a closed bucket that has lost durable records says so", async () => {
 
 test("a queue is not idle while another program uses its closed buckets", async () => {
   const clock = new ManualClock();
-  await using at = await crampedNode({ numBuckets: 4, retention: { queueIdleMs: 16_000 } }, clock);
+  const retention = { queueIdleMs: 16_000 };
+  // Without syncs on other threads, the sweeps have ended when `advance` has.
+  await using at = await crampedNode({ numBuckets: 4, retention, durability: "flush" }, clock);
   await at.writer.put(numbered(8));
   await clock.advance(10_000);
   await at.files.makeRoom();

@@ -197,8 +197,8 @@ test("a writer's durability holds even if a reader has opened the queue first", 
     close() {},
   }));
   await using system = await pul.actorSystem();
-  await system.queue.read("q", { backend: "flushed", numBuckets: 1 });
-  const writer = await system.queue.write("q", { durability: "always", numBuckets: 1 });
+  await system.queue.read("q", { backend: "flushed", numBuckets: 1, durability: "flush" });
+  const writer = await system.queue.write("q", { numBuckets: 1 });
   await writer.put({ id: 1 });
   assert.deepEqual(calls, ["append", "flush"]);
 });

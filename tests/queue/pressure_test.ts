@@ -41,7 +41,8 @@ test("a put into a full file waits for a commit as well, and who comes later rea
     numBuckets: 1,
     storagePath: folder.path,
     backendOptions: { maxBytes: 100_000 },
-  };
+    durability: "flush", // a sync on another thread would outlast the timeouts of this clock
+  } as const;
   const writer = await all.soon(queue.write("q", options));
   const reader = await all.soon(queue.read("q", { group: "g" }));
   const large = { id: "one", data: "x".repeat(10_000) };

@@ -25,31 +25,29 @@ const GONE = { kind: "storage-failed", message: /bucket_0.sqlite" was deleted or
 
 for (const fate of ["deleted", "replaced"]) {
   test(`a write is refused if the file of its bucket was ${fate}`, async () => {
-    for (const durability of ["flush", "always"] as const) {
-      await using folder = await temporaryFolder();
-      const file = `${folder.path}/q/bucket_0.sqlite`;
-      const clock = new ManualClock();
-      const storage = await openSqliteBucket({
-        ...{ queue: "q", bucketId: 0, nodeId: "1".repeat(32), isGone: () => false },
-        ...{ storagePath: folder.path, durability, backendOptions: {} },
-        ...{ clock, logger: pul.silentLogger },
-      });
-      const hide = async () => {
-        await storage.append(BATCH);
-        renameSync(file, `${file}.away`);
-        if (fate === "replaced") copyFileSync(`${file}.away`, file);
-      };
-      await hide();
-      if (durability === "flush" || fate === "replaced") await clock.advance(20);
-      await assert.rejects(async () => await storage.append(BATCH), GONE);
-      await assert.rejects(async () => await storage.commit("group", 1), GONE);
-      renameSync(`${file}.away`, file);
-      await hide();
-      assert.equal(storage.end, 2);
-      if (fate === "replaced") await clock.advance(20);
-      if (durability === "flush") await assert.rejects(async () => await storage.flush(), GONE);
-      await storage.close();
-    }
+    await using folder = await temporaryFolder();
+    const file = `${folder.path}/q/bucket_0.sqlite`;
+    const clock = new ManualClock();
+    const storage = await openSqliteBucket({
+      ...{ queue: "q", bucketId: 0, nodeId: "1".repeat(32), isGone: () => false },
+      ...{ storagePath: folder.path, durability: "flush", backendOptions: {} },
+      ...{ clock, logger: pul.silentLogger },
+    });
+    const hide = async () => {
+      await storage.append(BATCH);
+      renameSync(file, `${file}.away`);
+      if (fate === "replaced") copyFileSync(`${file}.away`, file);
+    };
+    await hide();
+    await clock.advance(20);
+    await assert.rejects(async () => await storage.append(BATCH), GONE);
+    await assert.rejects(async () => await storage.commit("group", 1), GONE);
+    renameSync(`${file}.away`, file);
+    await hide();
+    assert.equal(storage.end, 2);
+    if (fate === "replaced") await clock.advance(20);
+    await assert.rejects(async () => await storage.flush(), GONE);
+    await storage.close();
   }, POSIX);
 }
 
@@ -103,7 +101,7 @@ for (const [who, deleteWal] of Object.entries(DELETERS)) {
     const warnings: string[] = [];
     const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
     await using system = await pul.actorSystem({ logger });
-    const options = { storagePath: live, numBuckets: 1, durability: "always" } as const;
+    const options = { storagePath: live, numBuckets: 1 };
     const writer = await system.queue.write("q", options);
     await writer.put({ id: 1 });
     deleteWal(file);

@@ -23,7 +23,7 @@ const storage = await openSqliteBucket({
   nodeId,
   isGone: () => false,
   storagePath,
-  durability: durability === "always" ? "always" : "flush",
+  durability: "flush",
   backendOptions: {},
   clock: systemClock,
   logger: consoleLogger(),
@@ -34,9 +34,9 @@ print("open");
 try {
   for (let round = 1;; round++) {
     await storage.append(batchAt(storage.end));
-    const isFlushed = round % FLUSH_EVERY === 0;
+    const isFlushed = durability === "always" || round % FLUSH_EVERY === 0;
     if (isFlushed) await storage.flush();
-    if (isFlushed || durability === "always") print(storage.end);
+    if (isFlushed) print(storage.end);
     if (fault === "freeze" && round === 20) freeze();
   }
 } catch (error) {

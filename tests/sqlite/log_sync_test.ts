@@ -11,8 +11,7 @@ import { openSqliteBucket } from "../../lib/services/queue/sqlite/storage.ts";
 import { canSyncLog, LogSync } from "../../lib/databases/sqlite/log_sync.ts";
 import { systemClock } from "../../lib/base/platform/clock.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";
-import * as pul from "../../mod.ts";
-import { eventually, runtime, test } from "../harness.ts";
+import { runtime, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const OFF_LOOP = { needs: ["syncs on another thread"] } as const;
@@ -29,9 +28,9 @@ function slowClock() {
   return { ...systemClock, now: tick };
 }
 
-function openBucket(storagePath: string, backendOptions = {}) {
+function openBucket(storagePath: string) {
   const bucket = { queue: "q", bucketId: 0, isGone: () => false, durability: "always" } as const;
-  return openSqliteBucket({ ...NODE, ...bucket, storagePath, backendOptions, clock: slowClock() });
+  return openSqliteBucket({ ...NODE, ...bucket, storagePath, clock: slowClock() });
 }
 
 function openLog(path: string) {
@@ -86,67 +85,6 @@ test("commits during a sync share the next one, and closing waits for it", async
   assert.ok(sync.wait() instanceof Promise);
   await sync.close();
   assert.equal(sync.wait(), undefined);
-}, OFF_LOOP);
-
-test("a bucket shows a durable write only after its sync", async () => {
-  await using folder = await temporaryFolder();
-  const storage = await openBucket(folder.path);
-  const shown = () => [storage.end, storage.upkeep!.commits().get("g"), storage.upkeep!.start()];
-  const writes = [
-    () => storage.append({ count: 2, bytes: BYTES }),
-    () => storage.commit("g", 2),
-    () => storage.upkeep!.trim(2),
-    () => storage.upkeep!.forget("g"),
-  ];
-  for (const write of writes) {
-    const before = shown();
-    const written = write();
-    assert.deepEqual(shown(), before);
-    await written;
-    assert.notDeepEqual(shown(), before);
-  }
-  await storage.close();
-}, OFF_LOOP);
-
-test("a full bucket shows what it has deleted only after a sync, also if it refuses", async () => {
-  await using folder = await temporaryFolder();
-  const storage = await openBucket(folder.path, { maxBytes: 65_536 });
-  await storage.append({ count: 2, bytes: BYTES });
-  await storage.commit("g", 2);
-  const refused = storage.append({ count: 1, bytes: new Uint8Array(65_000) });
-  assert.equal(storage.upkeep!.start(), 0);
-  await assert.rejects(Promise.resolve(refused), { kind: "limit-exceeded" });
-  assert.equal(storage.upkeep!.start(), 2);
-  await storage.close();
-}, OFF_LOOP);
-
-test("a lone durable job takes three syncs: its record, its lease and its end", async () => {
-  await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem({ logger: silentLogger });
-  const storage = {
-    backend: "sqlite",
-    storagePath: folder.path,
-    numBuckets: 1,
-    durability: "always",
-  } as const;
-  await using writer = await system.queue.write("q", storage);
-  await using _worker = await system.queue.work("q", () => {}, storage);
-  const runJob = async () => {
-    await writer.put({ id: 1 });
-    await eventually(async () => (await writer.stats()).groups["workers"]?.lag === 0);
-    await writer.flush(); // waits for its turn behind the last write
-  };
-  await runJob();
-  const { noteCommit } = LogSync.prototype;
-  let commits = 0;
-  LogSync.prototype.noteCommit = function (origin) {
-    commits++;
-    noteCommit.call(this, origin);
-  };
-  await runJob().finally(() => {
-    LogSync.prototype.noteCommit = noteCommit;
-  });
-  assert.equal(commits, 3);
 }, OFF_LOOP);
 
 test("a bucket empties the log that its last owner has left", async () => {

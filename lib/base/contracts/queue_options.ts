@@ -14,7 +14,7 @@ export interface QueueStorageOptions {
    * | backend      | records survive                               | who can use it              |
    * | ------------ | --------------------------------------------- | --------------------------- |
    * | `"memory"`   | nodes that join or leave, but not a lost node | all nodes                   |
-   * | `"sqlite"`   | the end of all processes; see `durability`    | nodes of one machine        |
+   * | `"sqlite"`   | the end of all processes, and a power failure | nodes of one machine        |
    * | `"nats"`     | the end of all processes                      | nodes that reach the server |
    * | `"postgres"` | the end of all processes, and a power failure | nodes that reach the server |
    *
@@ -37,11 +37,14 @@ export interface QueueStorageOptions {
    */
   readonly storagePath?: string;
   /**
-   * When a record survives a power loss: `"flush"` once `flush` has resolved, `"always"` once its
-   * `put` has. The backend `"memory"` refuses `"always"`, but ignores it if the queue is in memory
-   * because the system has `storage: "memory"`.
+   * When a record survives a power failure: with `"always"` once its `put` has resolved, with
+   * `"flush"` only once `flush` has. Each writer has its own. If the queue is first opened with
+   * `"flush"`, commits and the outcomes of jobs are not synced either, so work may be repeated.
    *
-   * @default "flush"
+   * The backend `"memory"` refuses `"always"`, but ignores it if the queue is in memory because the
+   * system has `storage: "memory"`.
+   *
+   * @default "always", unless the queue is in memory
    */
   readonly durability?: "flush" | "always";
   /**

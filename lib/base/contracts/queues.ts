@@ -170,7 +170,10 @@ export interface QueueWriter<T extends object = WritableRecord> extends AsyncDis
    * @returns Where each record is, in the same order.
    */
   put(records: readonly T[], options?: Omit<QueuePutOptions, "jobId">): Promise<RecordPlace[]>;
-  /** Makes all records that were put before this call survive a power loss, in every bucket. */
+  /**
+   * Makes all records that were put before this call survive a power failure, in every bucket. An
+   * awaited `put` needs that only with `durability: "flush"`.
+   */
   flush(options?: QueueWaitOptions): Promise<void>;
   /** Asks for the state of the queue and all its buckets. */
   stats(options?: QueueWaitOptions): Promise<QueueStats>;

@@ -8,6 +8,9 @@
  * Records are stored in batches. Beside them, the log stores numbers under names (`commit`): how
  * far each consumer group has read, and metadata of the bucket.
  *
+ * A call is answered only when all that it has written or seen is durable, unless its `durability`
+ * is "flush". Calls share that wait; see `shared_sync.ts`.
+ *
  * The files of an unused log may be closed; see `open_files.ts`. `use` opens them again, so
  * whatever reads the storage or its state table outside of it must check `areFilesClosed` first.
  *
@@ -20,6 +23,7 @@
 import type { NodeId } from "../../base/address.ts";
 import type { RequestHandler } from "../../base/contracts/stored_requests.ts";
 import { isPulsingError, type PulsingError } from "../../base/errors.ts";
+import type { Clock } from "../../base/platform/clock.ts";
 import { headerOf } from "./batch_header.ts";
 import type { BucketName } from "./bucket_name.ts";
 import { committedByAll, committedOffsets, type GroupOffsets } from "./group_offsets.ts";
@@ -27,7 +31,9 @@ import type { LockedStorage } from "./lone_owner.ts";
 import { Notifier } from "./notifier.ts";
 import type { ClosableFiles, OpenFiles } from "./open_files.ts";
 import { notOwner } from "./ownership_error.ts";
+import { SharedSync } from "./shared_sync.ts";
 import type {
+  BucketOpening,
   BucketStorage,
   ReadLimits,
   RecordBatch,
@@ -47,6 +53,9 @@ export const LASTING = "lasting";
 /** The size up to which the last batch is kept in memory. */
 const KEPT_BATCH_BYTES = 16_384;
 
+/** Whether a call waits for the disk. */
+export type Durability = BucketOpening["durability"];
+
 /** What a log needs. */
 export interface BucketLogOptions {
   /** Identifies the log. It changes when the records were lost: old offsets are invalid then. */
@@ -55,6 +64,8 @@ export interface BucketLogOptions {
   /** The node that has the log open. */
   readonly nodeId: NodeId;
   readonly storage: BucketStorage;
+  /** What the storage was opened with; absent if it is volatile, and so has nothing to sync. */
+  readonly opening?: { readonly clock: Clock; readonly durability: Durability };
   /** Where the state of jobs is kept; in memory if absent. */
   readonly state?: BucketState;
   /** The largest message that the links of this node take, in bytes. */
@@ -108,6 +119,8 @@ export class BucketLog {
   readonly #openFiles: OpenFiles | undefined;
   readonly #ended = new AbortController();
   readonly #mutex = new Mutex();
+  readonly #durability: Durability | undefined;
+  readonly #sync: SharedSync | undefined;
   /** The commits since the log was opened, if the storage cannot list all. */
   readonly #seenCommits = new Map<string, number>();
   #isTakenOver = false;
@@ -128,6 +141,9 @@ export class BucketLog {
     this.#partBytes = maxMessageBytes / 2;
     this.#report = report;
     this.#openFiles = openFiles;
+    const { opening } = options;
+    this.#durability = opening?.durability;
+    this.#sync = opening && new SharedSync(opening.clock, this.#mutex, () => this.#flushShared());
     openFiles?.noteUse(this);
   }
 
@@ -226,13 +242,18 @@ export class BucketLog {
    * @param from Set if the batch may be stored already: the lowest offset at which it can be.
    * @returns The offset of its first record.
    */
-  append(bytes: Uint8Array, count: number, from?: number): number | Promise<number> {
+  append(
+    bytes: Uint8Array,
+    count: number,
+    from?: number,
+    durability?: Durability,
+  ): number | Promise<number> {
     return this.use(() => {
       if (from === undefined) return this.#add(bytes, count);
       return findBatch(this.#storage, bytes, from).then((offset) =>
         offset ?? this.#add(bytes, count)
       );
-    });
+    }, durability);
   }
 
   /** Returns the batches from the one that contains an offset on. */
@@ -281,10 +302,13 @@ export class BucketLog {
 
   /** Makes everything durable that was appended before. */
   flush(): void | Promise<void> {
-    return this.use(async () => {
-      await this.state.flush();
-      await this.#storage.flush();
-    });
+    return this.use(() => this.#flush());
+  }
+
+  /** Waits until all is durable that can be seen outside of {@link BucketLog.use}, as it does. */
+  synced(durability: Durability | undefined = this.#durability): Promise<void> | undefined {
+    const needsFlush = this.#storage.needsFlush ?? this.#durability === "flush";
+    return durability === "always" && needsFlush ? this.#sync?.wait() : undefined;
   }
 
   /** Stores a number under the name of a group, or of metadata; see `BucketStorage.commit`. */
@@ -320,6 +344,7 @@ export class BucketLog {
   /** Deletes the bucket, if a condition still holds when all earlier calls have ended. */
   async destroyIf(isFree: () => boolean): Promise<boolean> {
     return await this.use(async () => {
+      await this.#sync?.runPlanned();
       if (!isFree()) return false;
       try {
         await this.state.destroy();
@@ -363,6 +388,7 @@ export class BucketLog {
     await this.#mutex.run(async () => {
       this.#refuse(this.#nodeId);
       this.#openFiles?.noteClosed(this);
+      await this.#sync?.runPlanned();
       await this.state.closeStorages();
     });
   }
@@ -436,8 +462,21 @@ export class BucketLog {
 
   /**
    * Calls the storage once all earlier calls have ended. Detects a takeover by another node.
+   *
+   * @param durability With "always", the result waits until all writes so far are durable. The
+   * default is that of the opening.
    */
-  use<R>(work: (storage: BucketStorage) => R | Promise<R>): R | Promise<R> {
+  use<R>(
+    work: (storage: BucketStorage) => R | Promise<R>,
+    durability?: Durability,
+  ): R | Promise<R> {
+    const result = this.#inTurn(work);
+    if (this.#sync === undefined) return result;
+    const whenSynced = (value: R) => this.synced(durability)?.then(() => value) ?? value;
+    return result instanceof Promise ? result.then(whenSynced) : whenSynced(result);
+  }
+
+  #inTurn<R>(work: (storage: BucketStorage) => R | Promise<R>): R | Promise<R> {
     const run = () => {
       this.#openFiles?.noteUse(this);
       return work(this.#storage);
@@ -451,6 +490,24 @@ export class BucketLog {
         return this.#failed(error);
       }
     });
+  }
+
+  async #flush(): Promise<void> {
+    await this.state.flush();
+    await this.#storage.flush();
+  }
+
+  /** "not-owner" would tell the waiting calls that they have had no effect. */
+  async #flushShared(): Promise<void> {
+    try {
+      await this.#flush();
+    } catch (error) {
+      this.#report?.failed(error);
+      if (!isPulsingError(error, "not-owner")) throw error;
+      this.#isTakenOver = true;
+      const state = "it must be opened again";
+      throw storageError("sync", this.#name, { kind: "call-interrupted", retryable: true, state });
+    }
   }
 
   async #reopen(): Promise<void> {

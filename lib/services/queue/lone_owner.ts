@@ -27,4 +27,9 @@ export interface LockedStorage extends BucketStorage {
   readonly endedOwner?: NodeId | undefined;
   /** The files that hold its lock, if they can be closed while the bucket is unused. */
   readonly files?: ClosableFiles | undefined;
+  /**
+   * Whether a write may not be durable yet. A storage that tells this waits for the disk only in
+   * `flush`, whatever its `durability`, and leaves it to `BucketLog` when to call that.
+   */
+  readonly needsFlush?: boolean;
 }

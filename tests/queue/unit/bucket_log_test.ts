@@ -93,3 +93,17 @@ for (const failing of ["records", "jobs"]) {
     assert.deepEqual(closed, ["records", "jobs"]);
   });
 }
+
+test("a call that waits for its sync while the log closes is confirmed, and durable", async () => {
+  await using folder = await temporaryFolder();
+  const [name, nodeId] = [{ queue: "q", bucketId: 0 }, "1".repeat(32)];
+  const opening = {
+    ...{ ...name, nodeId, isGone: () => false, storagePath: folder.path, durability: "always" },
+    ...{ backendOptions: {}, clock: systemClock, logger: silentLogger },
+  } as const;
+  const storage = await openSqliteBucket(opening);
+  const log = new BucketLog({ id: "log", name, nodeId, opening, storage, maxMessageBytes: 1_000 });
+  const [offset] = await Promise.all([log.append(Uint8Array.of(1), 1), log.close()]);
+  assert.equal(offset, 0);
+  assert.equal(log.synced(), undefined);
+});

@@ -23,7 +23,7 @@ const KEYS = ["a", "b", "c", "d"];
 const [, , role = "", storagePath = "", without] = process.argv;
 const trace = process.env["SLOW_DISK_TRACE"]!;
 const storage = { backend: "sqlite", storagePath } as const;
-const always = { ...storage, numBuckets: 1, durability: "always" } as const;
+const oneBucket = { ...storage, numBuckets: 1 };
 
 class Note {
   state = { token: "" };
@@ -107,8 +107,8 @@ async function workflows() {
 }
 
 async function records() {
-  await using writer = await pul.queue.write("records", always);
-  await using reader = await pul.queue.read("records", { ...always, group: "readers" });
+  await using writer = await pul.queue.write("records", oneBucket);
+  await using reader = await pul.queue.read("records", { ...oneBucket, group: "readers" });
   const putAll = async () => {
     for (let id = 0; id < ROUNDS; id++) {
       await writer.put({ id, token: `<record-${id}>` });
@@ -132,22 +132,40 @@ async function records() {
 }
 
 async function flushes() {
-  await using writer = await pul.queue.write("flushed", { ...storage, numBuckets: 1 });
+  await using writer = await pul.queue.write("flushed", { ...oneBucket, durability: "flush" });
+  await using plain = await pul.queue.write("flushed");
   for (let id = 0; id < ROUNDS; id++) {
     await writer.put({ id, token: `<flushed-${id}>` });
     await writer.flush();
     answer("flush", `<flushed-${id}>`);
+    await plain.put({ id, token: `<beside-${id}>` });
+    answer("put beside a bulk writer", `<beside-${id}>`);
   }
 }
 
+/** Puts that share their syncs, each through a writer of its own. */
+async function writers() {
+  await Promise.all(KEYS.map(async (key) => {
+    await using writer = await pul.queue.write("shared", oneBucket);
+    for (let n = 0; n < ROUNDS; n++) {
+      await writer.put([{ token: `<first-${key}-${n}>` }, { token: `<last-${key}-${n}>` }]);
+      answer("put of a list", `<last-${key}-${n}>`);
+      await writer.put({ token: `<delayed-${key}-${n}>` }, { jobId: `${key}${n}`, delayMs: 1 });
+      answer("put with an id", `<delayed-${key}-${n}>`);
+    }
+  }));
+  await using writer = await pul.queue.write("shared");
+  await answerChange("removal of a job", "shared/bucket_0.sqlite", () => writer.remove("a0"));
+}
+
 async function jobs() {
-  await using writer = await pul.queue.write("jobs", always);
+  await using writer = await pul.queue.write("jobs", oneBucket);
   let started = Promise.withResolvers<void>();
   await using _worker = await pul.queue.work("jobs", ({ token }, { jobId }) => {
     answer("start of a job", token);
     answer("lease of a job", `"attempt":1,"jobId":"${jobId}`);
     started.resolve();
-  }, always);
+  }, oneBucket);
   for (let n = 0; n < ROUNDS; n++) {
     await writer.put({ token: `<job-${n}>` }, { jobId: `<id-${n}>` });
     await started.promise;
@@ -158,14 +176,14 @@ async function jobs() {
 /** A write fails with its sync. Reads may fail or show it, and the next write must last. */
 async function failedSyncs() {
   const subject = "after a failed sync";
-  await using writer = await pul.queue.write("failing", always);
+  await using writer = await pul.queue.write("failing", oneBucket);
   const writes = [
     (token: string) => Notes.at("a").set(token),
     (token: string) => writer.put({ id: 0, token }),
   ];
   const read = async () => {
     answer(subject, await Notes.at("a").get());
-    await using reader = await pul.queue.read("failing", always);
+    await using reader = await pul.queue.read("failing", oneBucket);
     for (const { token } of await reader.get({ timeoutMs: 200 })) answer(subject, token);
   };
   /** A single failure may hit a sync in the background instead. The write must then be durable. */
@@ -198,7 +216,7 @@ async function failedSyncs() {
 
 /** Leaves commits that were never synced. */
 async function die() {
-  const writer = await pul.queue.write("wills", always);
+  const writer = await pul.queue.write("wills", oneBucket);
   await Promise.all([Wills.at("a").set("<first-will>"), writer.put({ id: 0 })]);
   fault("hang");
   void Wills.at("a").set("<last-will>");
@@ -208,7 +226,7 @@ async function die() {
 
 /** Leaves logs with holes. It is killed before its event loop hears of the failed syncs. */
 async function failUnheard() {
-  const writer = await pul.queue.write("holes", always);
+  const writer = await pul.queue.write("holes", oneBucket);
   await Promise.all([Holes.at("a").set("<before-hole>"), writer.put({ id: 0 })]);
   const hang = fault("hang");
   void Holes.at("a").set("<lost-change>");
@@ -227,7 +245,7 @@ function block(ms: number) {
 
 const ROLES: Record<string, () => Promise<void>> = {
   async writer() {
-    for (const scene of [entities, workflows, records, flushes, jobs]) await scene();
+    for (const scene of [entities, workflows, records, flushes, writers, jobs]) await scene();
     if (without !== "wait") await failedSyncs();
   },
   dying: die,
@@ -243,7 +261,7 @@ const ROLES: Record<string, () => Promise<void>> = {
   async heir() {
     assert.equal(await Wills.at("a").get(), "<last-will>");
     answer("entity of a killed process", "<last-will>");
-    await using reader = await pul.queue.read("wills", always);
+    await using reader = await pul.queue.read("wills", oneBucket);
     for (const { token } of await reader.get()) answer("queue of a killed process", token);
   },
   failing: failUnheard,
@@ -252,7 +270,7 @@ const ROLES: Record<string, () => Promise<void>> = {
     for (const path of globSync(join(storagePath, "**/*.errors"))) rmSync(path);
     await Holes.at("b").set("<change-behind-hole>");
     answer("entity after an unheard failure", "<change-behind-hole>");
-    await using writer = await pul.queue.write("holes", always);
+    await using writer = await pul.queue.write("holes", oneBucket);
     await writer.put({ id: 2, token: "<record-behind-hole>" });
     answer("queue after an unheard failure", "<record-behind-hole>");
   },

@@ -29,6 +29,9 @@ const NEED_THE_WAIT = [
   "read by another process",
   "step after a step",
   "put",
+  "put of a list",
+  "put with an id",
+  "put beside a bulk writer",
   "flush",
   "commit",
   "lease of a job",
@@ -51,6 +54,7 @@ const SUBJECTS = [
   "read of a queue",
   "stats of a queue",
   "start of a job",
+  "removal of a job",
   "after a failed sync",
 ];
 

@@ -10,8 +10,8 @@ import { groupsIn } from "../group_offsets.ts";
 import { ONE_BATCH } from "../batch_scan.ts";
 import type { ServedBucket } from "./served_bucket.ts";
 
-/** How long to wait for the age of a record. Stats matter most when the storage has problems. */
-const AGE_MS = 1_000;
+/** How long to wait for the storage. Stats matter most when the storage has problems. */
+const STORAGE_MS = 1_000;
 
 /** The statistics of a bucket, as its owner sends them. */
 export interface StatsReply extends Omit<BucketStats, "groups"> {
@@ -24,14 +24,12 @@ export interface StatsReply extends Omit<BucketStats, "groups"> {
 export async function statsOf(bucket: ServedBucket, nodeId: NodeId): Promise<StatsReply> {
   if (bucket.log.areFilesClosed) await bucket.log.openFiles();
   const { log: { start, end, waiting, newCommits }, retention } = bucket;
-  return {
-    nodeId,
-    start,
-    end,
-    waiting: waiting + newCommits.waiting,
-    retention,
-    groups: await groupStatsOf(bucket),
-  };
+  const synced = bucket.log.synced()?.catch(() => {}); // the calls that have written get the error
+  const [groups] = await Promise.all([
+    groupStatsOf(bucket),
+    synced && endsWithin(bucket.host.clock, synced, STORAGE_MS),
+  ]);
+  return { nodeId, start, end, waiting: waiting + newCommits.waiting, retention, groups };
 }
 
 /** The figures for metrics, which do not wait for the storage. */
@@ -53,7 +51,7 @@ async function groupStatsOf(bucket: ServedBucket): Promise<(readonly [string, Gr
       const [batch] = await log.read(backlog.firstWaiting, ONE_BATCH);
       putAt = batch && putTimeOf(batch.bytes);
     };
-    await endsWithin(clock, readAge().catch(() => {}), AGE_MS); // the group's readers get the error
+    await endsWithin(clock, readAge().catch(() => {}), STORAGE_MS); // the group's readers get the error
     const { firstWaiting: _, delayedUntil: _until, dueSince, ...counts } = backlog;
     const since = Math.min(dueSince, putAt ?? Infinity);
     const oldestAgeMs = since === Infinity

@@ -73,7 +73,7 @@ export async function openLog(
     };
     const isBuiltIn = registeredBackend(definition.backend) === undefined;
     const state = new BucketState(storage, openStateLog, isBuiltIn ? LARGE_PART_BYTES : undefined);
-    const log = new BucketLog({ ...options, id: LASTING, state });
+    const log = new BucketLog({ ...options, id: LASTING, opening, state });
     return { log, definition, areOptionsBorrowed };
   }
   checkDurability(name, definition, definition);
@@ -104,7 +104,7 @@ async function openingOf(
     isGone: (nodeId) => isGone(host, nodeId),
     isMember: (nodeId) => host.isMember(nodeId),
     storagePath: definition.storagePath,
-    durability: definition.durability ?? "flush",
+    durability: definition.durability ?? "always",
     backendOptions: own ?? definition.backendOptions ?? {},
     areOptionsBorrowed: own === undefined,
     clock: host.clock,

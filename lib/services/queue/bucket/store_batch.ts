@@ -10,6 +10,7 @@
 import { abortAfter, type Clock } from "../../../base/platform/clock.ts";
 import { isPulsingError } from "../../../base/errors.ts";
 import { within } from "../../../actors/system/services/waiting.ts";
+import type { Durability } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import type { BatchLabel } from "../job_messages.ts";
 import type { ServedBucket } from "./served_bucket.ts";
@@ -22,6 +23,8 @@ export interface PutRequest {
   readonly count: number;
   /** How long to wait for free space, and for the storage, in milliseconds. */
   readonly patienceMs: number;
+  /** The writer's own. It holds even if the bucket was opened with the other one. */
+  readonly durability: Durability;
   /** Set if the batch may be stored already: the lowest offset at which it can be. */
   readonly from?: number;
   /** The ids, delays and traces of its records. */
@@ -63,7 +66,7 @@ function append(
 ): number | Promise<PutReply> {
   const { labels, from, patienceMs } = request;
   const offset = served().jobs.put(request, labels, from);
-  if (!(offset instanceof Promise)) return offset; // storages in memory and files answer at once
+  if (!(offset instanceof Promise)) return offset; // memory answers at once
   const operation = `store in bucket ${name.bucketId} of queue "${name.queue}"`;
   return within(clock, offset, operation, { timeoutMs: patienceMs });
 }

@@ -19,7 +19,7 @@ import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
 import { errorOf } from "../../../actors/system/services/error_description.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { Timer } from "../../../base/platform/clock.ts";
-import type { BucketLog } from "../bucket_log.ts";
+import type { BucketLog, Durability } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { committedByAll, groupsIn } from "../group_offsets.ts";
 import type { BatchLabel, DeadReply, DeadRequest, RemoveRequest } from "../job_messages.ts";
@@ -105,11 +105,11 @@ export class BucketJobs implements Disposable {
    * the lowest offset at which the batch can be stored already.
    */
   put(
-    batch: RecordBatch,
+    batch: RecordBatch & { readonly durability?: Durability },
     labels?: readonly BatchLabel[],
     from?: number,
   ): number | Promise<number | number[]> {
-    const { bytes, count } = batch;
+    const { bytes, count, durability } = batch;
     if (from !== undefined && this.#store !== undefined && labels?.[0]?.jobId === undefined) {
       if (this.#log.areFilesClosed) {
         return this.#log.openFiles().then(() => this.put(batch, labels, from));
@@ -125,8 +125,8 @@ export class BucketJobs implements Disposable {
     const kept = labels?.filter(({ jobId, delayMs }) =>
       jobId || delayMs || used < MAX_TRACED_BYTES
     );
-    if (!kept?.length) return this.#log.append(bytes, count, from);
-    return this.#use((store) => putLabelled(store, { bytes, count }, kept, from));
+    if (!kept?.length) return this.#log.append(bytes, count, from, durability);
+    return this.#use((store) => putLabelled(store, { bytes, count }, kept, from), durability);
   }
 
   /**
@@ -193,17 +193,17 @@ export class BucketJobs implements Disposable {
       jobs.changed();
       this.#log.newCommits.notify(); // puts may wait for room in the state
       return reply;
-    });
+    }, "always");
   }
 
-  /** See {@link removeJob}. The removal is flushed, or the job could run after a power loss. */
+  /** See {@link removeJob}. The removal is always synced, or the job could run after a power loss. */
   async remove(request: RemoveRequest): Promise<boolean> {
-    const isRemoved = await this.#use((store) =>
-      removeJob(store, [...this.#groups.values()].map(({ states }) => states), request)
+    const isRemoved = await this.#use(
+      (store) => removeJob(store, [...this.#groups.values()].map(({ states }) => states), request),
+      "always",
     );
     if (!isRemoved) return false;
     for (const jobs of this.#groups.values()) jobs.changed();
-    await this.#log.flush();
     return true;
   }
 
@@ -275,13 +275,13 @@ export class BucketJobs implements Disposable {
     for (const jobs of this.#groups.values()) jobs[Symbol.dispose]();
   }
 
-  async #use<R>(step: (store: JobStore) => Promise<R>): Promise<R> {
+  async #use<R>(step: (store: JobStore) => Promise<R>, durability?: Durability): Promise<R> {
     return await this.#log.use(async (storage) => {
       this.#store ??= await this.#openStore(storage);
       const store = this.#store;
       this.tidySoon();
       return await step(store);
-    });
+    }, durability);
   }
 
   async #openStore(storage: BucketStorage): Promise<JobStore> {

@@ -5,9 +5,9 @@
  * Each write is conditional on the epoch, which counts the openings of the file. So once another
  * node has opened the bucket, the writes of its former owner do nothing; see `claim.ts`.
  *
- * With `durability: "flush"`, a write is visible at once and reaches the disk by the next `flush`.
- * With "always", nothing shows a write before it is on the disk. The storage also makes room in a
- * full bucket, and has deleted records erased from the file.
+ * A write is visible at once, and reaches the disk by the next `flush`. `BucketLog` holds its
+ * answer back until then. The storage also makes room in a full bucket, and has deleted records
+ * erased from the file.
  *
  * @module
  */
@@ -28,10 +28,11 @@ import type {
 import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
 import { isIntact, type SqliteBatches } from "./batches.ts";
 import { type ClaimedBucket, reclaimBucket } from "./claim.ts";
+import { type Connection, statementsOf } from "../../../databases/sqlite/connection.ts";
 import { isBusy, isFull, sqliteFailure } from "../../../databases/sqlite/errors.ts";
 import { statOf } from "../../../databases/sqlite/files.ts";
 import { StrayCopies } from "../../../databases/sqlite/stray_copies.ts";
-import { type BucketFiles, SqliteFiles, type Statement } from "./files.ts";
+import { type BucketFiles, SqliteFiles } from "./files.ts";
 import { SqliteGroups } from "./groups.ts";
 import { SqliteTable } from "./table.ts";
 
@@ -48,14 +49,6 @@ const TRUST_MS = 20;
 /** The size limit of a file that SQLite has by default. */
 const MAX_PAGES = 4_294_967_294;
 
-/** What can be asked of a bucket at any time, even while a write waits for the disk. */
-interface Outline {
-  readonly start: number;
-  readonly end: number;
-  /** Only if the write changes them. */
-  commits?: GroupOffsets;
-}
-
 /** One bucket in its open file. */
 export class SqliteStorage implements LockedStorage {
   /**
@@ -66,15 +59,11 @@ export class SqliteStorage implements LockedStorage {
   /** The owner before this one, if it had no address and has certainly ended. */
   readonly endedOwner: string | undefined;
   readonly upkeep: StorageUpkeep = {
-    start: () => this.#beforeSync?.start ?? this.#batches.start,
+    start: () => this.#batches.start,
     commits: () =>
-      this.#closedCommits ?? this.#beforeSync?.commits ??
+      this.#closedCommits ??
         this.#read("list the groups of", () => this.#groups.all()),
-    forget: (name) =>
-      this.#delete("remove a group of", () => {
-        this.#hideCommits();
-        this.#groups.forget(name);
-      }),
+    forget: (name) => this.#delete("remove a group of", () => this.#groups.forget(name)),
     trim: (offset) =>
       this.#delete("trim", () => {
         this.#batches.trim(offset);
@@ -106,12 +95,11 @@ export class SqliteStorage implements LockedStorage {
   readonly #maxPages: number | undefined;
   readonly #epoch: number;
   #files: BucketFiles;
+  #sql: Connection["sql"];
   #batches: SqliteBatches;
   #groups: SqliteGroups;
   /** The state of jobs. It is prepared when it is first needed after the files were opened. */
   #table: SqliteTable | undefined = undefined;
-  /** The statement of `#countFlush`, which is prepared in the same way. */
-  #flushUpdate: Statement | undefined = undefined;
   /** Set while the files are closed and the storage is not: what was committed. */
   #closedCommits: GroupOffsets | undefined = undefined;
   #end: number;
@@ -121,11 +109,11 @@ export class SqliteStorage implements LockedStorage {
    * Decides when the file is rebuilt to erase copies of deleted rows. The first delete creates it.
    */
   #strays: StrayCopies | undefined = undefined;
+  /** The end that was last written to the file "durable". */
+  #markedEnd: number | undefined = undefined;
   #isClosed = false;
   /** Whether something was written that may not have reached the disk. */
   #isDirty = false;
-  /** The state that readers see until the pending write is synced to disk. */
-  #beforeSync: Outline | undefined = undefined;
   /** After a failed sync, only the next opening can tell what is stored. */
   #hasSyncFailed = false;
   #trustedUntil = -Infinity;
@@ -137,6 +125,7 @@ export class SqliteStorage implements LockedStorage {
     this.#opening = opening;
     this.#maxPages = maxPages;
     this.#files = files;
+    this.#sql = statementsOf(files.database);
     this.#batches = batches;
     this.#groups = new SqliteGroups(files.database, epoch);
     this.#epoch = epoch;
@@ -148,7 +137,11 @@ export class SqliteStorage implements LockedStorage {
   }
 
   get end(): number {
-    return this.#beforeSync?.end ?? this.#end;
+    return this.#end;
+  }
+
+  get needsFlush(): boolean {
+    return this.#isDirty;
   }
 
   append(batch: RecordBatch): void | Promise<void> {
@@ -179,17 +172,12 @@ export class SqliteStorage implements LockedStorage {
     return this.#write("flush", () => {
       const isGone = this.#isClosed && !this.#files.areInPlace(); // closing does not refuse that
       if (isGone || !this.#files.canSync) return this.#flushByCommit();
-      return this.#sync("flush", () => {
-        // Do not overwrite the durable offset that a later owner has noted.
-        if (this.#isOwner()) this.#markDurable();
-        this.#isDirty = false;
-      });
+      return this.#sync();
     });
   }
 
   commit(group: string, offset: number): void | Promise<void> {
     return this.#change("commit to", () => {
-      this.#hideCommits();
       if (!this.#groups.commit(group, offset)) throw this.#notOwner("commit to");
     });
   }
@@ -218,7 +206,6 @@ export class SqliteStorage implements LockedStorage {
         }),
       writeAndCommit: (changes, { group, offset }) =>
         this.#change(verb, () => {
-          this.#hideCommits();
           const commit = () => this.#groups.commit(group, offset);
           if (!table().write(changes, commit)) throw this.#notOwner(verb);
         }),
@@ -256,19 +243,16 @@ export class SqliteStorage implements LockedStorage {
     this.#files = files;
     this.#batches = batches;
     this.#table = undefined;
-    this.#flushUpdate = undefined;
+    this.#sql = statementsOf(files.database);
     this.#closedCommits = undefined;
     this.#markLoneOwner(this.#opening.nodeId);
   }
 
-  #configure({ database, canSync }: BucketFiles): void {
+  #configure({ database }: BucketFiles): void {
     if (this.#maxPages !== undefined && this.#maxBatchBytes === undefined) {
       database.exec(`PRAGMA max_page_count = ${this.#maxPages}`);
     }
-    // SQLite need not wait for the disk in each commit if only `flush` must be durable, or if the
-    // storage can sync the "-wal" file itself (`canSync`).
-    const syncsLater = this.#opening.durability === "flush" || canSync;
-    if (syncsLater) database.exec("PRAGMA synchronous = NORMAL");
+    database.exec("PRAGMA synchronous = NORMAL"); // only `flush` waits for the disk
   }
 
   /**
@@ -354,59 +338,22 @@ export class SqliteStorage implements LockedStorage {
     });
   }
 
-  /** Commits a change. With `durability: "always"`, nothing shows it before it is durable. */
   #change(verb: string, commit: () => void): void | Promise<void> {
     return this.#write(verb, () => {
-      if (this.#opening.durability === "flush") {
-        commit();
-        this.#isDirty = !this.#isClosed;
-        return;
-      }
-      return this.#changeDurably(verb, commit);
+      commit();
+      this.#isDirty = !this.#isClosed;
     });
   }
 
-  #changeDurably(verb: string, commit: () => void): void | Promise<void> {
-    const before = { start: this.#batches.start, end: this.#end };
-    const show = () => {
-      this.#beforeSync = undefined;
-      if (this.#end > before.end) this.#markDurable();
-    };
-    this.#beforeSync = before;
+  async #sync(): Promise<void> {
     try {
-      commit();
+      await this.#files.sync(this.#opening.clock);
+      // Do not overwrite the durable offset that a later owner has noted.
+      if (this.#end !== this.#markedEnd && this.#isOwner()) this.#markDurable();
+      this.#isDirty = false;
     } catch (error) {
-      // A full bucket may have deleted old batches before it refused the new one.
-      if (this.#batches.start > before.start) return this.#failAfterSync(verb, show, error);
-      show();
-      throw error;
-    }
-    if (this.#isClosed) return; // the bucket was destroyed
-    return this.#sync(verb, show);
-  }
-
-  async #failAfterSync(verb: string, onDurable: () => void, error: unknown): Promise<never> {
-    await this.#sync(verb, onDurable);
-    throw this.#explained(verb, error);
-  }
-
-  /** Call it within {@link SqliteStorage.#change}, before the table of groups is changed. */
-  #hideCommits(): void {
-    if (this.#beforeSync !== undefined) this.#beforeSync.commits = this.#groups.all();
-  }
-
-  /** Waits for the disk, unless SQLite has done so in the commit. */
-  #sync(verb: string, onDurable: () => void): void | Promise<void> {
-    const fail = (error: unknown) => {
       this.#hasSyncFailed = true;
-      throw this.#explained(verb, error);
-    };
-    try {
-      const synced = this.#files.canSync ? this.#files.sync(this.#opening.clock) : undefined;
-      if (synced instanceof Promise) return synced.then(onDurable).catch(fail);
-      onDurable();
-    } catch (error) {
-      fail(error);
+      throw this.#explained("sync", error);
     }
   }
 
@@ -446,10 +393,10 @@ export class SqliteStorage implements LockedStorage {
    * `guarded_connection.ts`. After `"not-owner"` the bucket is opened again, with new locks.
    */
   #checkFiles(verb: string): void {
-    const { clock, durability, logger } = this.#opening;
+    const { clock, logger } = this.#opening;
     const files = this.#files;
     const now = clock.now();
-    const isDurable = verb === "flush" || durability === "always";
+    const isDurable = verb === "flush";
     if (this.#isClosed || (now < this.#trustedUntil && (!isDurable || files.exist()))) return;
     this.#trustedUntil = files.areInPlace() ? now + TRUST_MS : now;
     if (now < this.#trustedUntil) return;
@@ -464,15 +411,13 @@ export class SqliteStorage implements LockedStorage {
   }
 
   #isOwner(): boolean {
-    const query = "SELECT 1 FROM bucket WHERE epoch = ?";
-    return this.#files.database.prepare(query).get(this.#epoch) !== undefined;
+    return this.#sql("SELECT 1 FROM bucket WHERE epoch = ?").get(this.#epoch) !== undefined;
   }
 
   /** Makes a write that changes nothing of value; `false` if the bucket was opened again. */
   #countFlush(): boolean {
     const update = "UPDATE bucket SET flushes = flushes + 1 WHERE epoch = ?";
-    this.#flushUpdate ??= this.#files.database.prepare(update);
-    return this.#flushUpdate.run(this.#epoch).changes !== 0;
+    return this.#sql(update).run(this.#epoch).changes !== 0;
   }
 
   /**
@@ -484,6 +429,7 @@ export class SqliteStorage implements LockedStorage {
   #markDurable(): void {
     try {
       this.#files.writeMark(this.#end);
+      this.#markedEnd = this.#end;
     } catch (error) {
       const { path: file } = this.#files;
       this.#opening.logger.warn("how far a log is durable cannot be written down", { file, error });

@@ -5,10 +5,9 @@
  * A row has a whole batch and its checksum, so a batch costs one insert, however many records it
  * has. For how a bucket moves to another node, see `claim.ts`.
  *
- * A stored record survives a crash of the process. By default it is safe from a power failure only
- * after `flush`, which waits for the disk. With `durability: "always"` each write waits; see
- * `lib/databases/sqlite/log_sync.ts`. The files must be on a local disk. Locks and shared memory do
- * not work over a network.
+ * A stored record survives a crash of the process. It is safe from a power failure after `flush`,
+ * which waits for the disk; see `lib/databases/sqlite/log_sync.ts`. The files must be on a local
+ * disk. Locks and shared memory do not work over a network.
  *
  * @module
  */

@@ -99,31 +99,29 @@ test("a log that is cut off anywhere behind its last flush opens with whole batc
 });
 
 test("a log that has lost durable records does not open until the user accepts the loss", async () => {
-  for (const durability of ["flush", "always"] as const) {
-    await using folder = await temporaryFolder();
-    const storage = await open(`${folder.path}/live`, { durability });
-    await storage.append({ count: 10, bytes: BYTES });
-    const { size } = statSync(fileOf(`${folder.path}/live`, "sqlite-wal"));
-    await storage.append({ count: 10, bytes: BYTES });
-    await storage.flush();
-    const copy = `${folder.path}/copy`;
-    copyFiles(`${folder.path}/live`, copy);
-    await storage.close();
-    const wal = fileOf(copy, "sqlite-wal");
-    const file = openSync(wal, "r+");
-    writeSync(file, new Uint8Array(100), 0, 100, size + 100);
-    closeSync(file);
-    const before = checksumOf([readFileSync(wal)]);
-    const mark = fileOf(copy, "durable");
-    const words = ["offset 10 on", fileOf(copy, "sqlite"), `remove "${mark}"`];
-    await refusal("storage-corrupt", words, () => open(copy));
-    await refusal("storage-corrupt", words, () => open(copy));
-    assert.equal(checksumOf([readFileSync(wal)]), before, "what may be saved is left");
-    rmSync(mark);
-    const accepted = await open(copy);
-    assert.equal(accepted.end, 10);
-    await accepted.close();
-  }
+  await using folder = await temporaryFolder();
+  const storage = await open(`${folder.path}/live`);
+  await storage.append({ count: 10, bytes: BYTES });
+  const { size } = statSync(fileOf(`${folder.path}/live`, "sqlite-wal"));
+  await storage.append({ count: 10, bytes: BYTES });
+  await storage.flush();
+  const copy = `${folder.path}/copy`;
+  copyFiles(`${folder.path}/live`, copy);
+  await storage.close();
+  const wal = fileOf(copy, "sqlite-wal");
+  const file = openSync(wal, "r+");
+  writeSync(file, new Uint8Array(100), 0, 100, size + 100);
+  closeSync(file);
+  const before = checksumOf([readFileSync(wal)]);
+  const mark = fileOf(copy, "durable");
+  const words = ["offset 10 on", fileOf(copy, "sqlite"), `remove "${mark}"`];
+  await refusal("storage-corrupt", words, () => open(copy));
+  await refusal("storage-corrupt", words, () => open(copy));
+  assert.equal(checksumOf([readFileSync(wal)]), before, "what may be saved is left");
+  rmSync(mark);
+  const accepted = await open(copy);
+  assert.equal(accepted.end, 10);
+  await accepted.close();
 });
 
 const DAMAGES = {

@@ -44,10 +44,16 @@ test("a disk can be slow or full, for files and for sqlite", async () => {
   assert.equal((await writer.put({ id: 3 })).offset, 2);
 });
 
-test("a sqlite queue survives crashes, but a tear takes what was not flushed", async () => {
-  for (const [last, kept] of [["crash", 2], ["tear", 1], ["flush and tear", 2]] as const) {
+test("a tear takes from a sqlite queue only what a bulk writer has not flushed", async () => {
+  const cases = [
+    ["always", "tear", 2],
+    ["flush", "crash", 2],
+    ["flush", "tear", 1],
+    ["flush", "flush and tear", 2],
+  ] as const;
+  for (const [durability, last, kept] of cases) {
     await using cluster = await TestCluster.start(2);
-    const writer = await cluster.at(0).system.queue.write("orders", SQLITE);
+    const writer = await cluster.at(0).system.queue.write("orders", { ...SQLITE, durability });
     for (const id of [1, 2]) await writer.put({ id });
     if (last === "flush and tear") await writer.flush();
     for (const node of cluster.nodes) {
