@@ -5,6 +5,7 @@ import * as pul from "../../mod.ts";
 import { currentEnvelope } from "../../lib/actors/actor/current_call.ts";
 import { TraceChain } from "../../lib/actors/actor/calls/trace_chain.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
+import { RecordCodec } from "../../lib/services/entity/storage/record_codec.ts";
 import { test } from "../harness.ts";
 import { Box, code, pause, Rig } from "./rig.ts";
 
@@ -357,15 +358,22 @@ test("entity timer: plannedAt is its planned time, also in a retry, and the firs
   assert.deepEqual(seen, { once: [1, 1, 1], every: [1, 1, 1, 2, 5], cron: [1, 1, 1, 2, 5] });
 });
 
-test("entity timer: a cron in the form of AWS is kept, and each host warns once when it is set or runs", async () => {
-  await using rig = await Rig.start(1, { idleMs: 100 });
+test("entity timer: a cron in the form of AWS is refused, with the fields to write", async () => {
+  await using rig = await Rig.start(1);
   const set = code(() => schedule("t", { cron: "0 1 * * ? *" }).add("ran"));
-  for (const key of ["a", "b"]) await rig.run(rig.at(key).run(set));
-  assert.match(rig.warnings.join("\n"), /^[^\n]*first field is read as seconds[^\n]*$/);
-  await rig.cluster.stop(0);
-  await rig.cluster.restart(0);
-  rig.host(0);
+  await assert.rejects(rig.run(rig.at("a").run(set)), /write "0 1 \* \* \*"/);
+});
+
+test("entity timer: a stored timer still runs, although its time or its cron would be refused now", async () => {
+  await using rig = await Rig.start(1);
+  const codec = new RecordCodec(hostOf(rig.cluster.at(0).system).refs);
+  const timer = { method: "add", everyMs: undefined, failures: 0, dueAt: 1_900_000_000 };
+  const timers = [
+    { ...timer, name: "seconds", args: codec.encode(["seconds"]) },
+    { ...timer, name: "aws", args: codec.encode(["aws"]), cron: "0 1 * * ? *" },
+  ];
+  const state = codec.encode({ items: [] });
+  rig.records.store('"a"', codec.toRecord({ version: 1, state, timers }), 0);
   await rig.cluster.advance(70_000);
-  assert.deepEqual(await rig.run(rig.at("a").items()), ["ran"]);
-  assert.deepEqual(rig.warnings, [rig.warnings[0], rig.warnings[0]]);
+  assert.deepEqual(await rig.run(rig.at("a").items()), ["seconds", "aws", "aws"]);
 });

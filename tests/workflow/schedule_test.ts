@@ -234,10 +234,7 @@ test("a scheduled run is reported if its child is cancelled, but not if it is ca
   assert.equal(await failedRuns(hosts), 1);
 });
 
-test("a schedule in the form of AWS runs as it is read, with one warning", async () => {
-  await using hosts = await Hosts.start({ cron: "0 10 * * ? *" });
-  assert.deepEqual(hosts.logged.map(({ suggestion }) => suggestion), ["0 10 * * *"]);
-  await hosts.skipTo(iso(1, "02:00"));
-  assert.deepEqual(hosts.started, [iso(1, "00:10"), iso(1, "01:10")]);
-  assert.match(hosts.warnings.join("\n"), /^[^\n]*first field is read as seconds[^\n]*$/);
+test("a schedule in the form of AWS is refused, with the fields to write", () => {
+  const declare = () => pul.workflow("bill", () => {}, { schedule: { cron: "0 10 * * ? *" } });
+  assert.throws(declare, { name: "RangeError", message: /write "0 10 \* \* \*"/ });
 });

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
 import { DAY, Rig } from "./rig.ts";
@@ -20,45 +19,36 @@ const CASES: [when: (now: number) => { at: Date | number } | { afterMs: number }
   [() => ({ afterMs: SECONDS }), false],
 ];
 
-function log(): { logger: pul.Logger; warned: LogEntry[] } {
-  const warned: LogEntry[] = [];
-  const logger = loggerOf((entry) => {
-    if (entry.level === "warn" && /in seconds/.test(entry.message)) warned.push(entry);
-  });
-  return { logger, warned };
-}
+const REFUSED = /multiply a Unix time in seconds by 1000/;
+const DIFFERENCE: (typeof CASES)[number] = [(now) => ({ afterMs: SECONDS - now }), true];
 
-test("a sleep until a time in seconds gets a warning", async () => {
-  const difference: (typeof CASES)[number] = [(now) => ({ afterMs: SECONDS - now }), true];
-  for (const [when, isMistake] of [...CASES, difference]) {
-    const { logger, warned } = log();
-    await using rig = await Rig.start((run) => run.sleep("trial", when(Date.now())), {}, {
-      logger,
-    });
+test("a sleep until a time in seconds fails its run", async () => {
+  for (const [when, isMistake] of [...CASES, DIFFERENCE]) {
+    await using rig = await Rig.start((run) => run.sleep("trial", when(Date.now())));
     await rig.started();
     await rig.cluster.advance(1_000);
-    const steps = warned.map(({ fields }) => fields?.["step"]);
-    assert.deepEqual(steps, isMistake ? ["trial#1"] : [], `${when}`);
+    const { state } = await rig.at().status();
+    assert.equal(state === "failed", isMistake, `${when}`);
+    if (isMistake) await assert.rejects(rig.at().result(), REFUSED);
   }
 });
 
-test("neither a replay nor a burst of runs repeats the warning of a time in seconds", async () => {
-  const { logger, warned } = log();
-  const body = (run: pul.WorkflowContext) =>
-    run.sleep("trial", { at: SECONDS }).then(() => run.waitFor("go"));
-  await using rig = await Rig.start(body, {}, { logger });
-  for (const id of "abc") await rig.at(id).start();
-  await rig.until("waiting", "c");
+test("a sleep that is stored replays, although its code gives a time in seconds", async () => {
+  let at = 0;
+  await using rig = await Rig.start((run) =>
+    run.sleep("trial", { at }).then(() => run.waitFor("go"))
+  );
+  await rig.started();
+  await rig.until("waiting");
+  at = SECONDS;
   await rig.crash();
-  await rig.at("a").send("go");
-  await rig.until("done", "a");
-  assert.equal(warned.length, 1);
+  await rig.at().send("go", "went on");
+  assert.equal(await rig.at().result(), "went on");
 });
 
-test("an entity's timer at a time in seconds gets a warning", async () => {
+test("an entity's timer at a time in seconds fails the call that sets it", async () => {
   for (const [when, isMistake] of CASES) {
-    const { logger, warned } = log();
-    await using cluster = await TestCluster.start(1, { logger });
+    await using cluster = await TestCluster.start(1);
     class Trial {
       state = {};
       begin() {
@@ -66,20 +56,32 @@ test("an entity's timer at a time in seconds gets a warning", async () => {
       }
       end() {}
     }
-    await cluster.run(
-      pul.entity(Trial, { name: "Trial", system: cluster.at(0).system }).at("ann").begin(),
-    );
-    const timers = warned.map(({ fields }) => fields?.["timer"]);
-    assert.deepEqual(timers, isMistake ? ["end"] : [], `${when}`);
+    const trials = pul.entity(Trial, { name: "Trial", system: cluster.at(0).system });
+    const begun = cluster.run(trials.at("ann").begin());
+    await (isMistake ? assert.rejects(begun, REFUSED, `${when}`) : begun);
   }
 });
 
-test("a job that is delayed until a time in seconds gets a warning", async () => {
-  const { logger, warned } = log();
-  await using system = await pul.actorSystem({ logger });
+test("a job is not put, postponed or retried until a time in seconds", async () => {
+  await using system = await pul.actorSystem({ logger: pul.silentLogger, storage: "memory" });
+  const delayMs = SECONDS - Date.now();
   const writer = await system.queue.write("mails");
-  for (const delayMs of [-DAY, 0, SECONDS]) await writer.put({}, { delayMs });
-  assert.equal(warned.length, 0);
-  await writer.put({}, { delayMs: SECONDS - Date.now() });
-  assert.deepEqual(warned.map(({ fields }) => fields?.["queue"]), ["mails"]);
+  await assert.rejects(writer.put({}, { delayMs }), REFUSED);
+  for (const delayMs of [-DAY, -Date.now(), SECONDS]) await writer.put({}, { delayMs });
+  const reader = await system.queue.read("mails", { group: "senders" });
+  const [job] = await reader.take({ limit: 1, wait: true });
+  await assert.rejects(job!.postpone(delayMs), REFUSED);
+  await assert.rejects(job!.retry({ delayMs }), REFUSED);
+  await job!.ack();
+});
+
+test("a step whose retryAfter gives a time in seconds waits for its backoff", async () => {
+  const starts: number[] = [];
+  const options = { attempts: 2, minBackoffMs: 5_000, retryAfter: () => SECONDS - Date.now() };
+  await using rig = await Rig.start((run) =>
+    run.step("ask", () => assert.equal(starts.push(Date.now()), 2), options)
+  );
+  await rig.started();
+  await rig.at().result();
+  assert.ok(starts[1]! - starts[0]! >= 5_000);
 });

@@ -28,7 +28,10 @@ export type EntityKey = string | readonly string[];
 export interface ScheduleOptions {
   /** Milliseconds from now. */
   readonly afterMs?: number;
-  /** A date, or milliseconds since 1970. A time in the past means as soon as possible. */
+  /**
+   * A date, or milliseconds since 1970. A time in the past means as soon as possible, but a Unix
+   * time in seconds is refused.
+   */
   readonly at?: Date | number;
   /** Milliseconds between two runs. Runs that were missed are replaced by a single one. */
   readonly everyMs?: number;
@@ -36,8 +39,7 @@ export interface ScheduleOptions {
    * A cron expression, such as `"0 9 * * MON-FRI"`: minute, hour, day, month and day of the week.
    * A sixth field in front is the second.
    *
-   * AWS's daily `0 10 * * ? *` has six fields, so it runs every hour here. A warning shows the five
-   * fields to use.
+   * The form of AWS, such as `0 10 * * ? *`, is refused with the five fields to write instead.
    */
   readonly cron?: string;
   /**

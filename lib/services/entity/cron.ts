@@ -1,6 +1,6 @@
 /**
  * Computes the times of a cron expression, for the timers of entities and the schedules of
- * workflows. It also warns of expressions in the dialect of AWS, which mean something else here.
+ * workflows. It also recognizes expressions in the dialect of AWS, which mean something else here.
  * The library `croner` is loaded when the first cron timer is set or runs.
  *
  * @module
@@ -8,10 +8,7 @@
 
 import { asError } from "../../base/errors.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
-import type { LogFields } from "../../base/platform/logger.ts";
 
-const AWS_FORM = "a cron expression has the six fields of AWS, but its first field is read as " +
-  'seconds, not minutes: use the five fields of "suggestion"';
 /** The number of a weekday, but not a step, nor the 3 of `6#3`. */
 const WEEKDAY_NUMBER = /(?<![#/])[1-7]/g;
 
@@ -48,20 +45,17 @@ export function nextCronTime(cron: string, timeZone: string, after: number): num
 }
 
 /**
- * Warns if an expression has the form of AWS: minute, hour, day, month, weekday and year, with a
- * `?` as the day or the weekday.
+ * Says what to write if an expression has the form of AWS: minute, hour, day, month, weekday and
+ * year, with a `?` as the day or the weekday. Returns `undefined` for any other form.
  *
  * This package reads six fields as second, minute, hour, day, month and weekday. The `?` is then in
  * the hour or the month, where no dialect has one, so the form is unambiguous.
  */
-export function warnOfAwsCron(
-  cron: string,
-  host: { warnOnce(message: string, fields: LogFields): void },
-): void {
+export function faultOfAwsCron(cron: string): string | undefined {
   const [minute, hour, day, month, weekday = "", year] = cron.trim().split(/\s+/);
-  if (year === undefined || (day !== "?" && weekday !== "?")) return;
+  if (year === undefined || (day !== "?" && weekday !== "?")) return undefined;
   // AWS counts the weekdays from 1 for Sunday.
   const fromZero = weekday.replace(WEEKDAY_NUMBER, (number) => `${Number(number) - 1}`);
   const suggestion = [minute, hour, day, month, fromZero].join(" ").replaceAll("?", "*");
-  host.warnOnce(AWS_FORM, { cron, suggestion });
+  return `it has the form of AWS, but six fields begin with the second here: write "${suggestion}"`;
 }

@@ -22,7 +22,7 @@ import {
   readOptions,
 } from "../../base/options.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
-import { nextCronTime } from "./cron.ts";
+import { faultOfAwsCron, nextCronTime } from "./cron.ts";
 
 /** The most timers of one entity. All of them are written with every change of the state. */
 const MAX_TIMERS = 1_024;
@@ -98,6 +98,8 @@ export function checkSchedule(when: ScheduleOptions): Schedule {
   if (timeZone !== undefined && cron === undefined) {
     throw new TypeError('Cannot set the timer: "timeZone" needs "cron"');
   }
+  const fault = cron && faultOfAwsCron(cron);
+  if (fault) throw new RangeError(`Cannot use cron "${cron}": ${fault}`);
   if (afterMs !== undefined) checkOption("schedule", "afterMs", afterMs, number(0, MAX_TIME_MS));
   if (everyMs !== undefined) checkOption("schedule", "everyMs", everyMs, number(1, MAX_TIME_MS));
   return at === undefined ? others : { ...others, at: checkOption("schedule", "at", at, AT) };

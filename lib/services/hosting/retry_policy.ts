@@ -19,6 +19,7 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
+import { refuseSeconds } from "./times_in_seconds.ts";
 
 /** The share of a shutdown's time that running jobs and steps get. The rest is for handing over. */
 export const SHUTDOWN_SHARE = 0.8;
@@ -59,6 +60,8 @@ export interface BackoffRange {
 export interface FailedAttempt {
   /** Counts from 1. */
   readonly attempt: number;
+  /** The wall time of the failure. */
+  readonly now: number;
   /** Calls the user's `retryAfter`, if there is one. */
   retryAfter(): unknown;
   /** Gets what `retryAfter` has thrown, or why its answer is invalid. The backoff then applies. */
@@ -99,7 +102,11 @@ export function retryDelay(
   try {
     const chosen = failed.retryAfter();
     if (chosen === "never") return chosen;
-    if (chosen !== undefined) return Math.max(0, checkOption(what, "retryAfter", chosen, DELAY));
+    if (chosen !== undefined) {
+      const afterMs = checkOption(what, "retryAfter", chosen, DELAY);
+      refuseSeconds(`use "retryAfter" of ${what}`, { afterMs }, failed.now);
+      return Math.max(0, afterMs);
+    }
   } catch (error) {
     failed.onMistake(error);
   }

@@ -15,6 +15,7 @@ import {
   required,
   withDefault,
 } from "../../base/options.ts";
+import type { Clock } from "../../base/platform/clock.ts";
 import {
   ATTEMPTS,
   type BackoffRange,
@@ -23,6 +24,7 @@ import {
   MAX_DELAY_MS,
   RETRY_OPTIONS,
 } from "../hosting/retry_policy.ts";
+import { refuseSeconds } from "../hosting/times_in_seconds.ts";
 import { GROUP, WRITE_OPTIONS } from "./queue_option_checks.ts";
 
 const MIN_LEASE_MS = 100;
@@ -84,8 +86,10 @@ export function workTermsOf(queue: string, options: QueueWorkOptions): WorkTerms
 /**
  * Returns the delay of a job. A negative one counts as 0, since its time may just have passed.
  *
- * @throws {RangeError} The delay is infinite or not a number.
+ * @throws {RangeError} The delay is infinite, not a number, or computed from a time in seconds.
  */
-export function checkDelay(delayMs: unknown = 0): number {
-  return Math.max(0, checkArgument("delayMs", delayMs, DELAY));
+export function checkDelay(delayMs: unknown, clock: Clock): number {
+  const afterMs = checkArgument("delayMs", delayMs, DELAY);
+  if (afterMs < 0) refuseSeconds("delay the job", { afterMs }, clock.wallTime());
+  return Math.max(0, afterMs);
 }

@@ -18,6 +18,7 @@ import {
   required,
   withDefault,
 } from "../../base/options.ts";
+import { faultOfAwsCron } from "../entity/workflow_support.ts";
 import type { WorkflowSchedule } from "./workflow_types.ts";
 
 /** One field of a cron expression. */
@@ -60,7 +61,7 @@ const OPTIONS = {
  */
 export function readSchedule(what: string, given: WorkflowSchedule): Required<WorkflowSchedule> {
   const schedule = readOptionBag(`the schedule of ${what}`, given, OPTIONS);
-  const fault = faultOfCron(schedule.cron);
+  const fault = faultOfAwsCron(schedule.cron) ?? faultOfCron(schedule.cron);
   if (fault === undefined) return schedule;
   throw new RangeError(`Cannot use cron "${schedule.cron}" for ${what}: ${fault}`);
 }

@@ -120,6 +120,8 @@ export interface CheckedStepOptions
 export interface StepFailure {
   readonly error: unknown;
   readonly step: StepContext;
+  /** The wall time of the failure. */
+  readonly now: number;
   /** The time since the step's first failure. */
   readonly failingForMs: number;
   /** A random number from 0 to 1: steps that failed together should not return together. */
@@ -258,7 +260,7 @@ export function checkChildOptions(
  */
 export function delayAfter(
   options: CheckedStepOptions,
-  { error, step, failingForMs, chance }: StepFailure,
+  { error, step, now, failingForMs, chance }: StepFailure,
   onMistake: (error: unknown) => void,
 ): number | "never" {
   const { attempts, retryAfter, retryForMs } = options;
@@ -269,6 +271,7 @@ export function delayAfter(
   if (isFinal || isLast) return "never";
   const delay = retryDelay("the step", options, {
     attempt: step.attempt,
+    now,
     retryAfter: () => retryAfter?.(error, step),
     onMistake,
     chance: () => chance,

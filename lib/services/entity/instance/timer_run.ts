@@ -10,7 +10,7 @@
 
 import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
 import { TraceChain } from "../../../actors/actor/calls/trace_chain.ts";
-import { loadCron, warnOfAwsCron } from "../cron.ts";
+import { loadCron } from "../cron.ts";
 import { isOwnConflict } from "../errors.ts";
 import {
   afterRun,
@@ -91,8 +91,7 @@ export class TimerRun implements TransactionEnd {
    */
   begin(ownedSince: number): Promise<unknown> | undefined {
     const { name, dueAt, failures, cron } = this.#due;
-    const { host, writer, node: { random } } = this.#cell;
-    if (cron !== undefined) warnOfAwsCron(cron, host); // an earlier release may have set the timer
+    const { writer, node: { random } } = this.#cell;
     const loading = cron === undefined ? undefined : loadCron();
     if (failures === 0 && dueAt > ownedSince) return loading;
     // The jitter separates the timer that killed the process from others that ran at that time.

@@ -56,7 +56,7 @@ export async function attempt<T>(
 ): Promise<JobOutcome> {
   let postponed: JobOutcome | undefined;
   const job = jobOf(held, (delayMs) => {
-    postponed = postponement(delayMs);
+    postponed = postponement(delayMs, options.host.clock);
   });
   const { running, node: { loop } } = options.host;
   const listed = new RunningJob(options, held);
@@ -148,12 +148,13 @@ async function inTime<T>(
 }
 
 function delayAfter<T>(
-  { host: { random, logger }, queue, terms }: AttemptOptions<T>,
+  { host: { clock, random, logger }, queue, terms }: AttemptOptions<T>,
   thrown: unknown,
   job: Job,
 ): number | "never" {
   return retryDelay(`queue "${queue}"`, terms, {
     attempt: job.attempt,
+    now: clock.wallTime(),
     retryAfter: () => terms.retryAfter?.(thrown, job),
     onMistake(error) {
       const fields = { queue, jobId: job.jobId, error };

@@ -6,10 +6,10 @@
  */
 
 import type { Job } from "../../../base/contracts/jobs.ts";
-import { checkArgument } from "../../../base/options.ts";
+import type { Clock } from "../../../base/platform/clock.ts";
 import { readRecords } from "../../hosting/encoded_records.ts";
 import type { JobOutcome, JobRecord } from "../job_messages.ts";
-import { DELAY } from "../../hosting/retry_policy.ts";
+import { checkDelay } from "../job_options.ts";
 import type { HeldJob } from "./held_leases.ts";
 
 /** @throws {PulsingRuntimeError} kind `"not-decodable"`. */
@@ -36,8 +36,8 @@ export function jobOf<P extends Job["postpone"]>(job: HeldJob, postpone: P): Job
 /**
  * The outcome of a job that is postponed. "unused" means that the attempt does not count.
  *
- * @throws {RangeError} The delay is endless or not a number.
+ * @throws {RangeError} The delay is invalid; see {@link checkDelay}.
  */
-export function postponement(delayMs: number): JobOutcome {
-  return { kind: "unused", delayMs: Math.max(0, checkArgument("delayMs", delayMs, DELAY)) };
+export function postponement(delayMs: number, clock: Clock): JobOutcome {
+  return { kind: "unused", delayMs: checkDelay(delayMs, clock) };
 }

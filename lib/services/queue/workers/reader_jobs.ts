@@ -94,7 +94,7 @@ export class ReaderJobs<T> implements JobTaker<T> {
     try {
       return {
         ...jobOf(job, async (delayMs: number) => {
-          await this.#settle(job, postponement(delayMs));
+          await this.#settle(job, postponement(delayMs, this.#host.clock));
         }),
         value: valueOf(job.leased),
         ack: () => this.#settle(job, { kind: "done" }),
@@ -103,7 +103,7 @@ export class ReaderJobs<T> implements JobTaker<T> {
           checkOptions("retry", options, { delayMs: DELAY });
           await this.#settle(job, {
             kind: "retry",
-            delayMs: checkDelay(options.delayMs),
+            delayMs: checkDelay(options.delayMs ?? 0, this.#host.clock),
             error: RETRIED,
           });
         },

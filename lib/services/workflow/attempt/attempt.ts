@@ -255,7 +255,7 @@ export class Attempt {
     const failingForMs = now - (this.#plan.firstFailedAt ?? now);
     const delayMs = delayAfter(
       this.#plan.code.options,
-      { error, step: this.#context, failingForMs, chance: randomFraction(random) },
+      { error, step: this.#context, now, failingForMs, chance: randomFraction(random) },
       (error) => entity.warn('"retryAfter" of a step has failed', { ...fields, error }),
     );
     if (kind !== "business") entity.warn("a step has failed", { ...fields, error });

@@ -12,7 +12,7 @@
 
 import { keyText } from "../../entity/key.ts";
 import { captureScopes } from "../../../base/platform/async_scope.ts";
-import { IN_SECONDS, isInSeconds } from "../../hosting/times_in_seconds.ts";
+import { refuseSeconds } from "../../hosting/times_in_seconds.ts";
 import { childKey } from "../children/child_commands.ts";
 import type { Entry } from "../journal/history.ts";
 import { CONTROL, type RunControl } from "../run_control.ts";
@@ -83,10 +83,9 @@ export function runContext(
     sleep: (name, options) =>
       ask("sleep", name, (step) => {
         const checked = checkSleepOptions(name, options, now());
-        // A replay finds the sleep in the journal, and does not warn again.
-        if (isInSeconds(options, now()) && !run.journal.history.entries.has(step)) {
-          run.env.entity.warn(IN_SECONDS, { step });
-        }
+        // A sleep that is stored must still replay, whatever its time.
+        const isStored = run.journal.history.entries.has(step);
+        if (!isStored) refuseSeconds(`begin sleep "${name}"`, options, now());
         return checked;
       }, options?.key),
     waitFor: <T>(events: string | readonly string[], options?: WaitForOptions) => {
