@@ -5,29 +5,6 @@ import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { Box, code, Rig } from "./rig.ts";
 
-test("entity: warns when the initial state differs at each wake", async () => {
-  await using rig = await Rig.start(1);
-  let ids = 0;
-  class Fresh extends Box {
-    override state = { items: [ids++] };
-  }
-  class Keyed extends Box {
-    override state = { items: [pul.context().key] };
-  }
-  class Stored extends Fresh {
-    onStart = () => this.add("stored");
-  }
-  for (const cls of [Keyed, Stored, Fresh]) {
-    const boxes = rig.declare(cls, { idleMs: 100 });
-    for (const key of ["a", "b", "a", "b"]) {
-      await rig.run(boxes.at(key).items());
-      await rig.cluster.advance(61_000);
-      await rig.run(boxes.at(key).$delete());
-    }
-    assert.match(rig.warnings.join("\n"), cls === Fresh ? /^the initial state differs.*$/ : /^$/);
-  }
-});
-
 test("entity: warns when the state has a subclass of Array, Map or Set", async () => {
   await using rig = await Rig.start(1);
   rig.declare(Box);

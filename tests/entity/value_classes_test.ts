@@ -225,7 +225,7 @@ test("entity: what a read-only call changes in an instance reaches no later read
   }
 });
 
-test("entity: an encrypted initial state is not taken for one that differs at each wake", async () => {
+test("entity: an encrypted initial state is stored once, since it may hold an id", async () => {
   const Secret = declareSecret({ hasCompareBy: true });
   await using rig = await Rig.start(0);
   await rig.cluster.add();
@@ -246,7 +246,7 @@ test("entity: an encrypted initial state is not taken for one that differs at ea
     await rig.cluster.advance(10_000);
     assert.equal(await rig.run(vaults.at("a").read()), text);
   }
-  assert.deepEqual([rig.writes, rig.warnings], [1, []]);
+  assert.deepEqual([rig.writes, rig.warnings], [2, []]);
 });
 
 test("entity: a conversion that throws fails the call, and the record stays and can be deleted", async () => {

@@ -44,6 +44,29 @@ test("Snapshot notices every kind of change, at any depth", () => {
   }
 });
 
+test("Snapshot undoes every kind of change in place, at any depth", () => {
+  for (const change of CHANGES) {
+    const parts = sample();
+    const snapshot = new Snapshot(parts.state);
+    change(parts);
+    assert.ok(snapshot.restore(), `${change}`);
+    assert.deepEqual(parts, sample());
+  }
+});
+
+test("Snapshot tells when it cannot undo a change", () => {
+  const changes: typeof CHANGES = [
+    ({ error }) => error.message = "b",
+    ({ fields }) => Object.freeze(Object.assign(fields, { zero: 1 })),
+  ];
+  for (const change of changes) {
+    const parts = sample();
+    const snapshot = new Snapshot(parts.state);
+    change(parts);
+    assert.ok(!snapshot.restore(), `${change}`);
+  }
+});
+
 test("deepFreeze refuses every kind of change, at any depth", () => {
   for (const change of CHANGES) {
     const parts = sample();

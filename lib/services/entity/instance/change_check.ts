@@ -1,6 +1,6 @@
 /**
  * Finds out whether a call has changed the state of an entity, without encoding the state.
- * `working_state.ts` uses this to decide whether there is anything to write.
+ * `working_state.ts` uses this to decide whether there is anything to write, and to undo a call.
  *
  * A snapshot lists every object of the state with its direct contents. The check after each call
  * compares these by identity, so it costs nothing for the length of texts, and allocates nothing
@@ -28,25 +28,35 @@ const INSTANCE_PART_SIZE = 8;
  */
 const PAUSE_MS = 0.000_5;
 
+/** One object of a snapshot. */
+export interface Part {
+  readonly value: object;
+  /** Whether its direct contents are as they were. */
+  matches(): boolean;
+  /** Puts those contents back. An error and an instance of a declared class cannot. */
+  restore?(): void;
+}
+
 /** The contents of a value at one moment. */
 export class Snapshot {
-  readonly #root: unknown;
+  readonly root: unknown;
   /** For each plain object: itself, the length of what follows, then each name and value. */
   readonly #objects: unknown[] = [];
   /** For each list: itself, its length, then its items. */
   readonly #lists: unknown[] = [];
-  /** For each other object: whether it is as it was. */
-  readonly #others: (() => boolean)[] = [];
+  readonly #others: Part[] = [];
   #instances: InstanceChecks | undefined = undefined;
   #size = 0;
   #subclass: string | undefined = undefined;
   #nextAt = -Infinity;
 
-  constructor(root: unknown) {
-    this.#root = root;
+  /** @param ignored Objects to leave out, with all that only they refer to. */
+  constructor(root: unknown, ignored?: WeakSet<object>) {
+    this.root = root;
     const found = new Set<object>(isObject(root) ? [root] : []);
     for (const value of found) {
       if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
+      if (ignored?.has(value)) continue;
       if (Array.isArray(value)) this.#addList(value, found);
       else if (isPlain(value)) this.#addObject(value, found);
       else this.#addOther(value, found);
@@ -73,8 +83,8 @@ export class Snapshot {
   matches(root: unknown): boolean {
     // First, since a `toData` may bring the objects that it returns up to date.
     if (this.#instances?.match() === false) return false;
-    if (!Object.is(root, this.#root) || !this.#objectsMatch() || !this.#listsMatch()) return false;
-    for (const matches of this.#others) if (!matches()) return false;
+    if (!Object.is(root, this.root) || !this.#objectsMatch() || !this.#listsMatch()) return false;
+    for (const part of this.#others) if (!part.matches()) return false;
     return true;
   }
 
@@ -84,6 +94,25 @@ export class Snapshot {
       return this.matches(root);
     } catch {
       return false;
+    }
+  }
+
+  /** All its objects. Comparing them one by one is much slower than `matches`. */
+  *parts(): Generator<Part> {
+    for (const [value, contents] of groupsOf(this.#objects)) yield objectPart(value, contents);
+    for (const [value, contents] of groupsOf(this.#lists)) yield listPart(value, contents);
+    yield* this.#others;
+    yield* this.#instances?.parts ?? [];
+  }
+
+  /** Undoes all changes of `root` in place, and tells whether that was possible. */
+  restore(): boolean {
+    if (this.surelyMatches(this.root)) return true;
+    try {
+      for (const part of this.parts()) if (!part.matches()) part.restore?.();
+      return this.matches(this.root);
+    } catch {
+      return false; // an object was frozen, or has got a getter that throws
     }
   }
 
@@ -132,7 +161,7 @@ export class Snapshot {
     }
     const contents = contentsOf(value);
     for (const item of contents) if (isObject(item)) found.add(item);
-    this.#others.push(checkOf(value, contents));
+    this.#others.push(otherPart(value, contents));
     this.#subclass ??= subclassOf(value);
     this.#size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
   }
@@ -172,27 +201,74 @@ function isSame(one: unknown, other: unknown): boolean {
   return (one === other && one !== 0) || Object.is(one, other);
 }
 
-/** The direct contents of an object that is neither plain nor a list. */
+/** The direct contents of an object that is no list. */
 function contentsOf(value: object): readonly unknown[] {
   if (value instanceof Set) return [...value];
-  if (value instanceof Date) return [value.getTime()];
   if (value instanceof Map) return [...value.keys(), ...value.values()];
-  if (isBuffer(value)) return [];
+  if (isBuffer(value) || value instanceof Date) return [];
   const contents: unknown[] = value instanceof Error ? [value.message, value.cause] : [];
   for (const name in value) contents.push(name, Reflect.get(value, name));
   return contents;
 }
 
-function checkOf(value: object, contents: readonly unknown[]): () => boolean {
-  if (value instanceof Date) return () => Object.is(value.getTime(), contents[0]);
+/** Splits a list that has, for each object: itself, the length of its contents, then those. */
+function* groupsOf(flat: readonly unknown[]): Generator<[object, unknown[]]> {
+  for (let at = 0; at < flat.length;) {
+    const end = at + 2 + (flat[at + 1] as number); // as `Snapshot` has laid them out
+    yield [flat[at] as object, flat.slice(at + 2, end)];
+    at = end;
+  }
+}
+
+function objectPart(value: object, contents: readonly unknown[]): Part {
+  const restore = () => {
+    for (const name in value) Reflect.deleteProperty(value, name);
+    for (let at = 0; at < contents.length; at += 2) {
+      const field = { value: contents[at + 1], writable: true, enumerable: true };
+      Object.defineProperty(value, `${contents[at]}`, { ...field, configurable: true });
+    }
+  };
+  return { value, matches: () => areSame(contentsOf(value), contents), restore };
+}
+
+function listPart(value: object, items: readonly unknown[]): Part {
+  const list = value as unknown[]; // `#addList` has got it
+  const restore = () => {
+    list.length = 0;
+    for (const item of items) list.push(item);
+  };
+  return { value, matches: () => areSame(list, items), restore };
+}
+
+function otherPart(value: object, contents: readonly unknown[]): Part {
   if (isBuffer(value)) {
     const copy = bytesOf(value).slice();
-    return () => value.byteLength === copy.length && isSameBytes(bytesOf(value), copy);
+    const matches = () => value.byteLength === copy.length && isSameBytes(bytesOf(value), copy);
+    return { value, matches, restore: () => bytesOf(value).set(copy) };
   }
-  return () => {
-    const now = contentsOf(value);
-    return now.length === contents.length && now.every((item, at) => isSame(item, contents[at]));
-  };
+  if (value instanceof Date) {
+    const time = value.getTime();
+    const matches = () => Object.is(value.getTime(), time);
+    return { value, matches, restore: () => value.setTime(time) };
+  }
+  const matches = () => areSame(contentsOf(value), contents);
+  return { value, matches, restore: () => refill(value, contents) };
+}
+
+/** Gives a set or a map the contents that {@link contentsOf} has returned. */
+function refill(value: object, contents: readonly unknown[]): void {
+  if (value instanceof Set) {
+    value.clear();
+    for (const item of contents) value.add(item);
+  } else if (value instanceof Map) {
+    const size = contents.length / 2;
+    value.clear();
+    for (let at = 0; at < size; at++) value.set(contents[at], contents[size + at]);
+  }
+}
+
+function areSame(now: readonly unknown[], before: readonly unknown[]): boolean {
+  return now.length === before.length && before.every((item, at) => isSame(item, now[at]));
 }
 
 function subclassOf(value: object): string | undefined {

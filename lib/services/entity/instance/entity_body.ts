@@ -5,7 +5,7 @@
  * the stored state.
  *
  * Before `onStart`, it converts a state of an older version with `migrate`, and adds the fields
- * that the class has gained.
+ * that the class has gained. It also stores an initial state that the next wake would not repeat.
  *
  * @module
  */
@@ -32,6 +32,7 @@ import {
 } from "../../../base/errors.ts";
 import { withinLimit } from "./call_limit.ts";
 import type { EntityCell } from "./entity_cell.ts";
+import { initialStateVaries } from "./initial_state.ts";
 import { LateChanges } from "./late_changes.ts";
 import { lacking, withFields } from "./new_fields.ts";
 import { TimerCall, TimerRun } from "./timer_run.ts";
@@ -236,7 +237,9 @@ export class EntityBody implements ActorBody, TransactionEnd {
         throw new TypeError(`Cannot migrate ${this.#cell.label}: "migrate" must return the state`);
       }
     }
-    if (storedVersion < version || missing !== undefined) {
+    const varies = initialStateVaries(this.#cell, state);
+    state.mustWrite = varies && await varies;
+    if (storedVersion < version || missing !== undefined || state.mustWrite) {
       const convert = () => {
         state.value = missing ? withFields(value, missing) : value;
       };

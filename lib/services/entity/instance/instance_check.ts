@@ -18,6 +18,7 @@ import { classFormOf } from "../../../actors/wire/class_rules.ts";
 import type { ClassForm } from "../../../actors/wire/codec_hooks.ts";
 import { bytesOf } from "../../../actors/wire/zero_copy.ts";
 import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
+import type { Part } from "./change_check.ts";
 
 /** Tells whether a part of an instance's data is as it was. */
 type Check = (now: unknown) => boolean;
@@ -34,10 +35,11 @@ export class InstanceChecks {
   size = 0;
   /** The name of a class whose data cannot be compared in full, since it differs each time. */
   unsteadyClass: string | undefined = undefined;
+  /** The instances that were added. */
+  readonly parts: Part[] = [];
   readonly #held: Set<object>;
   /** The objects that were made for a call. One that occurs again is shared, or in a cycle. */
   readonly #made = new WeakSet<object>();
-  readonly #checks: (() => boolean)[] = [];
   /** How many parts have differed between the two calls so far. */
   #differences = 0;
 
@@ -47,12 +49,12 @@ export class InstanceChecks {
   }
 
   add(instance: object, form: ClassForm): void {
-    this.#checks.push(this.#checkOf(instance, form));
+    this.parts.push({ value: instance, matches: this.#checkOf(instance, form) });
   }
 
   /** Whether all instances are as they were when they were added. */
   match(): boolean {
-    return this.#checks.every((check) => check());
+    return this.parts.every((part) => part.matches());
   }
 
   /** If the class's function throws, the instance counts as changed. The encoder reports it. */

@@ -7,7 +7,6 @@
  */
 
 import type { CollectionHead } from "../../storage/record_codec.ts";
-import { checkCollections } from "../class_mistakes.ts";
 import type { EntityCell } from "../entity_cell.ts";
 import type { ChangeSet } from "./change_set.ts";
 import { CollectionField } from "./collection_field.ts";
@@ -94,4 +93,22 @@ export class InstanceCollections {
   notifyReset(): void {
     this.#resetListeners?.forEach((listener) => listener());
   }
+}
+
+/** Warns if a record has a collection that its class lacks, and lacks one that its class has. */
+function checkCollections(
+  { host, label }: EntityCell,
+  fields: readonly string[],
+  stored: readonly CollectionHead[],
+): void {
+  const left = stored.find(({ name, kind, first, length }) =>
+    !fields.includes(name) && (kind === "map" || first < length)
+  );
+  const added = left && fields.find((field) => stored.every(({ name }) => name !== field));
+  if (added === undefined) return;
+  host.warnOnce(
+    "a stored collection has no field any more, and a new field is empty: to rename one, keep " +
+      "both fields and copy the items in onStart",
+    { actor: label, stored: left?.name, field: added },
+  );
 }
