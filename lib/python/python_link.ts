@@ -46,7 +46,6 @@ export function linkPython(plan: PythonLinkPlan): Link {
   const service = new ThreadService({
     resolve: calls.resolve.bind(calls),
     call: calls.call.bind(calls),
-    warn: (message: string) => node.logger.warn(message, { process: plan.peerName }),
     ...plan.methods,
   });
   const common = threadHost(node, refs);

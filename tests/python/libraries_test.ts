@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { openai } from "../../lib/openai/mod.ts";
 import * as pul from "../../mod.ts";
 import { pythonTest } from "../bootstrap/python.ts";
-import { recordingLogger } from "../robustness/leak/bare_node.ts";
 
 const SLOW = { tier: "slow" } as const;
+const NOT_ENCODABLE = { kind: "not-encodable" };
 
 function spawn(system: pul.ActorSystem, options: pul.PythonOptions) {
   const file = new URL("tables.py", import.meta.url);
@@ -83,11 +83,15 @@ pythonTest(
       'np.timedelta64(1500, "ns")': 1.5e-6,
       'np.timedelta64(5, "as")': 5e-18,
       'np.datetime64(1, "as")': new Date("1969-12-31T22:00Z"),
-      'np.timedelta64(3, "M")': 3, // a month has no length in seconds
+      'np.timedelta64(3, "M").astype("int64")': 3,
+      'np.datetime64("2024-06")': "2024-06-01",
       'list(np.array([[10**9], [0]], "m8[ns]").flat)': [1, 0],
     };
     for (const [code, value] of Object.entries(arrives)) {
       assert.deepEqual(await tables.evaluate(code), value, code);
+    }
+    for (const unit of ["M", "Y"]) {
+      await assert.rejects(tables.evaluate(`np.timedelta64(3, "${unit}")`), NOT_ENCODABLE);
     }
   },
   SLOW,
@@ -95,24 +99,27 @@ pythonTest(
 
 pythonTest(
   "pandas",
-  "a Python process warns once when it sends an array without its mask",
+  "the gap of a masked array arrives as null or NaN, or the array is refused",
   async (python) => {
-    const logger = recordingLogger();
-    await using system = await pul.actorSystem({ logger });
-    const warnings = () => logger.lines.filter(([level]) => level === "warn").length;
+    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    const tables = await spawn(system, { python });
     const gappy = "np.ma.masked_equal([1.0, -9.0], -9.0)";
-    const lossy = [gappy, `{"in": [${gappy}.reshape(2, 1)]}`, `${gappy}[1]`, `iter([${gappy}])`];
-    for (const [index, code] of lossy.entries()) {
-      await using tables = await spawn(system, { python });
-      await tables.evaluate(`[np.ma.array([1.0]), ${gappy}.filled(np.nan), ${gappy}.tolist()]`);
-      await tables.evaluate('np.ma.array(["a", "b"], mask=[0, 1])'); // its gap arrives as null
-      assert.equal(warnings(), index, "nothing was lost");
-      const result = await tables.evaluate(code);
-      if (result instanceof pul.ReplyStream) await Array.fromAsync(result);
-      assert.equal(warnings(), index + 1, code);
-      assert.deepEqual(await tables.evaluate(gappy), Float64Array.of(1, -9));
-      assert.equal(warnings(), index + 1, "it warns only once");
+    for (const code of [gappy, `${gappy}[1]`, `np.ma.array([(1, 2)], [(0, 1)], "i4,i4")[0]`]) {
+      await assert.rejects(tables.evaluate(code), NOT_ENCODABLE, code);
     }
+    await assert.rejects(
+      tables.evaluate(`{"in": [${gappy}.reshape(2, 1)]}`),
+      { ...NOT_ENCODABLE, message: /value\['in'\]\[0\] is a masked array/ },
+    );
+    const stream = await tables.evaluate(`iter([${gappy}])`) as pul.ReplyStream<unknown>;
+    await assert.rejects(Array.fromAsync(stream), NOT_ENCODABLE);
+    const texts = 'np.ma.array(["a", "b"], mask=[0, 1])';
+    assert.deepEqual(
+      await tables.evaluate(
+        `[np.ma.array([1.0]), ${gappy}.filled(np.nan), ${gappy}.tolist(), ${texts}]`,
+      ),
+      [Float64Array.of(1), Float64Array.of(1, NaN), [1, null], ["a", null]],
+    );
   },
   SLOW,
 );

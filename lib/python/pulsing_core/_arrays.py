@@ -98,6 +98,9 @@ def item_of(scalar: Any, numpy: Any) -> Any:
     if dtype.kind not in "mM" or numpy.isnat(scalar):
         return scalar.item()
     unit, step = numpy.datetime_data(dtype)
+    if dtype.kind == "m" and unit in ("M", "Y"):
+        why = "a timedelta64 in months or years has no length in seconds"
+        raise not_encodable(f'{why}, send its count with astype("int64")')
     if unit not in _FINE_UNITS:
         return scalar.item()
     if dtype.kind == "M":

@@ -192,7 +192,7 @@ class IncomingCall:
         try:
             result = served.invoke(method, args)
             if _is_plain(result):
-                self._reply(encode(result, self.link.limits, self.link.warn_once))
+                self._reply(encode(result, self.link.limits))
             else:
                 self._start_task(self._complete(result))
         except BaseException as error:
@@ -222,7 +222,7 @@ class IncomingCall:
             while type(result) not in _PLAIN_TYPES and inspect.isawaitable(result):
                 result = await result
             if _is_plain(result):
-                self._reply(encode(result, self.link.limits, self.link.warn_once))
+                self._reply(encode(result, self.link.limits))
             elif not self.is_cancelled:
                 await self._stream(result)
         except BaseException as error:

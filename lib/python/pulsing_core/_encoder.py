@@ -25,10 +25,6 @@ _TEXT_CLASSES: Final = {
     "pathlib": "PurePath",
     "pydantic": "AnyUrl",
 }
-_MASK_IS_LOST: Final = (
-    "a masked array of numpy arrives without its mask, so its gaps look like data: "
-    "send its tolist() or filled(nan)"
-)
 _BYTE: Final = struct.Struct("B").pack
 _TAGGED_INT: Final = struct.Struct(">Bi").pack
 _TAGGED_LENGTH: Final = struct.Struct(">BI").pack
@@ -36,25 +32,23 @@ _TAGGED_FLOAT: Final = struct.Struct(">Bd").pack
 _FLOAT_EXT: Final = struct.Struct(">BBd").pack
 
 
-def encode(value: Any, limits: Limits, warn: Callable[[str], None] = lambda _: None) -> list[Any]:
+def encode(value: Any, limits: Limits) -> list[Any]:
     """Returns the body, followed by the buffers that travel beside it.
 
     Those buffers are the memory of the value. They must be sent before other code can change it.
-    Raises a `PulsingError` of the kind "not-encodable". Calls `warn` if data is lost.
+    Raises a `PulsingError` of the kind "not-encodable".
     """
     write = _SCALARS.get(type(value))
     if write is not None:  # most items of streams; an encoder would cost more than the writing
         body = write(value)
         if len(body) <= limits.max_message_bytes:
             return [body]
-    encoder = _Encoder(limits, warn)
+    encoder = _Encoder(limits)
     try:
         encoder.value(value, 0)
-    except _UnknownType as unknown:
-        where = "".join(f"[{key!r}]" for key in reversed(unknown.keys))
-        how = 'to_dict("records")' if str(unknown) == "DataFrame" else "str() or list()"
-        advice = f"convert it first, for example with {how}"
-        raise not_encodable(f'value{where} has the type "{unknown}"; {advice}') from None
+    except _Refusal as refusal:
+        where = "".join(f"[{key!r}]" for key in reversed(refusal.keys))
+        raise not_encodable(f"value{where} {refusal}") from None
     except PulsingError:
         raise
     except Exception as error:  # of the value's own code, or of the interpreter's recursion limit
@@ -69,22 +63,21 @@ def encode_stream(stream_id: int) -> list[Any]:
     return [_FLOAT_EXT(0xD7, Ext.STREAM, stream_id)]
 
 
-class _UnknownType(Exception):
+class _Refusal(Exception):
     """A value has no equivalent. `keys` lead to it, the innermost first."""
 
-    def __init__(self, value: Any) -> None:
-        super().__init__(type(value).__name__)
+    def __init__(self, what: str, advice: str) -> None:
+        super().__init__(f"{what}; {advice}")
         self.keys: list[int | str] = []
 
 
 class _Encoder:
     """Writes one value. Objects are numbered as they begin, for back-references."""
 
-    __slots__ = ("_count", "_limits", "_out", "_seen", "_warn", "segments")
+    __slots__ = ("_count", "_limits", "_out", "_seen", "segments")
 
-    def __init__(self, limits: Limits, warn: Callable[[str], None]) -> None:
+    def __init__(self, limits: Limits) -> None:
         self._limits = limits
-        self._warn = warn
         self._out = bytearray()
         self.segments: list[Any] = [self._out]
         self._count = 0
@@ -143,7 +136,8 @@ class _Encoder:
             self._mapping({name: getattr(value, name) for name in names}, depth)
         elif (array := array_of(value)) is not None:
             if has_masked_items(value):
-                self._warn(_MASK_IS_LOST)
+                what = "is a masked array, whose gaps would look like data"
+                raise _Refusal(what, "send its tolist() or filled(nan)")
             self._array(array, depth)
         else:
             self._replace(value, _equivalent_of(value), depth)
@@ -178,8 +172,8 @@ class _Encoder:
         for index, item in enumerate(items):
             try:
                 self.value(item, depth + 1)
-            except _UnknownType as unknown:
-                unknown.keys.append(index)
+            except _Refusal as refusal:
+                refusal.keys.append(index)
                 raise
 
     def _mapping(self, mapping: Mapping[Any, Any], depth: int) -> None:
@@ -193,8 +187,8 @@ class _Encoder:
             self._out += _text(key)
             try:
                 self.value(item, depth + 1)
-            except _UnknownType as unknown:
-                unknown.keys.append(key)
+            except _Refusal as refusal:
+                refusal.keys.append(key)
                 raise
 
     def _list_ext(self, ext: int, items: Collection[Any], depth: int) -> None:
@@ -287,7 +281,9 @@ def _equivalent_of(value: Any) -> Any:
         return value.total_seconds()
     if any(_is_instance(value, module, name) for module, name in _TEXT_CLASSES.items()):
         return str(value)
-    raise _UnknownType(value)
+    name = type(value).__name__
+    how = 'to_dict("records")' if name == "DataFrame" else "str() or list()"
+    raise _Refusal(f'has the type "{name}"', f"convert it first, for example with {how}")
 
 
 def _is_instance(value: Any, module: str, class_name: str) -> bool:

@@ -55,7 +55,6 @@ class Link:
         self._names: list[str] = []
         self._last_id = 0
         self._why_closed = ""
-        self._warnings: set[str] = set()
         self._handlers: dict[int, Callable[[Frame], None]] = {
             Kind.INTERN: self._on_intern,
             Kind.ASK: self._on_ask,
@@ -106,21 +105,13 @@ class Link:
 
     def send_error(self, kind: int, head: bytes, record: dict[str, Any]) -> None:
         try:
-            segments = encode(dict(record), self.limits, self.warn_once)
+            segments = encode(dict(record), self.limits)
         except PulsingError:
             simple = (str, int, float, bool)
             short = {name: value for name, value in record.items() if isinstance(value, simple)}
             short["message"] = str(record.get("message"))[:_SHORT_MESSAGE]
             segments = encode(short, self.limits)
         self.connection.send(kind, head, segments)
-
-    def warn_once(self, message: str) -> None:
-        """Has the node log a warning, unless it has got the same one before."""
-        if message in self._warnings or not self.connection.is_open:
-            return
-        self._warnings.add(message)
-        _, answer = self._send_ask("warn", [message], None)
-        answer.cancel()  # nobody waits for it
 
     def attach_reference(self, fields: list[Any]) -> Proxy:
         return Proxy(self, fields)
@@ -152,7 +143,7 @@ class Link:
     ) -> tuple[int, asyncio.Future[Any]]:
         if not self.connection.is_open:
             raise self._lost()
-        segments = encode(args, self.limits, self.warn_once)
+        segments = encode(args, self.limits)
         flags, inherited = (0, b"") if outer is None else self._inherited_fields(outer)
         call_id = self.next_id()
         answer = self.loop.create_future()

@@ -166,7 +166,7 @@ class Producer:
         """Returns whether the producer has to pause."""
         link = self._link
         head = self._id + varint(self._sequence)  # not the properties: they cost a tenth of an item
-        segments = encode(item, link.limits, link.warn_once)
+        segments = encode(item, link.limits)
         self._credit_bytes -= link.connection.send(Kind.ITEM, head, segments)
         self._credit_items -= 1
         self._sequence += 1
