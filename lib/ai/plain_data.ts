@@ -26,7 +26,7 @@ export function isDeclared(value: unknown): boolean {
 
 /**
  * Makes a value storable. Tools return rows of ORMs and other instances, which the SDK sends as
- * JSON, so these become what JSON would show. Dates and bytes stay as they are.
+ * JSON, so these become what JSON would show. Plain dates and bytes stay as they are.
  *
  * @param isKept Chooses the instances that stay as they are too.
  */
@@ -41,6 +41,7 @@ export function plainData(value: unknown, isKept: typeof isDeclared = isDeclared
 export function plainInput(value: unknown, isKept: typeof isDeclared = isDeclared): unknown {
   if (isKept(value)) return value;
   const convert = (inner: unknown) => plainInput(inner, isKept);
+  if (value instanceof Date) return new Date(value.getTime()); // a subclass cannot be stored
   if (value instanceof Set) return new Set([...value].map(convert));
   if (!(value instanceof Map)) return plainLevel(value, convert);
   return new Map([...value].map(([key, one]) => [convert(key), convert(one)]));
@@ -49,7 +50,7 @@ export function plainInput(value: unknown, isKept: typeof isDeclared = isDeclare
 function plainLevel(value: unknown, convert: (inner: unknown) => unknown): unknown {
   if (typeof value === "function" || typeof value === "symbol") return undefined;
   if (typeof value !== "object" || value === null) return value;
-  if (value instanceof Date || ArrayBuffer.isView(value)) return value;
+  if (Object.getPrototypeOf(value) === Date.prototype || ArrayBuffer.isView(value)) return value;
   if (Array.isArray(value)) return value.map(convert);
   const shown = "toJSON" in value && typeof value.toJSON === "function" ? value.toJSON() : value;
   if (shown !== value) return convert(shown);

@@ -68,6 +68,17 @@ for (const inWorkflow of [[], ["find" as const]]) {
   });
 }
 
+test("durable: a subclass of Date in a tool's result is stored as JSON shows it", async () => {
+  class ZonedDate extends Date {
+    override toJSON() {
+      return "1970-01-01T09:00:00+09:00";
+    }
+  }
+  const execute = () => [new ZonedDate(0), new Date(0)];
+  const seen = await runAndReplay(ai.tool({ inputSchema, execute }));
+  assert.deepEqual(seen.stored, ["1970-01-01T09:00:00+09:00", new Date(0)]);
+});
+
 test("chat: the model and the page get plain forms, in this answer and in later ones", async () => {
   const { Box } = declareBox();
   const tools = {
