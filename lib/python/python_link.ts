@@ -18,7 +18,7 @@ import type { Link } from "../actors/link/link.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
 import { threadHost } from "../actors/system/workers/thread_link_host.ts";
-import { classRulesOf, withoutClasses } from "../actors/wire/class_rules.ts";
+import { WITHOUT_CLASSES } from "../actors/wire/class_rules.ts";
 import { linkThreads } from "../actors/worker/thread_link.ts";
 import { type ServiceMethods, ThreadService } from "../actors/worker/thread_service.ts";
 import type { Timer } from "../base/platform/clock.ts";
@@ -58,7 +58,7 @@ export function linkPython(plan: PythonLinkPlan): Link {
   let timer = freeLater();
   const host = {
     ...common,
-    classes: withoutClasses(classRulesOf(node.logger)),
+    classes: WITHOUT_CLASSES,
     cellWithId: () => service,
     onTerminated: () => {},
     onControl: () => {},

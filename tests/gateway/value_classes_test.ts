@@ -1,6 +1,7 @@
 /** Clients get the plain form of an instance, and cannot make one. */
 
 import assert from "node:assert/strict";
+import { inspect } from "node:util";
 import * as pul from "../../mod.ts";
 import { DECLARED_CLASSES } from "../../lib/actors/wire/class_rules.ts";
 import { encodeValue } from "../../lib/actors/wire/codec.ts";
@@ -15,13 +16,12 @@ import {
 import { decode, encode } from "../../lib/client/protocol/values.ts";
 import { toJson } from "../../lib/gateway/plain/json.ts";
 import { test } from "../harness.ts";
-import { consoleWarnings } from "../wire/console_warnings.ts";
 import { arrived, declareBox } from "../wire/declared_classes.ts";
 import { RawConnection } from "./raw_connection.ts";
 import { brief, startSite } from "./site.ts";
 
 /** A gateway whose actor, entity and workflow all answer with one value. */
-async function serving(value: unknown, { exposeErrors = false, warn = (_: string) => {} } = {}) {
+async function serving(value: unknown, { exposeErrors = false } = {}) {
   class Source {
     result() {
       return value;
@@ -49,7 +49,7 @@ async function serving(value: unknown, { exposeErrors = false, warn = (_: string
     workflows: { order: ["result", "output"] },
     topics: { news: ["read"] },
   } as const;
-  const logger = { ...pul.silentLogger, warn };
+  const logger = pul.silentLogger;
   const site = await startSite({ ...exposed, exposeErrors }, "node port", { logger });
   const options = { backend: "memory", system: site.system } as const;
   site.system.mount(new Source(), { name: "source" });
@@ -140,33 +140,35 @@ test("gateway: a URL and the values of Temporal are their text for every client"
   assert.deepEqual(await (await cluster.resolve("source"))["result"]!(), values.map(String));
 });
 
-class Lossy {
-  currency = "EUR";
-  get cents() {
-    return 250;
+class User {
+  name = "Ann";
+  passwordHash = "argon2";
+  toJSON() {
+    return { name: this.name };
   }
 }
 
-test("gateway: the node warns once of an undeclared class that loses data in an answer", async () => {
-  const warnings: string[] = [];
-  await using site = await serving(new Lossy(), { warn: (text) => warnings.push(text) });
+test("gateway: a field that toJSON hides reaches no client", async () => {
+  await using site = await serving(new User());
+  assert.equal(await brief(site.post("/actors/source/result")), '200 {"name":"Ann"}');
   await using cluster = await connect(site.url);
   const source = await cluster.resolve("source");
-  for (const _ of [1, 2]) assert.deepEqual(await source["result"]!(), { currency: "EUR" });
-  assert.equal(warnings.filter((text) => text.includes("valueClass")).length, 1);
+  const isHidden = (error: unknown) => !inspect(error, { depth: 9 }).includes("argon2");
+  await assert.rejects(async () => await source["result"]!(), isHidden);
+  await assert.rejects(async () => await source["refuse"]!(), isHidden);
 });
 
-test("client: the console warns once of an argument that loses data", async () => {
-  class Whole {
+test("client: an instance is refused as an argument, unless its class has only fields", async () => {
+  class Price {
     cents = 250;
   }
   await using site = await serving(undefined);
   await using cluster = await connect(site.url);
   const source = await cluster.resolve("source");
-  using warnings = consoleWarnings();
-  for (const _ of [1, 2]) await source["take"]!({ price: new Lossy() }, new Whole());
-  assert.equal(warnings.texts.length, 1);
-  assert.match(warnings.texts[0]!, /Lossy.*cents.*plain data/);
+  await source["take"]!(new Price());
+  await assert.rejects(async () => await source["take"]!({ user: new User() }), {
+    kind: "not-encodable",
+  });
 });
 
 /** A declared class that counts the calls of its `fromData`. */

@@ -83,8 +83,6 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/services/queue": [
     "lib/actors/actor/stray_rejections.ts",
-    "lib/actors/wire/class_rules.ts",
-    "lib/actors/wire/codec_hooks.ts",
     "lib/actors/system",
     "lib/services/hosting",
     "lib/databases/nats",
@@ -93,8 +91,6 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
   ],
   "lib/services/topic": [
     "lib/actors/actor/stray_rejections.ts",
-    "lib/actors/wire/class_rules.ts",
-    "lib/actors/wire/codec_hooks.ts",
     "lib/actors/system",
     "lib/services/hosting",
     "lib/actors/actor/call_observer.ts",

@@ -104,7 +104,7 @@ pythonTest(
     await using system = await pul.actorSystem({ logger: pul.silentLogger });
     const tables = await spawn(system, { python });
     const gappy = "np.ma.masked_equal([1.0, -9.0], -9.0)";
-    for (const code of [gappy, `${gappy}[1]`, `np.ma.array([(1, 2)], [(0, 1)], "i4,i4")[0]`]) {
+    for (const code of [gappy, `${gappy}[1]`, `np.ma.array([(1, 2)], "i4,i4", mask=[(0, 1)])[0]`]) {
       await assert.rejects(tables.evaluate(code), NOT_ENCODABLE, code);
     }
     await assert.rejects(

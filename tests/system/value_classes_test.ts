@@ -26,8 +26,7 @@ const made: unknown[] = [];
 
 async function start() {
   const said: string[] = [];
-  const say = (message: string, fields?: pul.LogFields) =>
-    void said.push(`${fields?.class ?? message}`);
+  const say = (message: string) => void said.push(message);
   const cluster = await TestCluster.start(2, {
     logger: { ...pul.silentLogger, warn: say, error: say },
   });
@@ -171,9 +170,9 @@ test("a topic's message keeps its class, and one that cannot be decoded is logge
   assert.ok(said.length > 0);
 });
 
-test("a node warns once of a class that loses data, in a call, a put, a publish or an entity's call", async () => {
+test("an instance that would lose data is refused by a call, a put, a publish and an entity's call", async () => {
   await using scene = await start();
-  const { system, echo, said } = scene;
+  const { system, echo } = scene;
   const entity = pul.entity(
     class {
       take(_value: unknown) {}
@@ -188,16 +187,12 @@ test("a node warns once of a class that loses data, in a call, a put, a publish 
     (value: unknown) => topic.publish(value),
     (value: unknown) => entity.at("a").take(value),
   ];
-  for (const [index, first] of ways.entries()) {
-    class Money {
-      currency = "EUR";
-      toJSON() {}
-    }
-    Object.defineProperty(Money, "name", { value: `Money${index}` });
-    said.length = 0;
-    await first(new Money());
-    assert.deepEqual(said, [Money.name]);
-    for (const send of ways) await send(new Money());
-    assert.deepEqual(said, [Money.name]);
+  class Money {
+    currency = "EUR";
+    toJSON() {}
+  }
+  for (const send of ways) {
+    await assert.rejects(async () => await send(new Money()), { kind: "not-encodable" });
+    await send({ ...new Money() });
   }
 });

@@ -41,6 +41,25 @@ test("workflow: children and rounds get and return instances", async () => {
   assert.equal(opened(await (await rig.started(new Box("first"))).result()), "of the child");
 });
 
+test("workflow: a recorded child replays, also if its arguments can no longer be stored", async () => {
+  class ZonedDate extends Date {
+    zone = "UTC";
+  }
+  let date = new Date(5);
+  await using rig = await Rig.start(async (run, given) => {
+    if (given instanceof Date) return given.getTime();
+    const time = await run.child("old", pul.workflow("w"), { args: [date] });
+    await run.waitFor("go");
+    return [time, await run.child("new", pul.workflow("w"), { args: [date] }).catch((e) => e.kind)];
+  });
+  const run = await rig.started();
+  await rig.cluster.advance(1_000);
+  date = new ZonedDate(5);
+  await rig.crash();
+  await run.send("go");
+  assert.deepEqual(await run.result(), [5, "not-encodable"]);
+});
+
 test("workflow: a fromData that throws fails the run, which a retry continues with its steps", async () => {
   const { Box, control } = declareBox();
   let steps = 0;

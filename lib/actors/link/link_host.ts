@@ -64,7 +64,7 @@ export interface LinkHost {
   readonly slabs: SlabPool;
   /** How buffers in messages are sent. */
   readonly zeroCopy: ZeroCopyMode;
-  /** How instances of classes are sent; absent: as themselves if declared, and without warnings. */
+  /** How instances of classes are sent; absent: as themselves if declared. */
   readonly classes?: ClassRules;
   /** Whether errors are sent with their stacks. */
   readonly sendsStacks: boolean;

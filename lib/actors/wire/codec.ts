@@ -7,8 +7,8 @@
  * references. There are three differences:
  *
  * - Holes of sparse arrays become `undefined`.
- * - Instances of classes become plain objects with their own enumerable properties, unless
- *   `valueClass` has declared their class.
+ * - An instance of a class that `valueClass` has not declared becomes a plain object if the class
+ *   has only fields. Otherwise it is refused.
  * - Lone surrogates in strings become U+FFFD.
  *
  * References to actors, proxies and streams go through {@link CodecHooks}.
@@ -30,7 +30,7 @@
 import type { CodecLimits } from "../../base/codec_limits.ts";
 import { DEFAULT_LIMITS, type Limits } from "../../base/limits.ts";
 import { ByteWriter } from "./byte_writer.ts";
-import { DECLARED_CLASSES, withoutClasses } from "./class_rules.ts";
+import { WITHOUT_CLASSES } from "./class_rules.ts";
 import type { CodecHooks } from "./codec_hooks.ts";
 import { Decoder as PortableDecoder } from "./decoder.ts";
 import { Encoder } from "./encoder.ts";
@@ -81,7 +81,7 @@ export function decodeValue(
 }
 
 /** The bytes of a `Message` may go to any program, and come from any. */
-const MESSAGE_HOOKS: CodecHooks = { classes: withoutClasses(DECLARED_CLASSES) };
+const MESSAGE_HOOKS: CodecHooks = { classes: WITHOUT_CLASSES };
 
 setMessageCodec({
   encode: (value) => encodeValue(value, DEFAULT_LIMITS, MESSAGE_HOOKS),

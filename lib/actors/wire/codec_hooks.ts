@@ -72,8 +72,6 @@ export interface ClassRules {
   readonly sendsPlain?: boolean;
   /** Called before the first declared instance of a value is encoded. */
   onDeclared?(): void;
-  /** Called with the prototype of an instance that is encoded without its class. */
-  onUndeclared?(prototype: object): void;
   /** Makes an instance of its data. It throws the kind `"not-decodable"`. */
   revive(name: string, data: unknown): object;
 }
@@ -90,8 +88,8 @@ export interface CodecHooks {
    */
   readonly hasValueForms?: boolean;
   /**
-   * Whether an instance of a class is refused, instead of arriving as a plain object. It applies
-   * only if {@link CodecHooks.detach} returns `undefined` for the instance.
+   * Whether an instance is refused even if its class has only fields. It applies only if
+   * {@link CodecHooks.detach} returns `undefined` for the instance.
    */
   readonly refusesInstances?: boolean;
   /** Whether errors are sent with the frames of their stacks; absent: without. */

@@ -66,9 +66,10 @@ export const CLASSES: ClassTable = sharedByCopies("value-classes", builtInClasse
 /**
  * Declares a class whose instances are sent and stored as themselves.
  *
- * Without a declaration, an instance arrives as a plain object with its public fields. With one, it
- * arrives as an instance wherever plain data can go: in calls, streams, topics, jobs, entities and
- * workflows. `URL` and the values of `Temporal` need no declaration.
+ * Without a declaration, an instance is refused if its class has a method or an accessor, and else
+ * arrives as a plain object. With one, it arrives as an instance wherever plain data can go: in
+ * calls, streams, topics, jobs, entities and workflows. `URL` and the values of `Temporal` need no
+ * declaration.
  *
  * Each thread declares for itself, so call this in the module that defines or imports the class. A
  * thread without the declaration can pass such a value on and store it, but cannot use it.

@@ -12,27 +12,16 @@ import { isStream, isWebStream } from "../../actors/actor/reply_stream.ts";
 import { CODEC_LIMITS } from "../../base/codec_limits.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { addFields } from "../../base/own_fields.ts";
-import { warnOnConsole } from "../../base/platform/console_warning.ts";
 import { ByteWriter } from "../../actors/wire/byte_writer.ts";
-import type { ClassRules, CodecHooks } from "../../actors/wire/codec_hooks.ts";
+import type { CodecHooks } from "../../actors/wire/codec_hooks.ts";
 import { Decoder } from "../../actors/wire/decoder.ts";
 import { Encoder } from "../../actors/wire/encoder.ts";
-import { onceForLossyClass } from "../../actors/wire/lossy_classes.ts";
 import { malformed } from "../../actors/wire/malformed.ts";
 
 /** Gives a stream in the arguments its id. */
 export type DetachUpload = (stream: object) => number;
 
 type ValueRules = Pick<CodecHooks, "classes" | "errors">;
-
-/** A client has no declared classes. */
-const NO_CLASSES: ClassRules = {
-  byPrototype: { get: () => undefined },
-  onUndeclared: /* @__PURE__ */ onceForLossyClass((name, lost) => {
-    warnOnConsole(`an instance of ${name} is sent without its "${lost}": send plain data`);
-  }),
-  revive: refuseAttachment,
-};
 
 const sharedWriter = /* @__PURE__ */ new ByteWriter();
 const sharedEncoder = /* @__PURE__ */ new Encoder(CODEC_LIMITS, /* @__PURE__ */ hooksOf({}));
@@ -92,7 +81,7 @@ export function checkPlain(value: object): void {
 }
 
 function hooksOf(
-  { classes = NO_CLASSES, errors }: ValueRules,
+  { classes, errors }: ValueRules,
   detach?: DetachUpload,
 ): CodecHooks {
   return {
@@ -111,5 +100,5 @@ function hooksOf(
 }
 
 function refuseAttachment(): never {
-  throw malformed("it has a reference, a stream or an instance");
+  throw malformed("it has a reference or a stream");
 }

@@ -5,10 +5,9 @@
  * @module
  */
 
-import { classRulesOf, withoutClasses } from "../../actors/wire/class_rules.ts";
+import { WITHOUT_CLASSES } from "../../actors/wire/class_rules.ts";
 import { FULL_ERRORS } from "../../actors/wire/full_errors.ts";
 import { withoutOrigin } from "../../base/own_fields.ts";
-import type { Logger } from "../../base/platform/logger.ts";
 import { encodingWith } from "../../client/protocol/values.ts";
 import type { HttpError } from "../../http/http_error.ts";
 
@@ -19,9 +18,8 @@ export class AnswerEncoder {
   /** For `exposeErrors`: errors keep all that another node would get. */
   readonly encodeExposed: (value: unknown) => Uint8Array;
 
-  /** @param logger That of the node, which warns once for each class that loses data. */
-  constructor(logger: Logger) {
-    const classes = withoutClasses(classRulesOf(logger));
+  constructor() {
+    const classes = WITHOUT_CLASSES;
     this.encode = encodingWith({ classes, errors: { write: withoutOrigin } });
     this.encodeExposed = encodingWith({ classes, errors: FULL_ERRORS });
   }

@@ -72,7 +72,7 @@ export class GatewayState {
     this.#app = app;
     this.#system = system;
     this.destinations = new Destinations(system, settings);
-    this.answers = new AnswerEncoder(this.resources.node.logger);
+    this.answers = new AnswerEncoder();
     this.store = new StreamStore(settings, this.resources);
     this.abandoned = new AbandonedChecks(limits, this.resources);
     this.checkWarnings = new RateLimitedWarnings(this.resources.clock, this.resources.logger);

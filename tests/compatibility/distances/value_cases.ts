@@ -100,13 +100,9 @@ const RESULTS: readonly Case[] = NO_RESULTS.map((what) => ({
   expected: [1, 2, "not-encodable", 3],
 }));
 
-/** An object of a class, with a getter and a private field. */
+/** An object of a class that has only fields. */
 export class Point {
   readonly x = 1;
-  readonly #y = 2;
-  get y(): number {
-    return this.#y;
-  }
 }
 
 const FORMS: readonly Case[] = [

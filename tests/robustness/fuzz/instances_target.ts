@@ -27,8 +27,10 @@ valueClass(Box, {
   fromData: (data) => new Box(data),
 });
 
-/** The declaration of its base does not cover it, so it arrives as a record. */
-class Undeclared extends Box {}
+/** It has only a field, so it arrives as a record. */
+class Undeclared {
+  constructor(readonly data: unknown) {}
+}
 
 /** Values in which objects and instances occur several times. */
 export const instancesTarget: Target = {

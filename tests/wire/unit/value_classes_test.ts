@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { Buffer } from "node:buffer";
 import { inspect } from "node:util";
 import { runInNewContext } from "node:vm";
-import { classRulesOf, DECLARED_CLASSES } from "../../../lib/actors/wire/class_rules.ts";
+import { DECLARED_CLASSES } from "../../../lib/actors/wire/class_rules.ts";
 import { decodeValue, encodeValue, Message } from "../../../lib/actors/wire/codec.ts";
 import type { ClassRules } from "../../../lib/actors/wire/codec_hooks.ts";
 import { DEFAULT_LIMITS, resolveLimits } from "../../../lib/base/limits.ts";
@@ -146,7 +146,7 @@ test("a declaration does not cover subclasses, and may be that of a subclass of 
   class Labelled extends Box {
     label = "a";
   }
-  assert.deepEqual(copy(new Labelled(1)), { label: "a" });
+  assert.throws(() => encode(new Labelled(1)), { kind: "not-encodable" });
   class Zoned extends Date {
     zone = "UTC";
   }
@@ -232,19 +232,17 @@ else {
   });
 }
 
-test("an undeclared class that may lose data gets one warning, and no other class does", async () => {
-  const warned: unknown[] = [];
-  const warn = (_: string, fields?: pul.LogFields) => warned.push(`${fields?.class}`);
-  const classes = classRulesOf({ ...pul.silentLogger, warn });
+test("an undeclared instance is refused if its class is more than its fields", () => {
   class Row {
     id = 1;
-    describe() {
-      return this.#text();
-    }
-    #text() {
-      return `${this.id}`;
+  }
+  class WithMethod extends Row {
+    #cents = 1;
+    add() {
+      this.#cents++;
     }
   }
+  class Inheriting extends WithMethod {}
   class WithGetter extends Row {
     get twice() {
       return 2;
@@ -253,28 +251,67 @@ test("an undeclared class that may lose data gets one warning, and no other clas
   class WithJson extends Row {
     toJSON() {}
   }
-  class WithPrivate extends Row {
-    #cents = 1;
-    add() {
-      this.#cents++;
-    }
+  class Iterable extends Row {
+    *[Symbol.iterator]() {}
   }
-  class Inheriting extends WithPrivate {}
-  class ZonedDate extends Date {
-    get zone() {
-      return "UTC";
-    }
-  }
-  class Tags extends Set {}
   class Declared extends Row {}
   pul.valueClass(Declared, { name: "Declared", toData: () => 1, fromData: () => new Declared() });
   class OfDeclared extends Declared {}
-  const lossy = [OfDeclared, WithGetter, WithJson, WithPrivate, Inheriting, ZonedDate];
-  for (const Class of [Row, Tags, Date, Map, ...lossy, ...lossy]) {
-    encode([new Class(), { plain: 1 }], classes);
+  class ZonedDate extends Date {
+    zone = "UTC";
   }
-  encode(new (declareBox().Box)(1), classes);
-  encode(runInNewContext("({ ofAnotherRealm: 1 })"), classes);
-  await undefined;
-  assert.deepEqual(warned, lossy.map(({ name }) => name));
+  class Names extends Map {
+    override has() {
+      return true;
+    }
+  }
+  class MoreNames extends Names {}
+  class Tags extends Set {
+    limit = 3;
+  }
+  class Pattern extends RegExp {
+    override test() {
+      return true;
+    }
+  }
+  const losses: [object, string][] = [
+    [new WithMethod(), "add"],
+    [new Inheriting(), "add"],
+    [new WithGetter(), "twice"],
+    [new WithJson(), "toJSON"],
+    [new Iterable(), "Symbol(Symbol.iterator)"],
+    [new OfDeclared(), "toData"],
+    [new ZonedDate(), "zone"],
+    [new Names(), "has"],
+    [new MoreNames(), "has"],
+    [new Tags(), "limit"],
+    [new Pattern("a"), "test"],
+    [Object.assign(Object.create({ inherited: 1 }), { own: 2 }), "inherited"],
+  ];
+  for (const [value, member] of losses) {
+    const parts = [value.constructor.name, "value.rows[1]", `"${member}"`, "valueClass()"];
+    assert.throws(
+      () => encode({ rows: [new Row(), value] }),
+      (error) =>
+        pul.isPulsingError(error, "not-encodable") &&
+        parts.every((part) => error.message.includes(part)),
+      parts.join(),
+    );
+  }
+});
+
+test("an undeclared instance that has nothing to lose arrives as plain data", () => {
+  class Row {
+    id = 1;
+  }
+  class NamedRow extends Row {
+    name = "a";
+  }
+  class Tags extends Set<string> {}
+  const ofNoClass = Object.assign(Object.create(Object.create(null)), { query: 1 });
+  const ofAnotherRealm = runInNewContext("({ realm: 1 })");
+  assert.deepEqual(
+    copy([new Row(), new NamedRow(), new Row(), new Tags(["a"]), ofNoClass, ofAnotherRealm]),
+    [{ id: 1 }, { id: 1, name: "a" }, { id: 1 }, new Set(["a"]), { query: 1 }, { realm: 1 }],
+  );
 });

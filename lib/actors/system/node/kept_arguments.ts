@@ -10,13 +10,13 @@
 
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
-import { classRulesOf } from "../../wire/class_rules.ts";
+import { DECLARED_CLASSES } from "../../wire/class_rules.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
 import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import type { LocalNode } from "./local_node.ts";
 import { refRecordOf } from "./ref_table.ts";
 
-type EncodingNode = Pick<LocalNode, "limits" | "zeroCopy" | "logger">;
+type EncodingNode = Pick<LocalNode, "limits" | "zeroCopy">;
 
 /**
  * Encodes arguments as they are now.
@@ -42,14 +42,14 @@ export function sizeOfArguments(args: readonly unknown[], node: EncodingNode): n
   return large.reduce((sum, buffer) => sum + buffer.length, writer.pending);
 }
 
-function encode(args: readonly unknown[], { limits, zeroCopy, logger }: EncodingNode) {
+function encode(args: readonly unknown[], { limits, zeroCopy }: EncodingNode) {
   const shared: object[] = [];
   const share = (value: object) => shared.push(value) - 1;
   const hooks: CodecHooks = {
     // An object can offer its buffers through a `[zerocopy]` method, which is told how far they
     // travel. Only arguments on their way to a worker can still have that method.
     zeroCopy: { mode: zeroCopy, context: { distance: "worker" } },
-    classes: classRulesOf(logger),
+    classes: DECLARED_CLASSES,
     hasValueForms: true,
     sendsStacks: true,
     errors: FULL_ERRORS,

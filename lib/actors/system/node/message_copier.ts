@@ -13,7 +13,7 @@
 import { answerStreamsOf, noteAnswerStreams } from "../../actor/calls/answer_streams.ts";
 import { isStream } from "../../actor/reply_stream.ts";
 import { ByteWriter } from "../../wire/byte_writer.ts";
-import { classRulesOf } from "../../wire/class_rules.ts";
+import { DECLARED_CLASSES } from "../../wire/class_rules.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
 import { EncodedArguments } from "../../wire/encoded_arguments.ts";
 import { FULL_ERRORS } from "../../wire/full_errors.ts";
@@ -47,12 +47,12 @@ export class MessageCopier {
 
   /** @param distance Where the receiver of the copies is. */
   constructor(node: LocalNode, refs: References, distance: Distance) {
-    const { limits, zeroCopy, logger } = node;
+    const { limits, zeroCopy } = node;
     this.#node = node;
     this.#isForLink = distance !== "local";
     const hooks: CodecHooks = {
       zeroCopy: { mode: zeroCopy, context: { distance } },
-      classes: { ...classRulesOf(logger), onDeclared: () => this.#noteSpecial() },
+      classes: { ...DECLARED_CLASSES, onDeclared: () => this.#noteSpecial() },
       hasValueForms: true,
       sendsStacks: true, // the copy stays within the process
       errors: {

@@ -14,7 +14,6 @@ import type { LinkHost } from "../../link/link_host.ts";
 import { SlabPool } from "../../link/frames/slab_pool.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import type { RefTable } from "../node/ref_table.ts";
-import { classRulesOf } from "../../wire/class_rules.ts";
 import { inRoom } from "../../../base/platform/logger.ts";
 
 /** Makes those parts; there is no passphrase and no certificate between threads. */
@@ -34,7 +33,6 @@ export function threadHost(
     proofs: undefined,
     certificates: undefined,
     zeroCopy: node.zeroCopy,
-    classes: classRulesOf(node.logger),
     sendsStacks: true, // stacks stay within the process
     counters: node.bytes,
     slabs: new SlabPool(node.limits),

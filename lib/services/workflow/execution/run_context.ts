@@ -16,7 +16,7 @@ import { refuseSeconds } from "../../hosting/times_in_seconds.ts";
 import { childKey } from "../children/child_commands.ts";
 import type { Entry } from "../journal/history.ts";
 import { CONTROL, type RunControl } from "../run_control.ts";
-import type { ExecutionEnvironment, ReplayableRun } from "../owning_run.ts";
+import type { ReplayableRun } from "../owning_run.ts";
 import {
   checkChildOptions,
   type CheckedChildOptions,
@@ -99,7 +99,7 @@ export function runContext(
       ask(
         "child",
         name,
-        (id) => planChild(run.env, id, checkChildOptions(name, workflow, options)),
+        (id) => planChild(run, id, checkChildOptions(name, workflow, options)),
         options?.key,
       ),
   };
@@ -111,14 +111,17 @@ function isList(events: string | readonly string[]): events is readonly string[]
 
 /**
  * Encodes a child's arguments. Throws if the arguments or the child's id cannot be stored, and does
- * so in each replay too.
+ * so in each replay too. A recorded child keeps the arguments that it got, so a replay does not
+ * fail at a value that an earlier release accepted.
  */
 function planChild(
-  { entity, values }: ExecutionEnvironment,
+  { env: { entity, values }, journal }: ReplayableRun,
   step: string,
   options: CheckedChildOptions,
 ): ChildPlan {
   // `keyText` is called only because it throws for an invalid id.
   keyText(childKey(entity.key, step));
+  const isRecorded = journal.history.entries.get(step)?.kind === "child";
+  if (isRecorded) return { ...options, args: new Uint8Array() };
   return { ...options, args: values.encode(options.args, `the arguments of child "${step}"`) };
 }

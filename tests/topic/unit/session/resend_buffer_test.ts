@@ -5,7 +5,6 @@ import {
   MAX_WAITING_PUBLICATION_RESULTS,
   MAX_WAITING_PUBLICATIONS,
 } from "../../../../lib/base/fixed_limits.ts";
-import { DECLARED_CLASSES } from "../../../../lib/actors/wire/class_rules.ts";
 import { readRecords } from "../../../../lib/services/hosting/encoded_records.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import {
@@ -16,7 +15,7 @@ import { test } from "../../../harness.ts";
 import { cpuMsOf } from "../../../platform/cpu_time.ts";
 
 const bufferAt = (clock: Clock, maxMessageBytes = Infinity) =>
-  new ResendBuffer({ topic: "t", clock, maxMessageBytes, classes: DECLARED_CLASSES, giveUp() {} });
+  new ResendBuffer({ topic: "t", clock, maxMessageBytes, giveUp() {} });
 const numbersOf = (buffer: ResendBuffer) =>
   buffer.next().flatMap(({ publications }) => publications.map(({ seq }) => seq));
 const reply = (...ends: readonly number[]) => ({
