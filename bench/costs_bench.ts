@@ -44,9 +44,9 @@ class Watching {
 
 const RemoteEcho = pul.remote(Echo);
 const { silentLogger: logger } = pul;
-await using system = await pul.actorSystem({ logger });
-await using intercepted = await pul.actorSystem({ logger });
-await using cloning = await pul.actorSystem({ logger, isolate: "clone" });
+await using system = await pul.actorSystem({ storage: "memory", logger });
+await using intercepted = await pul.actorSystem({ storage: "memory", logger });
+await using cloning = await pul.actorSystem({ storage: "memory", logger, isolate: "clone" });
 using _ = intercepted.use((_call, next) => next());
 const bare = new BareMailbox((message) => message);
 const plain = await RemoteEcho.spawn({ system });

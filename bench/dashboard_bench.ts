@@ -45,7 +45,7 @@ async function host(size: number): Promise<void> {
   const options = { addr: "127.0.0.1:0", gossip, joinTimeoutMs: 120_000, logger: pul.silentLogger };
   const seeds: string[] = [];
   for (let node = 0; node < size; node++) {
-    const system = await pul.actorSystem({ ...options, seeds });
+    const system = await pul.actorSystem({ storage: "memory", ...options, seeds });
     for (let actor = node; actor < ACTORS; actor += size) {
       await system.spawnClass(Meter, { name: `meter-${actor}`, public: actor < 100 });
     }

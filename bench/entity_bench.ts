@@ -46,7 +46,11 @@ const classes = [
 ];
 const started = await Peer.start<string>("entity_server.ts", [JSON.stringify(classes)]);
 await using _ = started.peer;
-await using system = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [started.ready] });
+await using system = await pul.actorSystem({
+  storage: "memory",
+  addr: "127.0.0.1:0",
+  seeds: [started.ready],
+});
 
 const chatAt = (name: string, key = "chat") => pul.entity(name).at(key, { system }).$as(Chat);
 const plain = await reader((await system.resolve("plain")).asType(Chat));

@@ -28,7 +28,7 @@ export class Chat {
 }
 
 if (import.meta.main) {
-  const system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+  const system = await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0" });
   await system.spawnClass(Chat, { name: "plain" });
   for (const options of JSON.parse(process.argv.at(-1) ?? "")) {
     pul.entity(Chat, { name: "Chat", ...options });

@@ -37,7 +37,7 @@ await runTool(async (args) => {
   }
   const perStep = Math.ceil(Number(jobs) / STEPS / PUTS_AT_ONCE) * PUTS_AT_ONCE;
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await using writer = await system.queue.write("jobs", { storagePath: folder.path });
   const text = "x".repeat(180);
   const put = (id: number) => writer.put({ id, text }, { jobId: ids ? `job-${id}` : undefined });

@@ -31,8 +31,10 @@ const records = Array.from({ length: RECORDS }, (_, n) => {
 await using started = new AsyncDisposableStack();
 const { peer, ready } = await Peer.start<{ addr: string; nodeId: string }>("queue_server.ts", []);
 started.use(peer);
-const alone = started.use(await pul.actorSystem());
-const system = started.use(await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [ready.addr] }));
+const alone = started.use(await pul.actorSystem({ storage: "memory" }));
+const system = started.use(
+  await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0", seeds: [ready.addr] }),
+);
 const local = await alone.queue.write("bench", { numBuckets: NUM_BUCKETS });
 const reader = await alone.queue.read("bench");
 const remote = await system.queue.write(nameOwnedBy(ready.nodeId), { numBuckets: NUM_BUCKETS });

@@ -30,7 +30,7 @@ type Durability = BucketOpening["durability"];
 
 let madeFiles = 0;
 await using folder = await temporaryFolder();
-await using system = await pul.actorSystem();
+await using system = await pul.actorSystem({ storage: "memory" });
 const record = new Uint8Array(RECORD_BYTES).fill(7);
 
 const comparisons: Comparison[] = [];

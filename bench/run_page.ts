@@ -49,7 +49,11 @@ await runTool(async (args) => {
   await using host = await pul.actorSystem({ ...node, storage: `sqlite:${folder.path}` });
   console.log("Storing the runs…");
   await storeRuns(host);
-  await using system = await pul.actorSystem({ ...node, seeds: [String(host.addr)] });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    ...node,
+    seeds: [String(host.addr)],
+  });
   await using browser = await chromium.launch({ executablePath, args: FLAGS });
   const page = await browser.newPage();
   for (const [name, query] of Object.entries(PLACES)) {

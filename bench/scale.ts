@@ -78,7 +78,11 @@ if (unknown !== undefined) {
 for (const run of cases) {
   if (chosen.length > 0 && !chosen.includes(run.name)) continue;
   if (chosen.length === 1) {
-    await using system = await pul.actorSystem({ logger: pul.silentLogger, limits });
+    await using system = await pul.actorSystem({
+      storage: "memory",
+      logger: pul.silentLogger,
+      limits,
+    });
     await run(system);
   } else {
     const command = [process.execPath, ...runArgs(), fileURLToPath(import.meta.url), run.name];
@@ -118,7 +122,13 @@ async function refusals(system: pul.ActorSystem): Promise<void> {
 /** Starts a node in this thread. */
 function node(seed?: pul.ActorSystem): Promise<pul.ActorSystem> {
   const seeds = seed === undefined ? [] : [`${seed.addr}`];
-  return pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger, limits, seeds });
+  return pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+    limits,
+    seeds,
+  });
 }
 
 async function remoteRefusals(): Promise<void> {

@@ -66,7 +66,7 @@ await runTool(async (args) => {
   if (backend === "nats" && whyNoNats) return console.log(`SKIP NATS: ${whyNoNats}`), 0;
   await using folder = await temporaryFolder();
   await using nats = backend === "nats" ? await NatsProcess.start() : undefined;
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const place = nats ? { backendOptions: { servers: nats.address } } : { storagePath: folder.path };
   const declare = (name: string, maxAwake = 1_000) =>
     pul.entity(Chat, { name, backend, ...place, maxAwake, system });

@@ -19,7 +19,7 @@ class Echo {
   }
 }
 
-await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+await using system = await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0" });
 const core = (await system.resolve("system/core")).asType(pul.SystemActor);
 const scrape = async () => await (await fetch(`http://${system.addr}/metrics`)).text();
 const report = () => core.report({ actors: 50 });
@@ -41,7 +41,7 @@ for (const [name, run] of Object.entries({ scrape, report })) {
 }
 
 registerTracing(); // records every span, and exports none
-await using traced = await pul.actorSystem({ telemetry: true });
+await using traced = await pul.actorSystem({ storage: "memory", telemetry: true });
 await printAsk("with a span of the SDK", traced);
 
 async function printAsk(name: string, system: pul.ActorSystem): Promise<void> {

@@ -17,7 +17,7 @@ const storage: pul.WorkflowOptions = place.startsWith("postgresql:")
 
 const Answer = pul.workflow("answer", (run, id: string) => {
   return readAnswer(run, streamText({ ...durable(run, { model: modelOf(id) }), prompt: "Hi" }));
-}, { ...storage, system: await pul.actorSystem() });
+}, { ...storage, system: await pul.actorSystem({ storage: "memory" }) });
 
 await compete(async (id, show) => {
   const run = Answer.at(id);

@@ -11,7 +11,12 @@ await obey({
   ...workload(() => queue),
   async listen(seeds: string[]) {
     const gossip = { preset: "wan" } as const; // nobody is dead because the disk is slow
-    return (system = await pul.actorSystem({ addr: "127.0.0.1:0", seeds, gossip })).addr;
+    return (system = await pul.actorSystem({
+      storage: "memory",
+      addr: "127.0.0.1:0",
+      seeds,
+      gossip,
+    })).addr;
   },
   async open(storage: pul.QueueStorageOptions, given?: string) {
     const name = given ?? await evenName();

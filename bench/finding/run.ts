@@ -80,7 +80,7 @@ function declare(system: pul.ActorSystem, storage: BulkStorage, name: string): p
 }
 
 async function fill(storage: BulkStorage, name: string, copies: number): Promise<void> {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const runs = declare(system, storage, name);
   for (const id of ["done", "failed"]) {
     await runs.at(id).start();
@@ -94,7 +94,7 @@ async function fill(storage: BulkStorage, name: string, copies: number): Promise
 }
 
 async function measure(storage: BulkStorage): Promise<void> {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+  await using system = await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0" });
   const few = declare(system, storage, "few");
   const many = declare(system, storage, "many");
   for (const [title, filter] of Object.entries(QUERIES)) {

@@ -42,7 +42,7 @@ export class Stage implements AsyncDisposable {
   async node(options: pul.InitOptions = {}): Promise<pul.ActorSystem> {
     // deno-lint-ignore no-console -- part of a command-line tool
     const logger = { ...pul.silentLogger, error: console.error };
-    return this.own(await pul.actorSystem({ logger, ...options }));
+    return this.own(await pul.actorSystem({ storage: "memory", logger, ...options }));
   }
 
   /** Starts a node that stores in SQLite. */

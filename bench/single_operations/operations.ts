@@ -174,7 +174,9 @@ function steps(lanes: number): Operation {
 }
 
 async function startNode(stack: AsyncDisposableStack): Promise<pul.ActorSystem> {
-  return stack.use(await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger }));
+  return stack.use(
+    await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0", logger: pul.silentLogger }),
+  );
 }
 
 let names = 0;

@@ -26,7 +26,7 @@ const AWAKE = 500;
 const ORIGIN = Array.from({ length: 200_000 }, () => Date.now() - performance.now())
   .reduce((a, b) => Math.max(a, b));
 
-const system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+const system = await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0" });
 const options = { system, storagePath: `${process.argv.at(-1)}` };
 let onBatch: (costs: number[]) => void;
 const onAsked = new Map<unknown, () => void>();
@@ -142,7 +142,11 @@ await obey({
 
   /** Reads a run of another process. Returns the median and the p99 of the delay, in milliseconds. */
   async read(address: string, id: string, tokens: number): Promise<number[]> {
-    await using reader = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [address] });
+    await using reader = await pul.actorSystem({
+      storage: "memory",
+      addr: "127.0.0.1:0",
+      seeds: [address],
+    });
     const run = pul.workflow("tokens").at(id, { system: reader });
     await run.start(tokens);
     const delays: number[] = [];

@@ -14,7 +14,7 @@ const [, socket] = place.split("postgres:");
 const url = `postgresql://bench@localhost/postgres?host=${socket}`;
 const storage: Pick<pul.WorkflowOptions, "storagePath" | "backend" | "backendOptions"> =
   socket === undefined ? { storagePath: place } : { backend: "postgres", backendOptions: { url } };
-const system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+const system = await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0" });
 
 const Counts = pul.workflow("count", async (run, steps: number) => {
   let sum = 0;

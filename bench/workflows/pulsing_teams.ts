@@ -16,7 +16,7 @@ import { type FanOutKind, fanOutSeconds, KEYS, obey, PER_KEY } from "./commands.
 const place = `${process.argv.at(-1)}`;
 const [, socket] = place.split("postgres:");
 const url = `postgresql://bench@localhost/postgres?host=${socket}`;
-const system = await pul.actorSystem();
+const system = await pul.actorSystem({ storage: "memory" });
 const options: pul.WorkflowOptions = socket === undefined
   ? { system, storagePath: place }
   : { system, backend: "postgres", backendOptions: { url, schema: `bench_${process.pid}` } };

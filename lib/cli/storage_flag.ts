@@ -7,7 +7,7 @@
 
 import type { StorageOptions } from "../base/contracts/storage_options.ts";
 import { asError } from "../base/errors.ts";
-import { discoveryFault, readStorage } from "../actors/system/options/default_storage.ts";
+import { discoveryFault, readStorage } from "../actors/system/options/storage_option.ts";
 import { type Environment, settingOf } from "../base/platform/environment.ts";
 import { type Arguments, type Flags, misused } from "./arguments.ts";
 import { databaseIn } from "./cluster_options.ts";

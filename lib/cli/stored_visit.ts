@@ -29,9 +29,9 @@ export async function visitStorage(given: Given, use: StorageUse): Promise<Comma
   given.output.note(await checkOwner(storage, use.kind));
   const logger = consoleLogger(args.has("verbose") ? "debug" : "silent");
   const options = { clock, environment, logger, telemetry: false, shutdownOnSignal: false };
-  // List the stored names with a system that has no `storage`, since one that has may create
-  // something in it.
-  let system = await ActorSystem.start(options, defaultTransport);
+  // List the stored names with a system in memory, since one with the storage may create something
+  // in it.
+  let system = await ActorSystem.start({ ...options, storage: "memory" }, defaultTransport);
   try {
     const names = await untilAborted(storedNames(storage, hostOf(system)), signal);
     if (use.kind !== "create" && Object.values(names).flat().length === 0) throw isEmpty(storage);
@@ -67,7 +67,8 @@ async function serve(
   for (const name of queues?.(names) ?? []) await serveQueue(system, storage, name);
 }
 
-function isEmpty({ backend, storagePath = "." }: StorageOptions): CommandError {
-  const place = backend === "sqlite" ? `the folder "${storagePath}"` : `the ${backend} storage`;
+function isEmpty({ backend, storagePath }: StorageOptions): CommandError {
+  const folder = storagePath === undefined ? "the default folders" : `the folder "${storagePath}"`;
+  const place = backend === "sqlite" ? folder : `the ${backend} storage`;
   return new CommandError("not-found", `Cannot find any data in ${place}: check --storage`);
 }

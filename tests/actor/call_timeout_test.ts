@@ -19,7 +19,7 @@ type Place = () => Promise<
 >;
 
 const alone = (more: pul.InitOptions, placement: "local" | "worker"): Place => async () => {
-  const system = await pul.actorSystem({ ...options, ...more });
+  const system = await pul.actorSystem({ storage: "memory", ...options, ...more });
   const actor = await system.spawnClass(Patient, { placement, name: "patient" });
   return { system, actor, [Symbol.asyncDispose]: () => system.shutdown() };
 };
@@ -30,9 +30,19 @@ const PLACES: Readonly<Record<string, Place>> = {
   "a worker": alone({ workers: 1 }, "worker"),
   "another node": async () => {
     const addr = "127.0.0.1:0";
-    const other = await pul.actorSystem({ ...options, addr, callTimeoutMs: Infinity });
+    const other = await pul.actorSystem({
+      storage: "memory",
+      ...options,
+      addr,
+      callTimeoutMs: Infinity,
+    });
     await other.spawnClass(Patient, { name: "patient" });
-    const system = await pul.actorSystem({ ...options, addr, seeds: [other.addr!] });
+    const system = await pul.actorSystem({
+      storage: "memory",
+      ...options,
+      addr,
+      seeds: [other.addr!],
+    });
     const actor = (await system.resolve("patient", { timeoutMs: 10_000 })).asType(Patient);
     const end = async () => {
       await system.shutdown();
@@ -84,8 +94,14 @@ test(
 
 test("callTimeoutMs does not end readers of queues and topics that wait for longer", async () => {
   const addr = "127.0.0.1:0";
-  await using one = await pul.actorSystem({ ...options, addr, callTimeoutMs: 50 });
+  await using one = await pul.actorSystem({
+    storage: "memory",
+    ...options,
+    addr,
+    callTimeoutMs: 50,
+  });
   await using two = await pul.actorSystem({
+    storage: "memory",
     ...options,
     addr,
     callTimeoutMs: 50,

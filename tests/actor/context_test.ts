@@ -114,7 +114,7 @@ test("a call can be iterated although its method has returned a promise before",
 });
 
 test("an entity stores its state before a message of a then, also after a plain result", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const mailer = await system.spawn({ receive: () => {} });
   class Shop {
     state = { orders: 0 };

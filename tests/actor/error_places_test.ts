@@ -43,7 +43,7 @@ test("a failed call has a stack even if that of its cause cannot be read", async
 });
 
 test("the stack of a failed run leads to the code that awaits its result", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const runs = pul.workflow("w", () => Promise.reject(new TypeError("x")), {
     system,
     backend: "memory",

@@ -466,7 +466,7 @@ test("an interceptor can tell its own actor of a failure without waiting for its
 });
 
 test("interceptors see the calls that queues are made of as well", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const seen = new Set<string>();
   using _ = system.use((call, next) => {
     seen.add(call.actor);

@@ -19,7 +19,7 @@ export async function oneNode(limits: Partial<pul.Limits> = {}): Promise<OneNode
   const clock = new ManualClock();
   const logger = recordingLogger();
   const random = pul.seededRandom(1);
-  const system = await pul.actorSystem({ clock, logger, random, limits });
+  const system = await pul.actorSystem({ storage: "memory", clock, logger, random, limits });
   return {
     clock,
     system,

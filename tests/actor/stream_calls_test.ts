@@ -33,8 +33,8 @@ type Talking = Pick<pul.ActorProxy<Talker>, "words" | "plain" | "broken" | "runn
 /** Two nodes. The first has a `Talker` named "talker". */
 async function start() {
   const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
-  const home = await pul.actorSystem(options);
-  const other = await pul.actorSystem({ ...options, seeds: [home.addr!] });
+  const home = await pul.actorSystem({ storage: "memory", ...options });
+  const other = await pul.actorSystem({ storage: "memory", ...options, seeds: [home.addr!] });
   const Stored = pul.entity(class Stored extends Talker {}, {
     name: "Stored",
     system: home,

@@ -3,6 +3,7 @@ import { Buffer } from "node:buffer";
 import { copyFileSync, readdirSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { ManualClock } from "../../lib/testing/mod.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { Tally } from "../system/storage_program.ts";
@@ -242,20 +243,17 @@ test("a worker thread backs up the storage of its node", async () => {
   await expectRestores(await archivist.backUp(), "memory");
 }, { tier: "slow" });
 
-test("without a storage, a backup has what is in memory and the runs in SQLite, and names the rest", async () => {
-  await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
-  const inFiles = { backend: "sqlite", storagePath: folder.path } as const;
-  const orders = pul.workflow("order", () => Promise.resolve(7), { ...inFiles, system });
-  await orders.at("a").start();
-  await orders.at("a").result();
-  await (await system.queue.write("ticks")).put({ id: 1 });
-  await system.queue.write("far", inFiles);
-  assert.deepEqual((await summaryOf(system)).leftOut.map(({ name }) => name), ["far"]);
+test("a backup of simulated nodes without a storage has their memory and their runs", async () => {
+  await using cluster = await TestCluster.start(1);
+  const { system } = cluster.at(0);
+  const order = pul.workflow("order", () => 7, { system }).at("a");
+  await cluster.run(order.start().then(() => order.result()));
+  await cluster.run(system.queue.write("ticks").then((ticks) => ticks.put({ id: 1 })));
+  const bytes = await cluster.run(bytesOf(system.backup()));
+  await assert.rejects(cluster.run(system.restore(bytes)), { kind: "unsupported" });
   await using copy = await start("memory");
-  assert.equal((await copy.restore(system.backup())).records, 1);
-  const copied = pul.workflow("order", () => Promise.resolve(0), { system: copy });
-  assert.equal(await copied.at("a").result(), 7);
+  assert.equal((await copy.restore(bytes)).records, 1);
+  assert.equal(await pul.workflow("order", () => 0, { system: copy }).at("a").result(), 7);
 });
 
 test("small classes and queues are read before large ones, so that their logs do not grow meanwhile", async () => {

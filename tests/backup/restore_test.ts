@@ -116,8 +116,6 @@ test("a restore refuses a storage with data or an open queue, and changes nothin
   await writer.put({ id: 1 });
   await app.shutdown();
   await assert.rejects(other.restore(VERSION_1), refusal(/has data, such as queue "events"/));
-  await using bare = await pul.actorSystem();
-  await assert.rejects(bare.restore(VERSION_1), { kind: "unsupported", message: /no storage/ });
 });
 
 test("a storage on which the app has only been started counts as empty", async () => {

@@ -110,7 +110,7 @@ test("pulsing calls and lists an entity by its key", async () => {
     },
     { name: "Tally", backend: "memory" },
   );
-  await using system = await pul.actorSystem(NODE);
+  await using system = await pul.actorSystem({ storage: "memory", ...NODE });
   await Tally.at(["eu", "7"], { system }).add(1);
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   assert.deepEqual(await pulsing('call Tally add 2 --key ["eu","7"]').values(), [3]);
@@ -125,7 +125,7 @@ test("pulsing calls and lists an entity by its key", async () => {
 }, { tier: "timed" });
 
 test("pulsing says what is wrong with its arguments, and never repeats a passphrase", async () => {
-  await using system = await pul.actorSystem(NODE);
+  await using system = await pul.actorSystem({ storage: "memory", ...NODE });
   const cases = {
     "stats --expect 3": /the commands are status/,
     "status more": /expected no arguments/,

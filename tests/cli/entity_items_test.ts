@@ -21,7 +21,11 @@ else {
 }
 
 test("pulsing entity prints items as escaped text, and refuses a wrong field or index", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const shelves = pul.entity(Shelf, { name: "Shelf", system });
   await shelves.at("a").add(21, "a\u202eb");
   await shelves.at("huge").add(2, "x".repeat(1_100_000));

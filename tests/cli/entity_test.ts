@@ -18,7 +18,11 @@ class Chat {
 
 test("a word as --prefix also finds the array keys whose first part it is", async () => {
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const chats = pul.entity(Chat, { name: "Chat", system });
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   const run = (...words: string[]) => pulsing(["entity", "Chat", "--prefix", ...words]);
@@ -35,7 +39,11 @@ test("a word as --prefix also finds the array keys whose first part it is", asyn
 
 test("pulsing entity lists, shows, deletes, exports and imports", async () => {
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const chats = pul.entity(Chat, { name: "Chat", system });
   for (const key of ["ann", ["acme", "bob"]]) await chats.at(key).say("hi");
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });

@@ -46,7 +46,7 @@ test(
 
 test("pulsing resume says that PULSING_HOLD stays, and status names its node", async () => {
   const environment = new Map([["PULSING_HOLD", "true"]]);
-  await using system = await pul.actorSystem({ ...QUIET, environment });
+  await using system = await pul.actorSystem({ storage: "memory", ...QUIET, environment });
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   const resuming = pulsing("resume --text");
   assert.equal(await resuming.text(), "Held: 1 node with PULSING_HOLD\n");

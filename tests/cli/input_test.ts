@@ -22,7 +22,7 @@ const SAVED_AS: Record<string, (text: string) => Uint8Array> = {
 
 test("pulsing reads input and passphrase files with a byte order mark or in UTF-16", async () => {
   const passphrase = "grüner Tee mit Milch";
-  await using system = await pul.actorSystem({ ...NODE, passphrase });
+  await using system = await pul.actorSystem({ storage: "memory", ...NODE, passphrase });
   await using folder = await temporaryFolder();
   await Desk.spawn({ name: "desk", system });
   const file = join(folder.path, "passphrase.txt");
@@ -44,7 +44,7 @@ test("pulsing reads input and passphrase files with a byte order mark or in UTF-
 });
 
 test("pulsing names the line that is not valid text or JSON, and stores none garbled", async () => {
-  await using system = await pul.actorSystem(NODE);
+  await using system = await pul.actorSystem({ storage: "memory", ...NODE });
   await using folder = await temporaryFolder();
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   await (await system.queue.write("people", { numBuckets: 1 })).put({ id: "first" });
@@ -65,7 +65,7 @@ test("pulsing names the line that is not valid text or JSON, and stores none gar
 });
 
 test("pulsing refuses input that was meant as JSON and is none, and sends plain words", async () => {
-  await using system = await pul.actorSystem(NODE);
+  await using system = await pul.actorSystem({ storage: "memory", ...NODE });
   await Desk.spawn({ name: "desk", system });
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   const writer = await system.queue.write("people", { numBuckets: 1 });

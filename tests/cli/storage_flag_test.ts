@@ -66,7 +66,11 @@ test("no lease expires in what --storage shows, however long the command runs", 
   await (await app.queue.write("emails")).put({ id: 1 });
   await begun.promise;
   const clock = new ManualClock();
-  await using system = await pul.actorSystem({ clock, logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    clock,
+    logger: pul.silentLogger,
+  });
   try {
     await serveQueue(system, storage, "emails");
     for (let seconds = 0; seconds < 60; seconds++) await clock.advance(1_000);
@@ -102,7 +106,7 @@ test("--storage fails to read a queue that was removed or replaced since it open
   await using app = await pul.actorSystem({ storage });
   const writer = await app.queue.write("q", { numBuckets: 1 });
   await writer.put({ id: "old" });
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await serveQueue(system, storage, "q");
   const read = async () => await (await system.queue.read("q")).get();
   assert.deepEqual(await read(), [{ id: "old" }]);
@@ -193,7 +197,11 @@ test("PULSING_STORAGE is read only with --storage env", async () => {
   const storage = `sqlite:${folder.path}`;
   await using writer = await pul.actorSystem({ storage });
   await (await writer.queue.write("stored")).put({ id: 1 });
-  await using node = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using node = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const env = { PULSING_STORAGE: storage, PULSING_SEEDS: node.addr! };
   assert.deepEqual(await pulsing("queue", { env }).values(), [[]]);
   const [[queue]] = await pulsing("queue --storage env", { env }).values();

@@ -103,7 +103,7 @@ async function expectShown(url: string): Promise<void> {
   assert.equal((await first("entity Cart ann --items items")).value, "tea");
   const file = `${folder.path}/carts`;
   assert.equal((await first(`entity Cart --export ${file}`)).entities, 2);
-  await using copy = await pul.actorSystem({ logger: pul.silentLogger });
+  await using copy = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const carts = pul.entity(Cart, { name: "Cart", system: copy });
   await carts.import(readFileSync(file));
   assert.equal(await carts.at("ann").add("milk"), 2);

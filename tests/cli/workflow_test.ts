@@ -26,7 +26,8 @@ async function refundsOn(system: pul.ActorSystem) {
   return { bank, refunds, pulsing };
 }
 
-const node = () => pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+const node = () =>
+  pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0", logger: pul.silentLogger });
 
 test("pulsing workflow lists, shows, sends, retries, cancels and deletes", async () => {
   await using system = await node();

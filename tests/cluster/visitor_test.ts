@@ -134,8 +134,8 @@ test("options that only a member can have still need an address", async () => {
 });
 
 test("entities and runs stay on the members, although the visitor declares them", async () => {
-  await using member = await pul.actorSystem({ addr, logger });
-  await using system = await pul.actorSystem({ seeds: [member.addr!], logger });
+  await using member = await pul.actorSystem({ storage: "memory", addr, logger });
+  await using system = await pul.actorSystem({ storage: "memory", seeds: [member.addr!], logger });
   await using Tallies = pul.entity(Tally, { name: "Tally" });
   await using Where = pul.workflow("where", (run) => {
     return run.step("look", async () => (await Tallies.at("run", { system: member }).add()).count);
@@ -165,8 +165,14 @@ test("a queue that a visitor creates gets the storage of the members, else its o
     { member: {}, visitor: own, counts: [2, 1] },
   ];
   for (const [index, options] of cases.entries()) {
-    await using member = await pul.actorSystem({ addr, logger, ...options.member });
+    await using member = await pul.actorSystem({
+      storage: "memory",
+      addr,
+      logger,
+      ...options.member,
+    });
     await using system = await pul.actorSystem({
+      storage: "memory",
       seeds: [member.addr!],
       logger,
       ...options.visitor,
@@ -183,19 +189,19 @@ test("a visitor finds the stored queue of members that have restarted", async ()
   await using folder = await temporaryFolder();
   const options = { addr, logger, storage: `sqlite:${folder.path}` };
   {
-    await using before = await pul.actorSystem(options);
+    await using before = await pul.actorSystem({ storage: "memory", ...options });
     await using writer = await before.queue.write("kept", { numBuckets: 1 });
     await writer.put({ id: 7 });
   }
-  await using member = await pul.actorSystem(options);
-  await using system = await pul.actorSystem({ seeds: [member.addr!], logger });
+  await using member = await pul.actorSystem({ storage: "memory", ...options });
+  await using system = await pul.actorSystem({ storage: "memory", seeds: [member.addr!], logger });
   await using reader = await system.queue.read("kept");
   assert.deepEqual(await reader.get(), [{ id: 7 }]);
 });
 
 test("a visitor may ask for durability of members whose storage is memory", async () => {
   await using member = await pul.actorSystem({ addr, logger, storage: "memory" });
-  await using system = await pul.actorSystem({ seeds: [member.addr!], logger });
+  await using system = await pul.actorSystem({ storage: "memory", seeds: [member.addr!], logger });
   for (const id of [1, 2]) {
     await using writer = await system.queue.write("tests", { durability: "always" });
     await writer.put({ id });
@@ -205,10 +211,11 @@ test("a visitor may ask for durability of members whose storage is memory", asyn
 });
 
 test("a visitor runs jobs, also in a thread, which is no member either", async () => {
-  await using member = await pul.actorSystem({ addr, logger });
+  await using member = await pul.actorSystem({ storage: "memory", addr, logger });
   const warnings: string[] = [];
   const warn = (line: string) => line.includes("lease") && warnings.push(line);
   await using system = await pul.actorSystem({
+    storage: "memory",
     seeds: [member.addr!],
     logger: { ...logger, warn },
   });

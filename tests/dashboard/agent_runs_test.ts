@@ -322,7 +322,11 @@ test("an approval never shows the input of a request that has replaced its own",
 });
 
 test("open waits and paused children are named although their rows are not shown", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const orders = declareOrders(system);
   const main = pul.workflow("main", async (run) => {
     await Promise.all([run.waitFor("go"), run.child("part", orders.runs), run.waitFor("stop")]);

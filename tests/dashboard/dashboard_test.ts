@@ -38,7 +38,7 @@ test("dashboard lists the labels of the members, if any has some", async () => {
 });
 
 test("dashboard on its own port works through a tunnel, refuses other origins, and closes with its system", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await using page = await serveDashboard({ system, port: 0 });
   const { port, origin } = new URL(page.url);
   const statusWith = (given: Record<string, string>) =>

@@ -164,7 +164,7 @@ test("with --allow-calls, only the holder of the token can call actors", async (
 });
 
 test("a page that a program mounts has no buttons, whatever its allow says", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
   const app = dashboard({ system, identify: () => "ann", allow: () => true });
   const html = async () => await (await app.request(`/?known&${FAILED}`)).text();

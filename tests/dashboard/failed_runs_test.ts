@@ -35,7 +35,11 @@ test("the overview counts a failed run until it is retried, deleted or a day old
 });
 
 test("pulsing status names failed runs, and still exits with 0", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const run = pul.workflow("w", fail("a\n  bug\x1b[2J"), { backend: "memory", system }).at("r");
   await run.start();
   await assert.rejects(run.result());

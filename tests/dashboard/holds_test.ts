@@ -55,7 +55,11 @@ test("the page names an unfinished restore, and offers to resume only after it",
 
 test("the page changes no hold without its token, whatever allow says", async () => {
   const environment = new Map([["PULSING_HOLD", "1"]]);
-  await using system = await pul.actorSystem({ logger: pul.silentLogger, environment });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    logger: pul.silentLogger,
+    environment,
+  });
   await system.hold({ queue: "<b>q" });
   const allowing = pageApp({ system, allow: () => true });
   const guarded = pageApp({ system, allow: () => true }, { isToken: (given) => given === "t" });

@@ -78,6 +78,7 @@ test("a queue that no report lists is known by the failure of its storage", () =
 test("the command finds a queue beyond the 200th, and lists all queues", async () => {
   for (const maxMessageBytes of [16_777_216, 65_536]) {
     await using system = await pul.actorSystem({
+      storage: "memory",
       addr: "127.0.0.1:0",
       logger: pul.silentLogger,
       limits: { maxMessageBytes },
@@ -97,7 +98,11 @@ test("the command finds a queue beyond the 200th, and lists all queues", async (
 });
 
 test("the command says when it cuts the list of failed jobs", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
   await using reader = await system.queue.read("q", { group: "workers" });
   await (await reader.take({ wait: true, limit: 1 }))[0]!.fail("again");

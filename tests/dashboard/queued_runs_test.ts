@@ -21,7 +21,11 @@ test("a run's page names the run that has its key, or that has replaced it", asy
 });
 
 test("pulsing workflow names those runs too, but a gateway's clients learn of no other run", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const options = { backend: "memory", system, concurrency: limitsOf("latest") } as const;
   const runs = pul.workflow("w", (run) => run.waitFor("go"), options);
   await runs.at("a1").start();

@@ -92,7 +92,7 @@ test("entity storage: a copied sqlite folder gets no keys, and the original does
       backend: "sqlite",
       storagePath: `${folder.path}/${name}`,
     });
-  await using one = await pul.actorSystem(options);
+  await using one = await pul.actorSystem({ storage: "memory", ...options });
   {
     await using boxes = host(one, "original");
     await boxes.at("a").add(1);
@@ -101,7 +101,7 @@ test("entity storage: a copied sqlite folder gets no keys, and the original does
     recursive: true,
     preserveTimestamps: true,
   });
-  await using two = await pul.actorSystem({ ...options, seeds: [one.addr!] });
+  await using two = await pul.actorSystem({ storage: "memory", ...options, seeds: [one.addr!] });
   const copied = host(two, "copy");
   await assert.rejects(copied.at("a").items(), { ...REFUSED, message: /has a copy of/ });
   host(one, "original");

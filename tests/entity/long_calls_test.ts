@@ -69,7 +69,7 @@ test("maxCallMs: a timer that hangs backs off, and an onStart that hangs fails i
 });
 
 test("maxCallMs: a call that blocks the thread fails when it returns", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   class Blocking extends Box {
     block() {
       this.add(1);

@@ -143,7 +143,7 @@ for (const backend of ["memory", "sqlite"] as const) {
 }
 
 async function roundTrip(options: pul.EntityOptions<Chat["state"], never>): Promise<void> {
-  await using system = await pul.actorSystem({ logger });
+  await using system = await pul.actorSystem({ storage: "memory", logger });
   const first = pul.entity(Chat, { name: "Chat", system });
   const second = pul.entity(Chat, { system, name: "Second", ...options });
   const third = pul.entity(Chat, { system, name: "Third" });
@@ -180,7 +180,11 @@ else {
 }
 
 test("entity import: a cut or changed byte anywhere is noticed, and no entity is half stored", async () => {
-  await using system = await pul.actorSystem({ logger, limits: { maxMessageBytes: 4_096 } });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    logger,
+    limits: { maxMessageBytes: 4_096 },
+  });
   const chats = pul.entity(Chat, { name: "Chat", system });
   await chats.at("a").say("small");
   await chats.at("b").say("in several frames", 20);
@@ -207,7 +211,7 @@ test("entity import: a cut or changed byte anywhere is noticed, and no entity is
 });
 
 test("entity import: what a crashed import has staged goes with its repetition, or a delete", async () => {
-  await using system = await pul.actorSystem({ logger });
+  await using system = await pul.actorSystem({ storage: "memory", logger });
   const source = pul.entity(Chat, { system, name: "Source" });
   await source.at("a").say(LONG, 700);
   const bytes = await bytesOf(source.export());
@@ -288,7 +292,7 @@ test("entity import: a slow sweep keeps what an import on another node has just 
 });
 
 test("entity import: a node that freezes before its commit leaves no record without items", async () => {
-  await using system = await pul.actorSystem({ logger });
+  await using system = await pul.actorSystem({ storage: "memory", logger });
   const [source, storage] = [pul.entity(Chat, { system, name: "Source" }), new MemoryStorage()];
   const chats = pul.entity(Chat, { name: "Chat", system, backend: () => storage });
   await source.at("a").say(LONG, 20);
@@ -365,7 +369,7 @@ test("entity import: a sweep keeps the items of a record that is stored while it
 });
 
 test("entity import: stores nothing if another node has dropped its staged items", async () => {
-  await using system = await pul.actorSystem({ logger });
+  await using system = await pul.actorSystem({ storage: "memory", logger });
   const [source, storage] = [pul.entity(Chat, { system, name: "Source" }), new MemoryStorage()];
   const chats = pul.entity(Chat, { name: "Chat", system, backend: () => storage });
   await source.at("a").say(LONG, 2_000);
@@ -377,7 +381,7 @@ test("entity import: stores nothing if another node has dropped its staged items
 });
 
 test("entity import: an export of format 1 opens", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const chats = pul.entity(Chat, { name: "Chat", system });
   await chats.import(readFileSync(new URL("./fixtures/Chat.export", import.meta.url)));
   assert.deepEqual(await chats.at(["ann", "é"]).all(), {
@@ -389,7 +393,7 @@ test("entity import: an export of format 1 opens", async () => {
 });
 
 test("entity import: an abort ends the wait for bytes", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const end = new AbortController();
   const bytes = new ReadableStream<Uint8Array>({ pull: () => end.abort(new Error("enough")) }, {
     highWaterMark: 0,

@@ -140,7 +140,7 @@ class Door {
 async function startDoors(storagePath: string, staleReadMs = 0) {
   const clock = new ManualClock();
   clock.defer = (task) => pul.systemClock.defer(task);
-  const system = await pul.actorSystem({ clock, logger: pul.silentLogger });
+  const system = await pul.actorSystem({ storage: "memory", clock, logger: pul.silentLogger });
   const doors = pul.entity(Door, {
     name: "Door",
     system,

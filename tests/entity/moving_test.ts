@@ -163,7 +163,7 @@ test("entity: disposing a class hands its records to the other nodes", async () 
 
 test("entity: a class is hosted by systems that start later, also while their actors stop", async () => {
   await using Late = pul.entity(Box, { name: "Late" });
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   let count = await Late.at("a", { system }).add(1);
   await system.spawn({
     receive() {},

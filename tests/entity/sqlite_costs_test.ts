@@ -17,7 +17,7 @@ class Counter {
 
 test("entity sqlite: a call that writes takes 4 statements, whichever key was written last", async () => {
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const counters = pul.entity(Counter, {
     name: "Counter",
     system,

@@ -172,7 +172,7 @@ test("entity: a burst of tells during an outage of the storage leaves no rejecti
 });
 
 test("entity: a local caller shares no objects with the state", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const [box, item] = [pul.entity(Box, { name: "Box", system }).at("a"), { n: 1 }];
   await box.items();
   await box.add(item);

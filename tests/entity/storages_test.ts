@@ -32,7 +32,7 @@ async function expectFixture(boxes: pul.Entity<typeof Box>): Promise<void> {
 test("entity: a sqlite file of format 1 opens, and its timer runs", async () => {
   await using folder = await temporaryFolder();
   copyFileSync(new URL("Box.sqlite", FORMAT_1), `${folder.path}/Box.sqlite`);
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await expectFixture(
     pul.entity(Box, { name: "Box", system, backend: "sqlite", storagePath: folder.path }),
   );
@@ -40,7 +40,7 @@ test("entity: a sqlite file of format 1 opens, and its timer runs", async () => 
 
 test("entity: a file of something else or of a later version is refused and left alone", async () => {
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem({ logger });
+  await using system = await pul.actorSystem({ storage: "memory", logger });
   const pathOf = (name: string) => `${folder.path}/${name}.sqlite`;
   writeFileSync(pathOf("Text"), "no database ".repeat(100));
   for (const name of ["Box", "Other"]) copyFileSync(new URL("Box.sqlite", FORMAT_1), pathOf(name));
@@ -84,7 +84,7 @@ else {
       headers: head,
     });
     await client.close();
-    await using system = await pul.actorSystem({ logger });
+    await using system = await pul.actorSystem({ storage: "memory", logger });
     const boxes = pul.entity(Box, { name: "Box", system, backend: "nats", backendOptions });
     await expectFixture(boxes);
     await assert.rejects(boxes.at("a").add(new Uint8Array(2e6)), { kind: "limit-exceeded" });
@@ -93,7 +93,7 @@ else {
 }
 
 test("entity: a worker calls it by its key and through a proxy that it was sent", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const box = pul.entity(Box, { name: "Box", system }).at("a");
   const caller = await WorkerCaller.spawn({ system, placement: "worker" });
   assert.deepEqual(await caller.call(box.$any()), { items: [1, 2] });
@@ -116,7 +116,7 @@ test("entity: keys are spread evenly, by a hash that all versions share", () => 
 
 test("entity: a storage that opens slowly is waited for, not called an undeclared class", async () => {
   const clock = new ManualClock();
-  await using system = await pul.actorSystem({ clock, logger });
+  await using system = await pul.actorSystem({ storage: "memory", clock, logger });
   const [asked, opened] = [
     Promise.withResolvers<void>(),
     Promise.withResolvers<pul.EntityStorage>(),

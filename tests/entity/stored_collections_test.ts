@@ -28,7 +28,7 @@ async function outlivesItsNodes(storage: pul.EntityOptions<Box["state"]>): Promi
   ];
   let before: unknown = EMPTY;
   for (const [change, after] of steps) {
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const book = pul.entity(Book, { name: "Book", ...storage, readOnly: ["look"], system }).at("a");
     assert.deepEqual(await book.look(run(contents)), before);
     await book.run(run(change));

@@ -15,7 +15,7 @@ import { RawConnection } from "./raw_connection.ts";
 import { brief, by, byToken, startSite } from "./site.ts";
 
 test("gateway: of all actors, methods, attributes and hooks only the named methods exist", async () => {
-  await using system = await pul.actorSystem({ logger: silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: silentLogger });
   const desks = await Promise.all(
     ["desk", "other", "rooms/a", "rooms/a/b"].map((name) => Desk.spawn({ system, name })),
   );

@@ -63,7 +63,12 @@ export async function startAllApps(server: ServerKind, options: Options = {}): P
     ...pul.silentLogger,
     warn: (_, fields) => warnings.push(`${fields?.error}`),
   };
-  const system = await pul.actorSystem({ addr: "127.0.0.1:0", logger, http: own.fetch });
+  const system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger,
+    http: own.fetch,
+  });
   const desk = new DeskActor();
   system.mount(desk, { name: "desk" });
   await system.spawnClass(Parrot, { name: "parrot" });

@@ -21,7 +21,7 @@ async function start(
     ...silentLogger,
     warn: (_, fields) => warnings.push(`${fields?.error}`),
   };
-  const system = await pul.actorSystem({ clock, logger });
+  const system = await pul.actorSystem({ storage: "memory", clock, logger });
   const counts = await (await Desk.spawn({ system, name: "desk", ...spawn })).counts();
   const app = gateway({
     actors: { desk: METHODS },

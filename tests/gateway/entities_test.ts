@@ -125,7 +125,7 @@ for (const transport of ["websocket", "http"] as const) {
 }
 
 test("gateway: entities are found when the app is mounted below /entities", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   pul.entity(Room, { name: "Room", system });
   const app = new Hono().route("/entities", gateway({ system, entities: { Room: ["say"] } }));
   const response = await app.request("/entities/entities/Room/a/say", {
@@ -166,7 +166,12 @@ for (const event of ["a node joins", "another node leaves", "the gateway's node 
     const warnings: string[] = [];
     const logger = { ...silentLogger, warn: (message: string) => void warnings.push(message) };
     await using site = await startSite({ entities: { Log: ["follow"] } }, "node port", { logger });
-    await using other = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [site.addr], logger });
+    await using other = await pul.actorSystem({
+      storage: "memory",
+      addr: "127.0.0.1:0",
+      seeds: [site.addr],
+      logger,
+    });
     const host = (system: pul.ActorSystem) =>
       pul.entity(Log, { name: "Log", system, readOnly: ["follow"] });
     host(event === "another node leaves" ? other : site.system);

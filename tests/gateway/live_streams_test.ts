@@ -31,6 +31,7 @@ test("gateway: a shutdown ends live streams, even one that opens late, and waits
   const entities = { Room: ["presence", "late", "answer"] };
   await using site = await startSite({ entities }, "node port", { limits, logger });
   await using system = await pul.actorSystem({
+    storage: "memory",
     addr: "127.0.0.1:0",
     seeds: [site.addr],
     logger: pul.silentLogger,

@@ -242,6 +242,7 @@ async function startTiles<User>(way: "connection" | "plain", options: GatewayOpt
     systemClock.defer(run);
   };
   const system = await pul.actorSystem({
+    storage: "memory",
     clock,
     random: seededRandom(1),
     logger: pul.silentLogger,

@@ -39,6 +39,7 @@ export async function startSite<User>(
 ): Promise<Site> {
   const http: pul.HttpHandler = (request, env) => app.fetch(request, env);
   const system: pul.ActorSystem = await pul.actorSystem({
+    storage: "memory",
     addr: "127.0.0.1:0",
     logger: silentLogger,
     http,

@@ -23,7 +23,7 @@ const WAYS: Record<string, (site: Site, stack: AsyncDisposableStack) => unknown>
     (await system.resolve("desk", { timeoutMs: 30_000 })).asType(DeskActor),
   "from another node": async ({ addr }, stack) => {
     const options = { addr: "127.0.0.1:0", seeds: [addr], logger: pul.silentLogger };
-    const other = stack.use(await pul.actorSystem(options));
+    const other = stack.use(await pul.actorSystem({ storage: "memory", ...options }));
     return (await other.resolve("desk", { timeoutMs: 30_000 })).asType(DeskActor);
   },
   "of an entity whose class is not loaded": ({ system, actor }) => {

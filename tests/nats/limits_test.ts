@@ -54,7 +54,7 @@ test("a stream without room for a claim can be opened and made larger", async (b
 });
 
 test("small puts are merged only up to max_payload", async (_, server) => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const backendOptions = { servers: server.address };
   const writer = await system.queue.write("q", { backend: "nats", backendOptions, numBuckets: 1 });
   const records = Array.from({ length: 40 }, (_, id) => ({ id, text: "x".repeat(id * 90) }));
@@ -71,7 +71,7 @@ test("small puts are merged only up to max_payload", async (_, server) => {
 test("the leases of many jobs are stored in parts below max_payload", async (_, server) => {
   const storage = { backend: "nats", backendOptions: { servers: server.address } } as const;
   for (const dead of [0, 100]) {
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const writer = await system.queue.write("q", { ...storage, numBuckets: 1 });
     await writer.put(Array.from({ length: 100 }, (_, id) => ({ id })));
     await using reader = await system.queue.read("q", { group: "g" });
@@ -150,7 +150,7 @@ test("limits of an account are met, or named", async ({ open }, server) => {
 }, ACCOUNTS);
 
 test("workers finish the jobs of a full queue, which makes room again", async (_, server) => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q", {
     backend: "nats",
     backendOptions: { servers: server.address, user: "strict", pass: "p", maxBytes: 20_000 },

@@ -123,7 +123,7 @@ test("a write is retried after temporary errors of JetStream", async ({ connect 
 });
 
 test("a shutdown ends the wait for a server that is away", async (_, server) => {
-  const system = await pul.actorSystem({ logger: pul.silentLogger });
+  const system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const backendOptions = { servers: server.address, retryForMs: 3_600_000 };
   const writer = await system.queue.write("q", { backend: "nats", backendOptions, numBuckets: 1 });
   await server.signal("SIGKILL");
@@ -135,6 +135,7 @@ test("an outage is logged once for all buckets, also before they open", async (_
   const lines: string[] = [];
   const log = (message: string) => void (message.includes("NATS") && lines.push(message));
   await using system = await pul.actorSystem({
+    storage: "memory",
     logger: { ...pul.silentLogger, warn: log, info: log },
   });
   const backendOptions = { servers: server.address, reconnectTimeWait: 20 };

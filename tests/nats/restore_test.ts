@@ -17,7 +17,10 @@ else {
     await using server = await NatsProcess.start();
     await using backup = await temporaryFolder();
     const logged: LogEntry[] = [];
-    await using system = await pul.actorSystem({ logger: loggerOf((entry) => logged.push(entry)) });
+    await using system = await pul.actorSystem({
+      storage: "memory",
+      logger: loggerOf((entry) => logged.push(entry)),
+    });
     const storage = { backend: "nats", backendOptions: { servers: server.address } };
     const writer = await system.queue.write("mails", { ...storage, numBuckets: 1 });
     const reader = await system.queue.read("mails");

@@ -41,7 +41,7 @@ test("openai: bad requests get a clear answer and reach no model", async () => {
 }, { tier: "timed" });
 
 test("openai: a model may return its answer whole, and a missing method is a 400", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   class Terse {
     chat() {
       return "yes";

@@ -15,7 +15,7 @@ import * as pul from "../../mod.ts";
 
 const hasNoFiles = process.argv[2] === "--no-files";
 const [storagePath = "", peer = "", ...names] = process.argv.slice(hasNoFiles ? 3 : 2);
-const system = await pul.actorSystem({ logger: pul.silentLogger });
+const system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
 const sqlite = { backend: "sqlite", storagePath } as const;
 let made = 0;
 
@@ -31,7 +31,8 @@ const Echo = pul.remote(class Echo {}, {
 });
 
 const parts: Readonly<Record<string, () => Promise<unknown>>> = {
-  node: async () => await (await pul.actorSystem({ addr: "127.0.0.1:0" })).shutdown(),
+  node: async () =>
+    await (await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0" })).shutdown(),
   lookup: async () => await pul.tcp().lookup?.("localhost:1"),
   dial: async () => (await pul.tcp().dial(peer)).abort(),
   websocket: async () => (await pul.websocket().dial(peer)).abort(),

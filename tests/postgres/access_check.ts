@@ -204,7 +204,7 @@ test("postgres: all classes and queues of a node share one pool, which closes wi
   const connections = async () =>
     (await server.sql("SELECT FROM pg_stat_activity WHERE application_name = 'shop'")).length;
   {
-    await using system = await pul.actorSystem();
+    await using system = await pul.actorSystem({ storage: "memory" });
     await Promise.all(
       ["A", "B", "C", "D"].map((name) =>
         pul.entity(Counter, { name, system, backend: "postgres", backendOptions }).at("a").add()

@@ -53,7 +53,7 @@ for (const pgbouncer of isLong ? [false, true] : [false]) {
   test(`postgres ${way}: an export from sqlite is imported while the server restarts`, async () => {
     await using setup = await PostgresSetup.start({ pgbouncer });
     await using folder = await temporaryFolder();
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const backendOptions = { ...setup.backendOptions, retryForMs: 120_000 };
     const from = pul.entity(Chat, {
       name: "Chat",
@@ -98,12 +98,12 @@ test("postgres: a workflow goes on after its node and the server have restarted"
       return [charge, await run.waitFor("approval")];
     }, { system, backend: "postgres", backendOptions: { url: server.url } });
   {
-    await using system = await pul.actorSystem();
+    await using system = await pul.actorSystem({ storage: "memory" });
     await declare(system).at("a").start();
     await eventually(() => charges === 1, PATIENT);
   }
   await server.restart();
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const order = declare(system).at("a");
   await order.send("approval", "yes");
   assert.deepEqual(await order.result(), [1, "yes"]);
@@ -237,7 +237,7 @@ test("postgres: an append to a stored list does not log the unchanged state agai
     }
   }
   await using server = await PostgresProcess.start({ autovacuum: "off" });
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const notes = pul.entity(Notes, {
     name: "Notes",
     system,

@@ -16,7 +16,7 @@ const BATCHES = "SELECT xmin::text FROM pulsing.queue_batches";
 test("postgres: puts with ids commit once, and their ids stay taken for the next owner", async ({ server }) => {
   const options = { ...storageAt(server.url), numBuckets: 1 };
   const putAll = async () => {
-    await using system = await pul.actorSystem();
+    await using system = await pul.actorSystem({ storage: "memory" });
     const writer = await system.queue.write("jobs", options);
     for (const jobId of ["a", "b", "a", "c"]) await writer.put({ jobId }, { jobId });
   };
@@ -28,7 +28,7 @@ test("postgres: puts with ids commit once, and their ids stay taken for the next
 
 test("postgres: a put with an id whose answer is lost is stored once", async ({ server }) => {
   await using endpoint = await Endpoint.to(server);
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const writer = await system.queue.write("jobs", { ...storageAt(endpoint.url), numBuckets: 1 });
   await writer.put({ n: 0 }, { jobId: "0" });
   endpoint.dropAnswers();
@@ -55,7 +55,7 @@ test("postgres: a batch is refused if the one before it is, and other pairs are 
 });
 
 test("postgres: a put that finds no room leaves its id free", async ({ server }) => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const options = { ...storageAt(server.url, { maxBytes: 1_000 }), numBuckets: 1 };
   const writer = await system.queue.write("jobs", options);
   const large = writer.put({ text: "x".repeat(2_000) }, { jobId: "a" });

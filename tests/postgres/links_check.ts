@@ -92,11 +92,18 @@ test("links: visitors and the command reach the cluster, and nodes with a port s
   await using nodes = new Nodes();
   const storage = server.url;
   const visiting = { seeds: ["storage"], storage, logger: pul.silentLogger };
-  await assert.rejects(pul.actorSystem({ ...visiting, joinTimeoutMs: 300 }), /lists none/);
+  await assert.rejects(
+    pul.actorSystem({ storage: "memory", ...visiting, joinTimeoutMs: 300 }),
+    /lists none/,
+  );
 
   const member = await nodes.start({ addr: "storage", storage });
   await pul.entity(Counter, { name: "Counter", system: member }).at("one").add();
-  await using visitor = await pul.actorSystem({ ...visiting, joinTimeoutMs: PATIENT.timeoutMs });
+  await using visitor = await pul.actorSystem({
+    storage: "memory",
+    ...visiting,
+    joinTimeoutMs: PATIENT.timeoutMs,
+  });
   assert.equal(await pul.entity(Counter, { name: "Counter", system: visitor }).at("one").add(), 2);
 
   const pulsing = inThisProcess({ PULSING_STORAGE: storage });

@@ -27,7 +27,7 @@ class Tally extends MemoryTable {
 test("a bucket that is full of job ids opens within the timeout", async ({ server, open }) => {
   const options = { ...storageAt(server.url), numBuckets: 1 };
   {
-    await using system = await pul.actorSystem();
+    await using system = await pul.actorSystem({ storage: "memory" });
     await (await system.queue.write("q", options)).put({}, { jobId: "first" });
   }
   // The ids are written without their jobs, which takes a fraction of the time.
@@ -46,7 +46,7 @@ test("a bucket that is full of job ids opens within the timeout", async ({ serve
   }
   await log.close();
 
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q", options);
   assert.deepEqual(await writer.put({}, { jobId }), { bucketId: 0, offset: offset - 1 });
 });

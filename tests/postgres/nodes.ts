@@ -32,7 +32,13 @@ export class Nodes implements AsyncDisposable {
   async start(options: pul.InitOptions = {}): Promise<pul.ActorSystem> {
     const logger = loggerOf((entry) => this.logged.push(entry));
     const patient = { gossip: "wan", joinTimeoutMs: PATIENT.timeoutMs } as const;
-    const system = await pul.actorSystem({ addr: "127.0.0.1:0", logger, ...patient, ...options });
+    const system = await pul.actorSystem({
+      storage: "memory",
+      addr: "127.0.0.1:0",
+      logger,
+      ...patient,
+      ...options,
+    });
     this.#systems.push(system);
     return system;
   }

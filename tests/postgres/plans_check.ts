@@ -118,7 +118,7 @@ for (const [state, analyse] of Object.entries(STATISTICS).slice(isLong ? 0 : -1)
   test(`postgres: plans from tables that ${state} read few of ${ROWS} rows`, async () => {
     await using server = await PostgresProcess.start(EXPLAINING);
     await using storages = new Storages();
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const options = { url: server.url, maxConnections: 1, requestTimeoutMs: 120_000 };
     const storage: Storage & IndexingStorage = await storages.open(options, CLASS);
     await storage.runIndex!.catchUp(() => undefined, "");
@@ -209,7 +209,7 @@ for (const [state, analyse] of Object.entries(LIST_STATISTICS)) {
     const options = { url: server.url, maxConnections: 1 };
     const storage: Storage & IndexingStorage = await storages.open(options, CLASS);
     await storage.runIndex!.catchUp(() => undefined, "");
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     await system.queue.write("jobs", { ...storageAt(server.url, options), numBuckets: 1 });
     await server.psql(analyse);
     await useEntities(storage, "early");

@@ -19,7 +19,7 @@ const storedAt = (url: string) => ({ backend: "postgres", backendOptions: { url 
 test("ids, delays and dead letters outlive their node and a crash", async ({ server }) => {
   const options = storedAt(server.url);
   {
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const writer = await system.queue.write("mail", options);
     await writer.put({ id: "bad" }, { jobId: "once" });
     await writer.put({ id: "later" }, { delayMs: 3_600_000 });
@@ -28,7 +28,7 @@ test("ids, delays and dead letters outlive their node and a crash", async ({ ser
     await job!.fail(new Error("no such address"));
   }
   await server.restart();
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0" });
+  await using system = await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0" });
   const writer = await system.queue.write("mail", options);
   await writer.put({ id: "bad" }, { jobId: "once" });
   const reader = await system.queue.read("mail", { group: "workers" });
@@ -47,7 +47,10 @@ test("ids, delays and dead letters outlive their node and a crash", async ({ ser
 
 test("puts and jobs go on over a crash of the server", async ({ server }) => {
   const logged: LogEntry[] = [];
-  await using system = await pul.actorSystem({ logger: loggerOf((entry) => logged.push(entry)) });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    logger: loggerOf((entry) => logged.push(entry)),
+  });
   const writer = await system.queue.write("work", storedAt(server.url));
   const done = new Set<unknown>();
   await system.queue.work("work", ({ id }) => void done.add(id));
@@ -67,6 +70,7 @@ test("puts and jobs go on over a crash of the server", async ({ server }) => {
 test("a shutdown while the server is away leaves nothing running", async ({ server }) => {
   const logged: LogEntry[] = [];
   const system = await pul.actorSystem({
+    storage: "memory",
     logger: loggerOf((entry) => logged.push(entry)),
     limits: { shutdownTimeoutMs: 500 },
   });
@@ -82,7 +86,7 @@ test("a shutdown while the server is away leaves nothing running", async ({ serv
 test("a role needs no right to create the tables once they exist", async ({ server }) => {
   await server.sql("CREATE ROLE app LOGIN PASSWORD 'app'");
   const options = storedAt(urlOf(server.address, "app", "app"));
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await refusal("storage-failed", ["pulsing sql"], () => system.queue.write("q", options));
   await system.queue.write("first", storedAt(server.url));
   await server.sql(

@@ -282,7 +282,11 @@ for (const way of isLong ? ["directly", "through PgBouncer"] : ["through PgBounc
       assert.deepEqual(await server.sql("SELECT error FROM pulsing.requests"), []);
 
       const committed = Array.from({ length: transactions }, (_, n) => n).filter((n) => n % 5 > 0);
-      await using system = await pul.actorSystem({ addr: "127.0.0.1:0", discovery: url });
+      await using system = await pul.actorSystem({
+        storage: "memory",
+        addr: "127.0.0.1:0",
+        discovery: url,
+      });
       const Collect = pul.workflow("collect");
       const ids = await Array.fromAsync(Collect.keys({ system }));
       assert.deepEqual(ids.map(Number).sort((a, b) => a - b), committed);

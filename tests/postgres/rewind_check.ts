@@ -197,7 +197,7 @@ test("postgres: entities and buckets share nothing when the sequences start over
   }
   const storage = storageAt(server.url);
   const use = async (name: string) => {
-    await using system = await pul.actorSystem();
+    await using system = await pul.actorSystem({ storage: "memory" });
     const Chats = pul.entity(Chat, { name: "Chat", ...storage, system });
     await Chats.at(name).say(name);
     await (await system.queue.write(name, storage)).put({ id: name });

@@ -31,7 +31,7 @@ test("postgres: finding that tables are up to date takes 1 round trip", async ()
 test("postgres: reading a list takes 2 round trips, a lone job 3, and a run of three steps 6", async () => {
   await using server = await PostgresProcess.start();
   await using endpoint = await Endpoint.to(server);
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const storage = storageAt(endpoint.url);
   // The fewest of several tries: a timer may add a write that the next step would have made.
   const roundTrips = async (work: (id: string) => Promise<unknown>) => {

@@ -33,7 +33,7 @@ export const FOLDERS: readonly string[] = [
  */
 export const DATABASE_USERS: readonly string[] = [
   "lib/actors/bootstrap/discovery.ts", // nodes find each other in PostgreSQL
-  "lib/actors/system/options/default_storage.ts", // checks the option `storage`
+  "lib/actors/system/options/storage_option.ts", // checks the option `storage`
 ];
 
 /**

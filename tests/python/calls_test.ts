@@ -47,7 +47,11 @@ async function start(options: pul.PythonOptions = {}) {
   const folder = await temporaryFolder();
   const notes = join(folder.path, "notes");
   writeFileSync(notes, "");
-  const system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  const system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const how = { system, name: "worker", args: [notes], env: { GREETING: "hi" } };
   return {
     system,

@@ -26,8 +26,12 @@ type Options = pul.QueueWriteOptions;
 
 /** What every lasting backend does for a cluster. */
 async function outlivesNodes(options: Options): Promise<void> {
-  const one = await pul.actorSystem({ addr: "127.0.0.1:0" });
-  const two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [`${one.addr}`] });
+  const one = await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0" });
+  const two = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    seeds: [`${one.addr}`],
+  });
   await eventually(() => one.members().length === 2, { what: "the second node" });
   const writer = await two.queue.write("orders", options);
   await writer.put(records.slice(0, 300));
@@ -35,7 +39,7 @@ async function outlivesNodes(options: Options): Promise<void> {
   await writer.put(records.slice(300));
   assert.deepEqual(await readInOrder(two, "orders"), records);
   await two.shutdown();
-  await using three = await pul.actorSystem();
+  await using three = await pul.actorSystem({ storage: "memory" });
   await three.queue.write("orders", options);
   assert.deepEqual(await readInOrder(three, "orders"), records);
 }
@@ -61,7 +65,7 @@ test("a custom backend gets the state of jobs in batches of at most 32 KiB", asy
       close() {},
     };
   });
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const storage = { backend: "measured", numBuckets: 1 };
   await using writer = await system.queue.write("many", storage);
   await writer.put(records);
@@ -93,7 +97,7 @@ else {
 
   test('the queue "x$state" is never mixed with the job state of "x"', async () => {
     await using server = await NatsProcess.start();
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const options = { backend: "nats", backendOptions: { servers: server.address }, numBuckets: 1 };
     const collision = /queue ".\$state" and the jobs of queue ".".*rename/;
     const jobs = await system.queue.write("x", options);
@@ -116,7 +120,7 @@ test("nodes that run in different folders store a queue in the same files", asyn
   const home = process.cwd();
   const homes = ["one", "two"].map((name) => join(folder.path, name));
   for (const one of homes) await mkdir(one);
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   try {
     process.chdir(homes[0]!);
     const named = await system.queue.write("named", { backend: "sqlite", storagePath: "files" });
@@ -133,26 +137,26 @@ test("nodes that run in different folders store a queue in the same files", asyn
 test("a program that is refused a queue leaves none of its files locked", async () => {
   await using folder = await temporaryFolder();
   const options: Options = { storagePath: folder.path, bucketColumn: "user" };
-  const first = await pul.actorSystem();
+  const first = await pul.actorSystem({ storage: "memory" });
   await first.queue.write("orders", options);
   await first.shutdown();
-  await using refused = await pul.actorSystem();
+  await using refused = await pul.actorSystem({ storage: "memory" });
   await assert.rejects(
     refused.queue.write("orders", { ...options, bucketColumn: "id" }),
     TypeError,
   );
-  await using next = await pul.actorSystem();
+  await using next = await pul.actorSystem({ storage: "memory" });
   await next.queue.write("orders", options);
 });
 
 test("a program that is no member is refused the files of a living one", async () => {
   await using folder = await temporaryFolder();
   const options: Options = { backend: "sqlite", storagePath: folder.path };
-  await using owner = await pul.actorSystem();
+  await using owner = await pul.actorSystem({ storage: "memory" });
   const writer = await owner.queue.write("orders", options);
   await writer.put(records);
   const hasty = { ...systemClock, now: () => systemClock.now() * 5 };
-  await using stranger = await pul.actorSystem({ clock: hasty });
+  await using stranger = await pul.actorSystem({ storage: "memory", clock: hasty });
   await assert.rejects(stranger.queue.write("orders", options), (error) => {
     assert.ok(pul.isPulsingError(error, "storage-in-use"), String(error));
     assert.equal(error.nodeId, owner.nodeId);
@@ -179,7 +183,11 @@ test("an outage gets the whole timeout, also after a wait for a program that is 
     if (tries === 1) skippedMs = 6_000;
     throw new pul.PulsingRuntimeError("Cannot open it", failures[Math.min(tries++, 2)]!);
   });
-  await using system = await pul.actorSystem({ clock, logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    clock,
+    logger: pul.silentLogger,
+  });
   await assert.rejects(
     system.queue.write("orders", { backend: "held, then away", numBuckets: 1 }),
     { kind: "storage-corrupt" },
@@ -200,7 +208,7 @@ test("first writers that open a queue at the same time store its definition once
     committed: () => 0,
     close() {},
   }));
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const options = { backend: "counted commits" };
   await system.queue.read("mails", options);
   await Promise.all(Array.from({ length: 20 }, () => system.queue.write("mails", options)));
@@ -210,13 +218,13 @@ test("first writers that open a queue at the same time store its definition once
 test("opening a queue with conflicting options leaves its files free for others", async () => {
   await using folder = await temporaryFolder();
   const options: Options = { backend: "sqlite", storagePath: folder.path };
-  const first = await pul.actorSystem();
+  const first = await pul.actorSystem({ storage: "memory" });
   await (await first.queue.write("orders", options)).put(records);
   await first.shutdown();
-  await using mistaken = await pul.actorSystem();
+  await using mistaken = await pul.actorSystem({ storage: "memory" });
   const wrong = mistaken.queue.write("orders", { ...options, bucketColumn: "user" });
   await assert.rejects(wrong, /it has another one/);
-  await using next = await pul.actorSystem();
+  await using next = await pul.actorSystem({ storage: "memory" });
   await next.queue.write("orders", options);
   assert.deepEqual(await readInOrder(next, "orders"), records);
 });

@@ -31,7 +31,7 @@ const byNumber = (records: readonly pul.QueueRecord[]) =>
   records.map(({ n }) => Number(n)).sort((one, other) => one - other);
 
 test("a record's bucket is that of Pulsing, the same for equal texts", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   for (const [index, numBuckets] of [2, 3, 4, 8, 16].entries()) {
     const writer = await system.queue.write(`vectors ${numBuckets}`, { numBuckets });
     for (const [id, ...buckets] of VECTORS) {
@@ -42,7 +42,7 @@ test("a record's bucket is that of Pulsing, the same for equal texts", async () 
 });
 
 test("a record without the bucket column is refused, and none of its list is stored", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q", { bucketColumn: "user" });
   const missing = {
     name: "TypeError",
@@ -61,7 +61,7 @@ test("a record without the bucket column is refused, and none of its list is sto
 });
 
 test("a list has a place for each record, and is read before it is flushed", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q");
   const places = await writer.put(numbered(10));
   assert.equal(places.length, 10);
@@ -77,7 +77,7 @@ test("a list has a place for each record, and is read before it is flushed", asy
 });
 
 test("readers with a rank share all buckets and no one twice", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q");
   await writer.put(numbered(100));
   const readers = [0, 1].map((rank) => system.queue.read("q", { rank, worldSize: 2 }));
@@ -92,7 +92,7 @@ test("readers with a rank share all buckets and no one twice", async () => {
 });
 
 test("a reader goes on where it was, and begins again after reset", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q");
   await writer.put(numbered(20));
   const reader = await system.queue.read("q");
@@ -121,7 +121,7 @@ test("a get that waits ends when its time is over, and with the first record", a
 });
 
 test("a record without an id goes to any bucket, unless a column is named", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const buckets = new Set<number>();
   for (let count = 0; count < 40; count++) {
     await using writer = await system.queue.write("mails");

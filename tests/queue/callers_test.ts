@@ -105,7 +105,7 @@ test("a flush ends while others keep putting", async () => {
 });
 
 test("a put whose signal has already aborted is not stored", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q");
   const signal = AbortSignal.abort(new Error("enough"));
   await assert.rejects(writer.put({ id: 1 }, { signal }), /enough/);

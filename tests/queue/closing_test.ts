@@ -297,7 +297,7 @@ test("puts and commits succeed after their node has handed its buckets over to s
 
 test("a call that closes a reader waits for its loop, even over a link that the loop has opened", async () => {
   const start = (seeds: string[] = []) =>
-    pul.actorSystem({ addr: "127.0.0.1:0", seeds, logger: pul.silentLogger });
+    pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0", seeds, logger: pul.silentLogger });
   await using system = await start();
   const writer = await system.queue.write("jobs", { numBuckets: 1 });
   await writer.put([{ id: 1 }, { id: 2 }]);

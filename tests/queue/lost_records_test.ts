@@ -24,7 +24,7 @@ test("a group that has committed lost records gets the records that replace them
     upkeep: { start: () => 0, commits: () => commits, forget() {}, trim() {}, destroy() {} },
   }));
   const putAndRead = async (...ids: string[]) => {
-    await using system = await pul.actorSystem();
+    await using system = await pul.actorSystem({ storage: "memory" });
     const writer = await system.queue.write("q", { backend: "forgetful", numBuckets: 1 });
     for (const id of ids) await writer.put({ id });
     const reader = await system.queue.read("q", { group: "billing" });

@@ -10,7 +10,7 @@ const BUCKETS = 24;
 /** A reader that has waited for one record. */
 async function afterOneWait(options: pul.QueueReadOptions = {}) {
   const clock = new ManualClock();
-  const system = await pul.actorSystem({ clock, logger: pul.silentLogger });
+  const system = await pul.actorSystem({ storage: "memory", clock, logger: pul.silentLogger });
   const writer = await system.queue.write("q", { numBuckets: BUCKETS });
   const reader = await system.queue.read("q", options);
   const pass = async (id: number) => {

@@ -47,7 +47,7 @@ const read: readonly (readonly [Careless, string, RegExp])[] = [
 ];
 
 test("options that Pulsing takes without effect, or as another queue, are refused", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await system.queue.write("q");
   for (const [options, name, message] of written) {
     await assert.rejects(system.queue.write("other", options), { name, message });
@@ -145,10 +145,10 @@ test("a reader with other options than its queue is told what differs", async ()
 test("a reader detects another bucket column in files that nobody has open", async () => {
   await using folder = await temporaryFolder();
   const options = { storagePath: folder.path, bucketColumn: "user", numBuckets: 2 };
-  const first = await pul.actorSystem();
+  const first = await pul.actorSystem({ storage: "memory" });
   await (await first.queue.write("q", options)).put({ user: "ann" });
   await first.shutdown();
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await assert.rejects(system.queue.read("q", { ...options, bucketColumn: "id" }), {
     name: "TypeError",
     message: /with bucket column "id": it has another one/,
@@ -176,7 +176,7 @@ test("a reader may be there before the first writer, and takes the queue as that
 
 test("a queue with a folder stores its records in files", async () => {
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q", { storagePath: folder.path });
   assert.equal((await writer.stats()).backend, "sqlite");
   await assert.rejects(system.queue.read("q", { storagePath: "elsewhere" }), {
@@ -196,7 +196,7 @@ test("a writer's durability holds even if a reader has opened the queue first", 
     committed: () => 0,
     close() {},
   }));
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await system.queue.read("q", { backend: "flushed", numBuckets: 1, durability: "flush" });
   const writer = await system.queue.write("q", { numBuckets: 1 });
   await writer.put({ id: 1 });
@@ -214,14 +214,14 @@ test("a backend is registered as a function, and used by its name", async () => 
     opened.push(`${queue} ${bucketId} ${backendOptions.shelf}`);
     throw new pul.PulsingRuntimeError("Cannot open bucket: the shelf is full", { kind: "system" });
   });
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const options = { backend: "noted", backendOptions: { shelf: 3 } };
   await assert.rejects(system.queue.write("q", options), { message: /the shelf is full/ });
   assert.deepEqual(opened, ["q 0 3"]);
 });
 
 test("a queue may be called anything", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   for (const name of ["a b", "a/b", "..", "日本", "x".repeat(1_000), "A", "a"]) {
     const writer = await system.queue.write(name);
     await writer.put({ id: name });

@@ -11,7 +11,7 @@ import { stuck } from "./stuck_storage.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 
 test("two first writers agree on one number of buckets", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await system.queue.read("q", { backend: "memory" });
   const opened = await Promise.allSettled([4, 8].map((numBuckets) => {
     return system.queue.write("q", { numBuckets });
@@ -55,7 +55,13 @@ test("a node that uses a queue right after joining finds its existing buckets", 
 test("nodes that join through different seeds at the same time do not both create a bucket", async () => {
   const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
   const start = (port: number, ...seeds: string[]) =>
-    pul.actorSystem({ addr: `127.0.0.1:${port}`, transport, seeds, logger: pul.silentLogger });
+    pul.actorSystem({
+      storage: "memory",
+      addr: `127.0.0.1:${port}`,
+      transport,
+      seeds,
+      logger: pul.silentLogger,
+    });
   await using one = await start(1);
   await using two = await start(2, `${one.addr}`);
   await eventually(() => one.members().length + two.members().length === 4);
@@ -71,7 +77,7 @@ test("nodes that join through different seeds at the same time do not both creat
 });
 
 test("a commit during a handover either moves with the bucket or is refused", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await (await system.queue.write("q", { numBuckets: 1 })).put({ id: 1 });
   const { name } = bucketActor({ queue: "q", bucketId: 0 });
   const bucket = await findOn(hostOf(system), system.nodeId, name, QueueBucket);

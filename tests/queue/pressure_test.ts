@@ -112,7 +112,7 @@ test("puts that wait behind each other for a full bucket all fail in the same ti
 });
 
 test("puts that nobody awaits are bounded, and those that were taken are stored", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q", { numBuckets: 1 });
   const data = new Uint8Array(8_000_000);
   const puts = Array.from({ length: 12 }, (_, id) => writer.put({ id, data }));
@@ -147,7 +147,7 @@ test("a record above the size limit of links is refused, so that its bucket can 
 });
 
 test("a record is taken as it is at its put", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q");
   const reused = { id: "same", n: 0 };
   const puts = [1, 2, 3].map((n) => {
@@ -160,7 +160,7 @@ test("a record is taken as it is at its put", async () => {
 });
 
 test("handles that are closed refuse, and their waits end", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q");
   const last = writer.put({ id: 1 });
   await writer.close();
@@ -231,7 +231,7 @@ test("a put that a storage refuses asynchronously waits for room", async () => {
     },
     commit() {},
   }));
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await (await system.queue.write("in memory")).put({ id: 1 });
   const writer = await system.queue.write("q", { backend: "slow to refuse", numBuckets: 1 });
   const put = writer.put({ id: 1 });
@@ -272,7 +272,7 @@ test("a put notices a commit that makes room while the storage is refusing it", 
 });
 
 test("for await gives each record in its bucket's order, and waits for the next", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q");
   await writer.put([{ id: "a", n: 0 }, { id: "a", n: 1 }]);
   const seen: unknown[] = [];

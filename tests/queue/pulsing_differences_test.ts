@@ -35,7 +35,7 @@ test("a get that may wait 0 ms looks once, unlike Pulsing's, which waits for eve
 });
 
 test("a get returns what is there, unlike Pulsing's, which waits for its limit", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q");
   const reader = await system.queue.read("q");
   const next = reader.get({ limit: 100, wait: true });
@@ -47,7 +47,7 @@ test("a read that fails is an error, unlike Pulsing's, which tries another one",
   const error = new pul.PulsingRuntimeError("Cannot read: it burns", { kind: "storage-failed" });
   const read = () => Promise.reject(error);
   pul.registerBackend("burning", () => listed({ read }));
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await (await system.queue.write("q", { backend: "burning" })).put({ id: 1 });
   const reader = await system.queue.read("q");
   for (const wait of [false, true]) await assert.rejects(reader.get({ wait }), /it burns/);
@@ -68,7 +68,7 @@ test("a bucket that could not be opened is tried again, unlike Pulsing's, which 
     if (tries++ === 0) throw new Error("not now");
     return listed({});
   });
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const options = { backend: "moody", numBuckets: 1 };
   await assert.rejects(system.queue.write("q", options), /not now/);
   const writer = await system.queue.write("q", options);
@@ -76,7 +76,7 @@ test("a bucket that could not be opened is tried again, unlike Pulsing's, which 
 });
 
 test("records keep their offsets when those before are let go, unlike Pulsing's", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const options = { numBuckets: 1, backendOptions: { maxBytes: 10_000 } };
   const writer = await system.queue.write("q", options);
   const group = await system.queue.read("q", { group: "g" });

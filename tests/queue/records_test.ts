@@ -7,7 +7,7 @@ import { NamedNodes } from "../cluster/named_nodes.ts";
 import { test } from "../harness.ts";
 
 test("a record that cannot be decoded does not affect the records of other buckets", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q", { numBuckets: 2 });
   const bad = new pul.ZeroCopyDescriptor({ buffers: [new Uint8Array(4)], checksum: 1 });
   const ids = [0, 1].map((bucketId) => {
@@ -30,7 +30,7 @@ test("a record that cannot be decoded does not affect the records of other bucke
 });
 
 test("an offset that is set before the first writer is where the reader begins", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   for (const choice of [{}, { group: "g" }]) {
     const name = Object.keys(choice).join() || "no group";
     const reader = await system.queue.read(name, choice);

@@ -4,7 +4,11 @@ import process from "node:process";
 import * as pul from "../../mod.ts";
 
 const [storagePath = "", addr] = process.argv.slice(2);
-const { queue } = await pul.actorSystem({ ...addr && { addr }, logger: pul.silentLogger });
+const { queue } = await pul.actorSystem({
+  storage: "memory",
+  ...addr && { addr },
+  logger: pul.silentLogger,
+});
 const writer = await queue.write("q", { storagePath, numBuckets: 1 });
 await writer.put({}, { jobId: "one" });
 if (addr === undefined) await (await queue.read("q", { group: "readers" })).get({ wait: true });

@@ -64,7 +64,11 @@ test(
     await using folder = await temporaryFolder();
     assert.equal(await attemptOfKilled(folder.path), "1");
     assert.equal(await attemptOfKilled(folder.path), "2");
-    await using next = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+    await using next = await pul.actorSystem({
+      storage: "memory",
+      addr: "127.0.0.1:0",
+      logger: pul.silentLogger,
+    });
     const [letter] = await (await next.queue.deadLetters("q", { storagePath: folder.path })).list();
     assert.equal(letter?.error.name, "LeaseLost");
     const reader = await next.queue.read("q", { group: "readers" });
@@ -77,7 +81,7 @@ test("the leases of a node with an address outlast later owners without one", as
   await using folder = await temporaryFolder();
   assert.equal(await attemptOfKilled(folder.path, "127.0.0.1:0"), "1");
   assert.equal(await attemptOfKilled(folder.path), "none");
-  await using next = await pul.actorSystem();
+  await using next = await pul.actorSystem({ storage: "memory" });
   const { groups } = await next.queue.stats("q", { storagePath: folder.path });
   assert.equal(groups["workers"]?.running, 1);
 }, { tier: "slow" });

@@ -101,10 +101,10 @@ test("a bucket that is left over from a removed queue does not keep others from 
   await using folder = await temporaryFolder();
   const storage = { backend: "sqlite", storagePath: folder.path };
   {
-    await using before = await pul.actorSystem();
+    await using before = await pul.actorSystem({ storage: "memory" });
     await before.queue.write("q", { ...storage, numBuckets: 2 });
   }
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const host = hostOf(system);
   const leftOver = await actorOn(host, host.nodeId, bucketActor({ queue: "q", bucketId: 3 }));
   await leftOver.attach({ ...storage, numBuckets: 4, bucketColumn: "id" });

@@ -8,7 +8,7 @@ import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 test("a job reaches an idle worker without a read of its batch", async () => {
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const options = { backend: "sqlite", storagePath: folder.path, numBuckets: 1 };
   const writer = await system.queue.write("jobs", options);
   let started = Promise.withResolvers<void>();

@@ -100,7 +100,7 @@ for (const [who, deleteWal] of Object.entries(DELETERS)) {
     const file = `${live}/q/bucket_0.sqlite`;
     const warnings: string[] = [];
     const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
-    await using system = await pul.actorSystem({ logger });
+    await using system = await pul.actorSystem({ storage: "memory", logger });
     const options = { storagePath: live, numBuckets: 1 };
     const writer = await system.queue.write("q", options);
     await writer.put({ id: 1 });
@@ -110,7 +110,7 @@ for (const [who, deleteWal] of Object.entries(DELETERS)) {
     assert.equal(warnings.filter((text) => text.includes("opened again")).length, 1);
 
     cpSync(live, crashed, { recursive: true }); // what a crash would leave now
-    await using next = await pul.actorSystem();
+    await using next = await pul.actorSystem({ storage: "memory" });
     const reader = await next.queue.read("q", { storagePath: crashed });
     assert.deepEqual(await reader.get({ limit: 10 }), [{ id: 1 }, { id: 2 }]);
   }, POSIX);

@@ -21,7 +21,7 @@ function hasSecret(folder: string): boolean {
 for (const [size, keptBytes] of [["small", 10], ["large", 3_000_000]] as const) {
   test(`deleted records and dead letters are erased from a ${size} file`, async () => {
     await using folder = await temporaryFolder();
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const options = { storagePath: folder.path, numBuckets: 1 };
     const writer = await system.queue.write("q", options);
     const reader = await system.queue.read("q", { group: "workers" });
@@ -39,7 +39,7 @@ for (const [size, keptBytes] of [["small", 10], ["large", 3_000_000]] as const) 
     await eventually(() => !hasSecret(folder.path), PATIENT);
 
     await system.shutdown();
-    await using next = await pul.actorSystem();
+    await using next = await pul.actorSystem({ storage: "memory" });
     const [kept] = await (await next.queue.read("q", options)).get();
     assert.equal(String(kept?.text).length, keptBytes);
   }, { needs: ["sh"] });

@@ -139,7 +139,7 @@ test("a reader stops looking for its group when its system shuts down", async ()
 });
 
 test("a record that arrives at the moment of an abort is not lost", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q", { numBuckets: 1 });
   await using reader = await system.queue.read("q", { group: "g" });
   const seen: unknown[] = [];

@@ -6,7 +6,7 @@ import { test } from "../harness.ts";
 import { Clerk, readAll } from "./worker.ts";
 
 test("a worker uses the queues of its node, as any other node does", async () => {
-  await using system = await pul.actorSystem({ workers: 2 });
+  await using system = await pul.actorSystem({ storage: "memory", workers: 2 });
   const spawn = () => Clerk.spawn({ system, placement: "worker" });
   const clerks = await Promise.all([spawn(), spawn()]);
   assert.equal(await clerks[0].put(0), 1);

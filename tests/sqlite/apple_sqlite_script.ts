@@ -29,7 +29,7 @@ const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.p
 
 /** Returns the warnings of a system, during whose life another connection runs a statement. */
 async function warningsBeside(statement: string): Promise<string[]> {
-  await using system = await pul.actorSystem({ logger });
+  await using system = await pul.actorSystem({ storage: "memory", logger });
   const counters = pul.entity(Counter, { name: "Counter", system, backend: "sqlite", storagePath });
   await counters.at("a").add();
   await counters.at("a").$delete(); // empties the log

@@ -27,8 +27,8 @@ async function openPair(): Promise<Pair> {
   const fault = (message: string) => void faults.push(message);
   const logger = { ...pul.silentLogger, warn: fault, error: fault };
   const options = { addr: "127.0.0.1:0", workers: 2, logger };
-  const there = await pul.actorSystem(options);
-  const here = await pul.actorSystem({ ...options, seeds: [there.addr!] });
+  const there = await pul.actorSystem({ storage: "memory", ...options });
+  const here = await pul.actorSystem({ storage: "memory", ...options, seeds: [there.addr!] });
   const close = async () => {
     await here.shutdown();
     await there.shutdown();
@@ -67,8 +67,8 @@ for (const caller of ["local", "worker"] as const) {
 test("a stop whose time is over rejects after the actor has ended, at every distance", async () => {
   const limits = { shutdownTimeoutMs: 300 };
   const options = { addr: "127.0.0.1:0", limits, logger: pul.silentLogger };
-  await using there = await pul.actorSystem(options);
-  await using here = await pul.actorSystem({ ...options, seeds: [there.addr!] });
+  await using there = await pul.actorSystem({ storage: "memory", ...options });
+  await using here = await pul.actorSystem({ storage: "memory", ...options, seeds: [there.addr!] });
   for (const system of [here, there]) {
     for (const [place, placement, clerks] of PLACES) {
       const spawned = await Office.spawn({ system, placement, args: [clerks] });

@@ -112,8 +112,8 @@ async function real(placement: "worker" | "local") {
   const folder = await mkdtemp(join(tmpdir(), "pulsing-"));
   const report = join(folder, "count");
   const options = { addr: "127.0.0.1:0", workers: 2, limits: { shutdownTimeoutMs: 30_000 } };
-  const one = await pul.actorSystem(options);
-  const two = await pul.actorSystem({ ...options, seeds: [one.addr ?? ""] });
+  const one = await pul.actorSystem({ storage: "memory", ...options });
+  const two = await pul.actorSystem({ storage: "memory", ...options, seeds: [one.addr ?? ""] });
   await Tally.spawn({ system: one, name: "tally", placement, args: [report] });
   const tally = await Tally.resolve("tally", { system: two, timeoutMs: 10_000 });
   const count = async () => Number(await readFile(report, "utf8"));

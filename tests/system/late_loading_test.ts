@@ -17,7 +17,11 @@ class Opener {
   }
   async guardedNode(): Promise<void> {
     const passphrase = "correct horse battery staple";
-    await using _system = await pul.actorSystem({ addr: "127.0.0.1:0", passphrase });
+    await using _system = await pul.actorSystem({
+      storage: "memory",
+      addr: "127.0.0.1:0",
+      passphrase,
+    });
   }
 }
 
@@ -32,7 +36,7 @@ function whose(): string {
 
 test("code of sockets is not taken for the call in which something was loaded", async () => {
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const opener = await system.spawnClass(Opener, { name: "opener" });
   const server = createServer((socket) => socket.on("data", () => socket.write(whose())));
   await once(server.listen(0, "127.0.0.1"), "listening");

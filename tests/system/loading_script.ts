@@ -31,12 +31,15 @@ class Counter {
 {
   const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
   await using one = await pul.actorSystem(options);
-  await using two = await pul.actorSystem({ ...options, seeds: [`${one.addr}`] });
+  await using two = await pul.actorSystem({
+    ...options,
+    seeds: [`${one.addr}`],
+  });
   await one.spawnClass(Counter, { name: "counter" });
   await (await two.resolve("counter", { timeoutMs: 60_000 })).asType(Counter).add();
   after.cluster = loaded();
 }
-await pul.init({ logger: pul.silentLogger });
+await pul.init({ storage: "memory", logger: pul.silentLogger });
 await (await pul.topic.write("news")).publish(1);
 await (await pul.queue.write("jobs")).put({ id: 1 });
 after.queue = loaded();

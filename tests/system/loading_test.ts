@@ -25,7 +25,7 @@ const PARTS: readonly (readonly [modules: RegExp, loadedBy?: string])[] = [
   [/^lib\/services\/workflow\/(?!(?:workflow|run_class|run_handle|schedule_option|rate_limit|rates\/rate_messages)\.ts)/],
   [/^lib\/(?:\w+\/)*(?:postgres|sqlite|nats)\//],
   [/^lib\/(?:python\/|actors\/(?:actor\/cell\/batch_body|system\/python_class))/],
-  [/^lib\/actors\/system\/options\/default_storage\.ts/],
+  [/^lib\/actors\/system\/options\/storage_option\.ts/],
   [/^node_modules\//], // among them the driver of PostgreSQL, and the library for cron
   [/^lib\/(?:operations|dashboard|cli|actors\/system\/telemetry)\//],
   [/^lib\/(?:gateway|client|http|openai|testing)\//],

@@ -16,21 +16,19 @@ async function start(options: pul.InitOptions = {}) {
   await pul.shutdown();
 }
 
-const Cart = pul.entity(class Cart {});
-pul.workflow("refund", () => {});
+const Cart = pul.entity(class Cart {}, { name: "Cart" });
+const refund = pul.workflow("refund", () => {});
 const support = chat("support", () => "hello");
-pul.rateLimit("mail", { count: 1, perMs: 1 });
+const mail = pul.rateLimit("mail", { count: 1, perMs: 1 });
 await start();
 
-await Cart[Symbol.asyncDispose]();
-await support[Symbol.asyncDispose]();
-pul.workflow("refund", () => {}, { version: 1 }); // as after a reload
-await start({ storage: "memory" });
+for (const declared of [Cart, refund, support, mail]) await declared[Symbol.asyncDispose]();
+await start();
 
 const meetingPoint: pul.MeetingPoint = {
   join() {
-    pul.entity(class Late {});
+    pul.entity(class Late {}, { name: "Late" });
     return Promise.resolve({ [Symbol.asyncDispose]: () => Promise.resolve() });
   },
 };
-await start({ storage: "memory", addr: "127.0.0.1:0", meetingPoint });
+await start({ addr: "127.0.0.1:0", meetingPoint });

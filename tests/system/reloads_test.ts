@@ -37,7 +37,7 @@ async function startApp(folder: string, text: string) {
 test("reloads: a second worker of a queue and group warns once that the first still runs", async () => {
   const warnings: string[] = [];
   const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
-  await using system = await pul.actorSystem({ logger });
+  await using system = await pul.actorSystem({ storage: "memory", logger });
   await (await system.queue.work("mails", () => {})).close();
   await system.queue.work("mails", () => {});
   await system.queue.work("mails", () => {}, { group: "audit" });

@@ -139,7 +139,7 @@ test("a loop of spawns lets the event loop turn", async () => {
 });
 
 test("a loop over the records of a local queue lets the event loop turn", async () => {
-  await using system = await pul.actorSystem({ clock: hastyClock() });
+  await using system = await pul.actorSystem({ storage: "memory", clock: hastyClock() });
   const writer = await system.queue.write("numbers", { numBuckets: 1 });
   await writer.put(Array.from({ length: 2_000 }, (_, id) => ({ id })));
   let read = 0;
@@ -154,7 +154,7 @@ test("a loop over the records of a local queue lets the event loop turn", async 
 
 for (const size of [1, 100]) {
   test(`a loop that puts ${size} at a time into a local queue lets the event loop turn`, async () => {
-    await using system = await pul.actorSystem({ clock: hastyClock() });
+    await using system = await pul.actorSystem({ storage: "memory", clock: hastyClock() });
     const writer = await system.queue.write("numbers", { numBuckets: 1 });
     const records = Array.from({ length: size }, (_, id) => ({ id }));
     let stored = 0;
@@ -167,7 +167,7 @@ for (const size of [1, 100]) {
 }
 
 test("puts that yield to the event loop keep short timeouts, and end before a close", async () => {
-  await using system = await pul.actorSystem({ clock: hastyClock() });
+  await using system = await pul.actorSystem({ storage: "memory", clock: hastyClock() });
   const writer = await system.queue.write("numbers", { numBuckets: 1 });
   const records = Array.from({ length: 100 }, (_, id) => ({ id }));
   let hasTurned = false;
@@ -270,7 +270,7 @@ test("calls that fail at once are not rejected before their caller has the promi
 });
 
 test("calls to many buckets begin over several turns", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const writer = await system.queue.write("q", { numBuckets: 130 });
   await writer.flush();
   let turns = 0;

@@ -253,8 +253,12 @@ test("shutdown: the callback of a topic's reader finishes, unless it has called 
 async function twoNodes(limits: Partial<pul.Limits> = {}) {
   await using opening = new AsyncDisposableStack();
   const options = { addr: "127.0.0.1:0", gossip: "local", logger: pul.silentLogger } as const;
-  const leaving = opening.use(await pul.actorSystem({ ...options, workers: 2, limits }));
-  const other = opening.use(await pul.actorSystem({ ...options, seeds: [leaving.addr!] }));
+  const leaving = opening.use(
+    await pul.actorSystem({ storage: "memory", ...options, workers: 2, limits }),
+  );
+  const other = opening.use(
+    await pul.actorSystem({ storage: "memory", ...options, seeds: [leaving.addr!] }),
+  );
   const all = opening.move();
   return { leaving, other, [Symbol.asyncDispose]: () => all.disposeAsync() };
 }
@@ -338,12 +342,12 @@ test("GET /ready answers 503 while a node looks for the others", async () => {
 });
 
 test("shutdown: the global functions work for calls that are running", async () => {
-  const system = await pul.init();
+  const system = await pul.init({ storage: "memory" });
   class Caller {
     async call(): Promise<unknown[]> {
       await pause(100);
       const steps = await pul.resolve("steps", { cls: Steps });
-      assert.equal(await pul.init(), system);
+      assert.equal(await pul.init({ storage: "memory" }), system);
       await (await pul.queue.write("results")).put({ id: 1 });
       return [await steps.walk(1, 1), pul.isInitialized(), pul.getSystem() === system];
     }

@@ -57,7 +57,7 @@ if (doing === "plain") {
 }
 
 if (doing === "queue") {
-  await using system = await pul.actorSystem({ ...options, limits });
+  await using system = await pul.actorSystem({ storage: "memory", ...options, limits });
   await (await system.queue.write("jobs", { numBuckets: 1 })).put([{ id: 1 }, { id: 2 }]);
   const jobs = await system.queue.read<{ id: number }>("jobs", { group: "workers" });
   for await (const { id } of jobs) {
@@ -72,7 +72,7 @@ if (doing === "queue") {
 }
 
 if (doing === "nothing") {
-  const system = await pul.actorSystem(options);
+  const system = await pul.actorSystem({ storage: "memory", ...options });
   await system.shutdown();
   say("begun");
   setTimeout(() => {}, 20_000);

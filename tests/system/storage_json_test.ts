@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { readStorage, storageOf } from "../../lib/actors/system/options/default_storage.ts";
+import { readStorage, storageOf } from "../../lib/actors/system/options/storage_option.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";

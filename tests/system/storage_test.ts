@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { existsSync, mkdirSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";
-import { readStorage } from "../../lib/actors/system/options/default_storage.ts";
+import { readStorage } from "../../lib/actors/system/options/storage_option.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
@@ -69,7 +69,7 @@ test("storage: only init reads the variable, unless it is empty or the option is
     addr: "127.0.0.1:0",
     logger: pul.silentLogger,
   });
-  await backendOfQueue(system, "q");
+  await backendOfQueue(system, "q", { backend: "memory" });
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr!, PULSING_STORAGE: "wrong" });
   assert.equal((await pulsing("queue q").values())[0].backend, "memory");
 });

@@ -98,7 +98,7 @@ test("only faults of a storage count, and they end after five minutes without an
 });
 
 test("a storage that fails to read for an entity that is awake is a trouble too", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const storage = new MemoryStorage();
   const tally = pul.entity(Tally, { name: "Tally", system, backend: () => storage }).at("a");
   await tally.add();

@@ -22,7 +22,7 @@ const NOBODY = {
   failedSubscribers: [],
 };
 
-const quiet = () => pul.actorSystem({ logger: silentLogger });
+const quiet = () => pul.actorSystem({ storage: "memory", logger: silentLogger });
 
 /** A reader that is started, and what it got. */
 async function started<T = unknown>(

@@ -9,8 +9,14 @@ import { Counter, Relay } from "./worker_actors.ts";
 const placement = "worker";
 
 async function twoNodes(): Promise<readonly [pul.ActorSystem, pul.ActorSystem, AsyncDisposable]> {
-  const here = await pul.actorSystem({ addr: "127.0.0.1:0", workers: 2, gossip: "local" });
+  const here = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    workers: 2,
+    gossip: "local",
+  });
   const there = await pul.actorSystem({
+    storage: "memory",
     addr: "127.0.0.1:0",
     seeds: [here.addr!],
     gossip: "local",

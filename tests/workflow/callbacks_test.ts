@@ -10,7 +10,7 @@ import { fail, never, ONCE, pause, Rig } from "./rig.ts";
 
 test("each attempt sees the AsyncLocalStorage values under which its step was asked for", async () => {
   const trace = new AsyncLocalStorage<string>();
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const read = async ({ attempt }: pul.StepContext) => {
     await pause(1);
     assert.equal(attempt, 2);
@@ -132,7 +132,7 @@ test("status and a replay read a long journal in small pages, and let the event 
     }
   }
   const storage = new Counting();
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   let replayed: number[] = [];
   const declare = () =>
     pul.workflow("crawl", async (run) => {

@@ -108,7 +108,7 @@ test("a parent gets the error of a child with its type, and its status names tha
 });
 
 test("a child has the user of its parent", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const options = { backend: "memory", system } as const;
   const Who = pul.workflow("who", (run) => run.user, options);
   const Parent = pul.workflow("parent", (run) => run.child("ask", Who), options);
@@ -451,7 +451,7 @@ test("a run with children or limits has entity version 2, and no other run has",
 });
 
 test("children and limits have the types of their workflow", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const options = { backend: "memory", system } as const;
   const concurrency = { key: (id: pul.EntityKey) => `${id[0]}` }; // it may leave the arguments out
   const Length = pul.workflow("length", (_run, text: string) => text.length, {

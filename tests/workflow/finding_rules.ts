@@ -34,7 +34,7 @@ export function declareFates(system: pul.ActorSystem, storage: Storage): Fates {
 }
 
 export function startNode(logger: pul.Logger = pul.silentLogger): Promise<pul.ActorSystem> {
-  return pul.actorSystem({ logger });
+  return pul.actorSystem({ storage: "memory", logger });
 }
 
 /** Compares each kind of query with what the statuses of the runs say. */

@@ -183,7 +183,7 @@ test("status has the arguments, results and taken events only with values", asyn
 test("a run that a later release has stored stays in the index, and is not deleted", async () => {
   await using folder = await temporaryFolder();
   const open = async () => {
-    const system = await pul.actorSystem({ logger: pul.silentLogger });
+    const system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const runs = pul.workflow("later", () => 1, { system, storagePath: folder.path });
     return { runs, [Symbol.asyncDispose]: () => system.shutdown() };
   };

@@ -270,6 +270,7 @@ test("runs at the end of a long queue leave memory at once, and get their turn",
 
 test("the slots, the queued runs and the age of the oldest are metrics", async () => {
   await using system = await pul.actorSystem({
+    storage: "memory",
     addr: "127.0.0.1:0",
 
     logger: pul.silentLogger,

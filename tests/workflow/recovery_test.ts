@@ -230,7 +230,7 @@ test("a repeated call gives up soon when the only host of its workflow has died"
 });
 
 test("a status call that a shutdown of the global system ends keeps its own error", async () => {
-  await pul.init({ logger: pul.silentLogger });
+  await pul.init({ storage: "memory", logger: pul.silentLogger });
   const status = pul.workflow("nowhere").at("r").status();
   const failed = assert.rejects(status, { kind: "shutdown" });
   await pul.shutdown();
@@ -244,7 +244,7 @@ test("an export of a waiting run continues after its import", async () => {
   const chunks = await from.cluster.run(
     Array.fromAsync(from.runs.export({ system: from.cluster.at(0).system })),
   );
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const Copy = pul.workflow("w", from.body, { backend: "memory", system });
   await Copy.import(new Blob(chunks as BlobPart[]).stream());
   await Copy.at("r").send("go", 7);

@@ -227,7 +227,7 @@ test("a status that is read while rounds end shows one round", async () => {
 
 test("a run that only continues still answers status and cancel", async () => {
   await using Spin = pul.workflow("spin", (run) => run.continueWith(), { backend: "memory" });
-  await pul.init({ logger: pul.silentLogger });
+  await pul.init({ storage: "memory", logger: pul.silentLogger });
   try {
     const run = Spin.at("r");
     await run.start();

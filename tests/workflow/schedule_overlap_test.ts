@@ -59,7 +59,11 @@ test("a run that blocks its schedule is reported from the first skip to its end,
 });
 
 test("a metric counts the skipped times, and not as runs", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const scrape = async () => await (await fetch(`http://${system.addr}/metrics`)).text();
   await scrape();
   const schedule = { cron: "* * * * * *", overlap: "skip" } as const;

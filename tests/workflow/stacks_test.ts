@@ -91,7 +91,7 @@ test("a caught error has the same stack in a replay, and keeps it as a cause", a
 });
 
 test("the stack of an actor that a step calls is kept", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const bank = await system.spawn({ receive: charge });
   const body: Body = (run) => run.step("pay", () => bank.ask(1), ONCE);
   const run = pul.workflow("w", body, { backend: "memory", system }).at("r");

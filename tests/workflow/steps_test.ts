@@ -324,7 +324,7 @@ test("a run refuses more than 1 024 events that nobody takes", async () => {
 test("a run ends at its limit of steps, and says how to go on", async () => {
   const warnings: string[] = [];
   const logger = { ...pul.silentLogger, warn: (message: string) => void warnings.push(message) };
-  await using system = await pul.actorSystem({ logger });
+  await using system = await pul.actorSystem({ storage: "memory", logger });
   const Loop = pul.workflow("loop", (run) => {
     for (let n = 0; n <= 100_000; n++) void run.step("a", () => {});
     return never();

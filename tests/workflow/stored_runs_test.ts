@@ -14,7 +14,7 @@ async function openFixtures() {
   await using stack = new AsyncDisposableStack();
   const { path } = stack.use(await temporaryFolder());
   cpSync(VERSION_5, path, { recursive: true });
-  const system = stack.use(await pul.actorSystem({ logger: pul.silentLogger }));
+  const system = stack.use(await pul.actorSystem({ storage: "memory", logger: pul.silentLogger }));
   const options = { system, backend: "sqlite", storagePath: path, version: 1 } as const;
   return Object.assign(stack.move(), { options });
 }

@@ -55,7 +55,7 @@ for (const [name, detour] of Object.entries(DETOURS)) {
 }
 
 test("on the real clock, each of many results waits for the ticks of the one before", async () => {
-  await using system = await pul.init({ logger: pul.silentLogger });
+  await using system = await pul.init({ storage: "memory", logger: pul.silentLogger });
   const indexes = Array.from({ length: 600 }, (_, index) => index);
   const runs = pul.workflow("ticking", async (run) => {
     const order: number[] = [];

@@ -7,7 +7,7 @@ import { MemoryStorage } from "../../lib/services/entity/storage/memory_storage.
 import { test } from "../harness.ts";
 
 test("a workflow takes an event, retries a step, sleeps and streams", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const Refund = pul.workflow("refund", async (run, cents: number) => {
     const isApproved = await run.waitFor<boolean>("approval");
     await run.sleep("cool off", { afterMs: 1 });
@@ -40,7 +40,7 @@ test("a workflow takes an event, retries a step, sleeps and streams", async () =
 });
 
 test("each step takes one write, and no step begins before it", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const sizes: number[] = [];
   class Counting extends MemoryStorage {
     override commit(...write: Parameters<MemoryStorage["commit"]>) {
@@ -66,7 +66,7 @@ test("each step takes one write, and no step begins before it", async () => {
 });
 
 test("a run and the calls of its steps have the user who has started it", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const actor = await system.spawn({ receive: () => pul.context().user });
   const Who = pul.workflow("who", async (run) => {
     await run.waitFor("go");
@@ -84,7 +84,7 @@ test("an error of a class of one's own keeps its name, message, code and cause",
     override name = "Declined";
     code = "card";
   }
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const decline = () => Promise.reject(new Declined("no", { cause: new RangeError("limit") }));
   const Pay = pul.workflow("pay", (run) =>
     run.step("pay", decline, { attempts: 1 })
@@ -97,7 +97,7 @@ test("an error of a class of one's own keeps its name, message, code and cause",
 });
 
 test("a run in memory that never waits still lets timers and calls through", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const Busy = pul.workflow("busy", async (run) => {
     for (let n = 0; n < 50_000; n++) {
       await (run.id === "steps" ? run.step("a", () => {}) : run.sleep("a", { afterMs: 0 }));
@@ -112,7 +112,7 @@ test("a run in memory that never waits still lets timers and calls through", asy
 });
 
 test("an error whose details cannot be stored keeps its class and code", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const refuse = () => Promise.reject(new pul.PulsingBusinessError(402, "no", new Blob()));
   const Pay = pul.workflow("pay", (run) => run.step("pay", refuse), { backend: "memory", system });
   await Pay.at("r").start();

@@ -27,7 +27,7 @@ import { keepOwner } from "./stray_rejections.ts";
  * import * as pul from "@pulsing/core";
  * import assert from "node:assert/strict";
  *
- * await using system = await pul.actorSystem({ logger: pul.silentLogger });
+ * await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
  * const reported = Promise.withResolvers<pul.Failure>();
  * using _ = system.onFailure(reported.resolve);
  * await system.queue.work("emails", () => Promise.reject(new Error("bounced")), { attempts: 1 });

@@ -45,7 +45,7 @@ import type { Placement } from "./placement/placement.ts";
 import type { Resolver } from "./resolving/resolver.ts";
 import { backup, restore } from "./services/lazy_backups.ts";
 import { lazyQueues, lazyTopics } from "./services/lazy_services.ts";
-import { checkDeclarations } from "./services/production_checks.ts";
+import { checkDeclarations } from "./services/storage_choice.ts";
 import { addNode } from "./services/service_host.ts";
 import { argumentsAfterOptions, unlessIndex } from "../../base/options_argument.ts";
 import { checkIsSpawnOptions, ownerOf } from "./spawning.ts";
@@ -61,7 +61,7 @@ import { NodeLog } from "./node_log.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
 
 const storageCode = new LateModule(
-  () => import("./options/default_storage.ts"),
+  () => import("./options/storage_option.ts"),
   "in simulations too",
 );
 
@@ -180,7 +180,8 @@ export class ActorSystem implements AsyncDisposable {
     for (const entry of early) log.remember(entry);
     const resolved = { ...given, logger: log.logger };
     if (options.storage !== undefined) {
-      resolved.storage = await (await storageCode.load()).storageOf(options, resolved.logger);
+      const named = await (await storageCode.load()).storageOf(options, resolved.logger);
+      resolved.storage = { ...named, directory: given.storage.directory, isDefault: false };
     }
     const network = await chooseNetwork(resolved, chosen);
     const system = new ActorSystem(resolved, network, onShutdown, new Workers(), log);
@@ -600,7 +601,7 @@ export class ActorSystem implements AsyncDisposable {
    * ```ts
    * import * as pul from "@pulsing/core";
    *
-   * await using system = await pul.actorSystem();
+   * await using system = await pul.actorSystem({ storage: "memory" });
    * const sent = Promise.withResolvers<void>();
    * await system.queue.work("emails", () => sent.resolve());
    * await system.hold({ queue: "emails" });

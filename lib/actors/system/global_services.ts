@@ -18,7 +18,7 @@ import { hostOf } from "./services/service_host.ts";
  * import * as pul from "@pulsing/core";
  * import assert from "node:assert/strict";
  *
- * await pul.init();
+ * await pul.init({ storage: "memory" });
  * const writer = await pul.queue.write("visits", { bucketColumn: "user" });
  * await writer.put([{ user: "ann", page: "/" }, { user: "ann", page: "/about" }]);
  * const reader = await pul.queue.read("visits");

@@ -140,10 +140,10 @@ export class NodeParts<N extends Network = Network> {
     const { links, cluster } = this.network;
     this.links = links;
     this.cluster = cluster;
-    const { random, logger, storage, isHeld, production } = options;
+    const { random, logger, storage, isHeld } = options;
     const nodeEvents = (signal: AbortSignal) => this.resolver.nodeEvents(signal);
     const parts = { system, node, refs, cluster, random, logger, storage, nodeOptions, nodeEvents };
-    const host = new ServiceHost({ ...parts, isHeld, isProduction: production });
+    const host = new ServiceHost({ ...parts, isHeld });
     this.services = host;
     const resolver = new Resolver(node, refs, cluster, threads);
     this.resolver = resolver;

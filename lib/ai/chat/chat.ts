@@ -7,8 +7,7 @@
  */
 
 import type * as ai from "ai";
-import { DEFAULT_BACKEND, entity, servicesOf } from "../../services/entity/entity.ts";
-import type { EntityClass } from "../../services/entity/entity_types.ts";
+import { DECLARED_AS, entity, servicesOf } from "../../services/entity/entity.ts";
 import { isPulsingError } from "../../base/errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import {
@@ -26,12 +25,7 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { ARGUMENT_RULES } from "../../services/workflow/run_control.ts";
-import {
-  entityOptionsOf,
-  IS_CHAT,
-  workflow,
-  WORKFLOW_OPTIONS,
-} from "../../services/workflow/workflow.ts";
+import { entityOptionsOf, workflow, WORKFLOW_OPTIONS } from "../../services/workflow/workflow.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import type { HistoryBounds } from "../history/history.ts";
 import { isPlainWebUrl } from "../history/web_url.ts";
@@ -131,21 +125,23 @@ export function chat(
     answerIn(run, input, { answer, summarize, fitHistory, parts });
   // A run stores no files: these rules make it read them from the conversation (`run_input.ts`).
   Reflect.set(body, ARGUMENT_RULES, inputRules(() => parts));
-  Reflect.set(body, IS_CHAT, true);
+  const declaredAs = { [DECLARED_AS]: `chat "${name}"` };
+  Object.assign(body, declaredAs);
   const keepMs = Math.max(read.keepMs, SHORTEST_KEEP_MS);
   // The app's `concurrency.key` has to see file parts, and not the notes that a run stores for
   // them.
   const concurrency = seeingFiles(read.concurrency);
   const runs = workflow(name, body, { ...workflowOptions, keepMs, concurrency });
+  class OwnList extends ChatList {}
   // `list` is not declared read-only, so it waits for earlier calls. A client that has just posted
   // a message therefore gets a list that has the conversation's update.
-  const lists = entity(onDisk(ChatList), { ...storage, name: `chats-${name}` });
+  const lists = entity(Object.assign(OwnList, declaredAs), { ...storage, name: `chats-${name}` });
   class OwnConversation extends Conversation {
     constructor() {
       super(parts);
     }
   }
-  const conversations = entity(onDisk(OwnConversation), {
+  const conversations = entity(Object.assign(OwnConversation, declaredAs), {
     ...storage,
     name: `chat-${name}`,
     readOnly: ["messages", "page", "find", "current", "question", "fileUrls"],
@@ -188,9 +184,4 @@ export function chat(
       for (const part of [runs, conversations, lists]) await part[Symbol.asyncDispose]();
     },
   };
-}
-
-/** Gives a class the default backend of workflows. */
-function onDisk<C extends EntityClass>(cls: C): C {
-  return Object.assign(cls, { [DEFAULT_BACKEND]: "sqlite" });
 }

@@ -218,7 +218,7 @@ export interface JobWriter<T extends object = WritableRecord> extends QueueWrite
  * import * as pul from "@pulsing/core";
  * import assert from "node:assert/strict";
  *
- * await using system = await pul.actorSystem();
+ * await using system = await pul.actorSystem({ storage: "memory" });
  * await using writer = await system.queue.write("jobs", { numBuckets: 1 });
  * await writer.put([{ id: 1 }, { id: 2 }]);
  * const jobs = await system.queue.read("jobs", { group: "workers" });
@@ -321,8 +321,9 @@ export interface QueueReader<T extends object = QueueRecord>
  * import * as pul from "@pulsing/core";
  * import assert from "node:assert/strict";
  *
- * await using one = await pul.actorSystem({ addr: "127.0.0.1:0" });
- * await using two = await pul.actorSystem({ addr: "127.0.0.1:0", seeds: [one.addr!] });
+ * const node = { addr: "127.0.0.1:0", storage: "memory" };
+ * await using one = await pul.actorSystem(node);
+ * await using two = await pul.actorSystem({ ...node, seeds: [one.addr!] });
  * await using writer = await one.queue.write("jobs");
  * const { bucketId } = await writer.put({ id: "u1", data: "hello" });
  * assert.equal(bucketId, 0);
@@ -374,7 +375,7 @@ export interface Queues {
    * import * as pul from "@pulsing/core";
    * import assert from "node:assert/strict";
    *
-   * await using system = await pul.actorSystem({ logger: pul.silentLogger });
+   * await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
    * await using writer = await system.queue.write("emails");
    * await writer.put({ to: "ann" }, { jobId: "welcome-ann" });
    * const sent = Promise.withResolvers<string>();

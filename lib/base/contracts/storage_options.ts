@@ -19,6 +19,28 @@ export interface StorageOptions {
   readonly backendOptions?: Readonly<Record<string, unknown>>;
 }
 
+/** The folders of `"sqlite"` without a `storagePath`. */
+export const DEFAULT_FOLDERS = { entities: "entity_storage", queues: "queue_storage" } as const;
+
+/** A storage whose relative folders do not depend on `process.chdir`. */
+export interface PlacedStorage extends StorageOptions {
+  /**
+   * The directory that relative paths start from.
+   *
+   * @default the working directory
+   */
+  readonly directory?: string;
+}
+
+/** The storage of a system. Its `directory` is the working directory at the system's start. */
+export interface SystemStorage extends PlacedStorage {
+  readonly directory: string;
+  /** Whether the option `storage` is not set. */
+  readonly isDefault: boolean;
+  /** If the default must not be used, the reason for the error of `checkStorageChoice`. */
+  readonly whyChoose?: string | undefined;
+}
+
 /** Returns settings that can travel: they have these options, apart from their functions. */
 export function withPlainOptions<S extends Pick<StorageOptions, "backendOptions">>(
   settings: S,

@@ -12,7 +12,7 @@
  * @module
  */
 
-import type { StorageOptions } from "./storage_options.ts";
+import type { SystemStorage } from "./storage_options.ts";
 import type { KeeperThread } from "./lease_keeper.ts";
 import type { NodeId } from "../address.ts";
 import type { Limits } from "../limits.ts";
@@ -39,15 +39,13 @@ export interface WorkerSettings {
    * Whether the variable `PULSING_HOLD` keeps this process from starting steps, jobs and timers.
    */
   readonly isHeld?: boolean;
-  /** The node's option `production`. */
-  readonly production?: boolean;
   readonly limits: Limits;
   readonly isolate: "reference" | "clone";
   readonly zeroCopy: "auto" | "off" | "force";
   /** The deadline of calls that set none; `undefined` for none. */
   readonly callTimeoutMs: number | undefined;
   /** The default storage of queues, without the functions among its options. */
-  readonly storage: StorageOptions | undefined;
+  readonly storage: SystemStorage;
 }
 
 /** The two ends of a channel. Each uses call ids that the other one does not. */

@@ -1,14 +1,18 @@
 /**
- * Checks the path that a user gives for the folder of a SQLite storage. It refuses a path that was
- * written for a shell, as a URL or for another tool, such as `~/data`, because that would silently
- * create a folder of that very name.
+ * Finds the folders of a SQLite storage, and checks the path that a user gives for one. It refuses a
+ * path that was written for a shell, as a URL or for another tool, such as `~/data`, because that
+ * would silently create a folder of that very name.
  *
  * @module
  */
 
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
+import { DEFAULT_FOLDERS, type PlacedStorage } from "../contracts/storage_options.ts";
 import type { Logger } from "./logger.ts";
+
+/** What says where the folders of a storage are. */
+export type FolderPlace = Pick<PlacedStorage, "storagePath" | "directory">;
 
 /** Forms that would silently become part of a folder's name, and what to do about each. */
 const MISREAD: readonly (readonly [form: RegExp, advice: string])[] = [
@@ -28,6 +32,14 @@ const MISREAD: readonly (readonly [form: RegExp, advice: string])[] = [
 /** The folders about which this process has warned. All classes and queues may share one. */
 const warned = new Set<string>();
 
+/** The absolute path of the folder that has the entities, or the queues, of a storage. */
+export function folderOf(
+  kind: keyof typeof DEFAULT_FOLDERS,
+  { storagePath = DEFAULT_FOLDERS[kind], directory = "." }: FolderPlace,
+): string {
+  return resolve(directory, storagePath);
+}
+
 /**
  * Checks the path of a storage's folder. If a folder of that very name exists, it may have data, so
  * it is accepted with a warning.
@@ -36,11 +48,12 @@ const warned = new Set<string>();
  * place may contain a password.
  * @throws {TypeError} The path would make another folder than was meant.
  */
-export function checkFolderPath(option: string, path: string | undefined, logger: Logger): void {
+export function checkFolderPath(option: string, place: FolderPlace, logger: Logger): void {
+  const { storagePath: path, directory = "." } = place;
   if (path === undefined) return;
   const [, advice] = MISREAD.find(([form]) => form.test(path)) ?? [];
   if (advice === undefined) return;
-  const folder = resolve(path);
+  const folder = resolve(directory, path);
   if (!existsSync(folder)) throw new TypeError(`Cannot use the folder of ${option}: ${advice}`);
   if (warned.has(folder)) return;
   warned.add(folder);

@@ -44,11 +44,23 @@ export type Permission =
 /** The parts of `Deno` that describe the process. */
 interface DenoGlobal {
   readonly pid: number;
+  cwd(): string;
   readonly stderr?: { isTerminal?(): boolean };
   cpuUsage?(): { readonly user: number; readonly system: number };
 }
 
 type Permissions = Record<"querySync" | "requestSync", (wanted: Permission) => { state: string }>;
+
+/** The working directory, or `"."` if it was deleted, which a program without files need not mind. */
+export function workingDirectory(): string {
+  // The first use of `process` on Deno would load a module.
+  const global = globalThis as { readonly Deno?: DenoGlobal; readonly process: { cwd(): string } };
+  try {
+    return (global.Deno ?? global.process).cwd();
+  } catch {
+    return ".";
+  }
+}
 
 /** Whether the process has a permission. Deno does not prompt, which would stop the whole node. */
 export function isGranted(permission: Permission): boolean {

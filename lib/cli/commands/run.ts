@@ -67,7 +67,7 @@ export const run: Command = {
     "no-spawn": { help: "Only register the classes, for other nodes to place actors here" },
     "no-stacks": { help: "Send errors to callers without their stacks" },
     production: {
-      help: "Refuse to run without a storage, version or name where one is needed",
+      help: "Demand a storage from a program that stores something",
     },
     ...PYTHON_FLAGS,
     watch: {
@@ -111,7 +111,7 @@ async function host(invocation: Invocation, sources: readonly Source[]): Promise
   };
   await using _nodes = { [Symbol.asyncDispose]: drain };
   const system = await untilAborted(init(options), signal);
-  output.note(await checkOwner(hostOf(system).storage ?? {}, "serve"));
+  output.note(await checkOwner(hostOf(system).storage, "serve"));
   for (const env of others) {
     const starting = actorSystem(siblingOptions(options, system.addr ?? "", siblings.length + 1));
     siblings.push({ system: await untilAborted(starting, signal), env });

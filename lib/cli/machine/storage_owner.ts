@@ -8,10 +8,11 @@
  */
 
 import { statSync } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { dirname } from "node:path";
 import process from "node:process";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
+import { folderOf } from "../../base/platform/folder_path.ts";
 import { HOLDS_CLASS } from "../../services/entity/key.ts";
 import type { StorageUse } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
@@ -33,7 +34,7 @@ export async function checkOwner(
   const { listFiles } = await loadOutsideCalls(() =>
     import("../../operations/storage_readers/sqlite_reader.ts")
   );
-  const folder = resolve(storage.storagePath ?? "entity_storage");
+  const folder = folderOf("entities", storage);
   const files = listFiles(storage);
   const owners = files.length > 0 ? files.map(({ path }) => ownerOf(path)) : [ownerOf(folder)];
   const owner = owners.find((uid) => uid !== 0);

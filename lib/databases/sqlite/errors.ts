@@ -19,6 +19,8 @@ interface FailurePattern extends Omit<SqliteFailure, "state"> {
 
 const FULL = /database or disk is full|ENOSPC/;
 
+const OR_MEMORY = '; to keep nothing on a disk, set "storage" to "memory"';
+
 const PATTERNS: readonly FailurePattern[] = [
   {
     pattern: FULL,
@@ -68,7 +70,7 @@ const PATTERNS: readonly FailurePattern[] = [
     retryable: false,
     state: (path) =>
       `"${path}" may not be written or read, run as the user who owns it, or change its ` +
-      'permissions or "storagePath"',
+      `permissions or "storagePath"${OR_MEMORY}`,
   },
   {
     pattern: /ENOTDIR|EEXIST|EISDIR|ENOENT/,
@@ -112,7 +114,8 @@ export function isFull(thrown: unknown): boolean {
 export function sqliteFailure(path: string, thrown: unknown, sizeOption?: string): SqliteFailure {
   const { message } = asError(thrown);
   if (message.includes("--allow-")) {
-    const state = `Deno allows no access to "${path}", run again with --allow-read --allow-write`;
+    const state =
+      `Deno allows no access to "${path}", run again with --allow-read --allow-write${OR_MEMORY}`;
     return { kind: "storage-failed", retryable: false, state };
   }
   if (

@@ -14,11 +14,13 @@ import {
   readdirSync,
   realpathSync,
   statSync,
+  writeFileSync,
 } from "node:fs";
-import { dirname } from "node:path";
+import { basename, dirname, join } from "node:path";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
+import { DEFAULT_FOLDERS } from "../../base/contracts/storage_options.ts";
 import { asError } from "../../base/errors.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { Logger } from "../../base/platform/logger.ts";
@@ -46,9 +48,17 @@ let hasWarned = false;
  */
 export function openDatabase(path: string): DatabaseSync {
   for (const name of ["read", "write"] as const) checkPermission({ name, path });
-  mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
+  makeFolder(dirname(path));
   createPrivately(path);
   return new DatabaseSync(path);
+}
+
+/** A new default folder appears in a project without being asked for, so git is to ignore it. */
+function makeFolder(path: string): void {
+  const outermost = mkdirSync(path, { recursive: true, mode: 0o700 });
+  if (outermost === undefined) return;
+  if (!Object.values<string>(DEFAULT_FOLDERS).includes(basename(outermost))) return;
+  writeFileSync(join(outermost, ".gitignore"), "*\n", { mode: OWNER_ONLY });
 }
 
 /**

@@ -58,14 +58,14 @@ export interface Piece {
 export async function* backUp(
   host: ServiceHost,
   given: AbortSignal,
-  storage: StorageOptions = host.storage ?? {},
+  storage: StorageOptions = host.storage,
 ): AsyncGenerator<Piece, void> {
   const { clock } = host;
   const unread = new AbortController();
   const signal = AbortSignal.any([given, host.draining, unread.signal]);
   const giveUp = () => unread.abort(new PulsingTimeoutError("read the backup", UNREAD_MS));
   const writer = new FrameWriter<Part>(new RecordCodec(host.refs), BACKUP_FORMAT.name);
-  const servesApp = storage.backend === host.storage?.backend;
+  const servesApp = storage.backend === host.storage.backend;
   let restedAt = clock.now();
   const parts = partsOf(host, storage);
   let timer: Timer | undefined;

@@ -30,7 +30,7 @@ class BackupActor {
 
   /** Whether the node has the option `storage`. */
   hasStorage(): boolean {
-    return this.#host.storage !== undefined;
+    return !this.#host.storage.isDefault;
   }
 
   /** Streams a backup, in pieces that fit into a message. */

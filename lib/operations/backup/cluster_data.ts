@@ -51,8 +51,8 @@ export async function* hostedPages(
  * of its own, so its definition is compared with the node's option `storage`.
  */
 export async function openQueues(host: ServiceHost): Promise<Map<string, boolean>> {
-  const own = await queueStorageOf(host) ?? {};
-  const { backend = "memory", storagePath, backendOptions = {} } = own;
+  const own = await queueStorageOf(host);
+  const { backend, storagePath, backendOptions = {} } = own;
   const queues = new Map<string, boolean>();
   for (const queue of await listQueues(host)) {
     const known = await findDefinition(host, queue);

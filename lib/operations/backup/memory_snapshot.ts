@@ -23,7 +23,8 @@ import type { Snapshot } from "./snapshot.ts";
 
 /** Lists the classes and queues. They are read when they are asked for. */
 export async function takeSnapshot(host: ServiceHost, codec: RecordCodec): Promise<Snapshot> {
-  const backends = host.storage === undefined ? /^(?:memory|sqlite) / : /^memory /;
+  // Only a simulated node defaults to memory, and it has its runs in SQLite.
+  const backends = host.storage.isDefault ? /^(?:memory|sqlite) / : /^memory /;
   // Hosted classes are those that some node runs. They are read through those nodes.
   const hosted = [...hostedClasses(host)].filter(([, storage]) => backends.test(storage));
   // A restore into memory may have filled classes that are not declared yet.

@@ -6,25 +6,26 @@
  * @module
  */
 
-import type { StorageOptions } from "../../base/contracts/storage_options.ts";
-import type { EntityOpening } from "../../services/entity/storage/entity_storage.ts";
+import type { PlacedStorage } from "../../base/contracts/storage_options.ts";
+import type { InternalOpening } from "../../services/entity/storage/entity_storage.ts";
 import type { BucketName } from "../../services/queue/bucket_name.ts";
 import { DEFAULT_TIMEOUT_MS } from "../../services/queue/clients/default_timeout.ts";
 import { QueueHandle } from "../../services/queue/clients/queue_handle.ts";
 import type { QueueDefinition } from "../../services/queue/definition.ts";
 import type { BucketOpening } from "../../services/queue/storage.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { folderOf } from "../../base/platform/folder_path.ts";
 import { randomId } from "../../base/platform/random.ts";
 
 /** The arguments with which a backend opens a class, bypassing the nodes that host it. */
 export function classOpening(
   host: ServiceHost,
-  { storagePath, backendOptions = {} }: StorageOptions,
+  { storagePath, directory, backendOptions = {} }: PlacedStorage,
   name: string,
-): EntityOpening {
+): InternalOpening {
   const { nodeId, clock, random, logger } = host;
   const isMember = (other: string) => host.isMember(other);
-  return { name, storagePath, backendOptions, nodeId, isMember, clock, random, logger };
+  return { name, storagePath, directory, backendOptions, nodeId, isMember, clock, random, logger };
 }
 
 /**
@@ -33,12 +34,13 @@ export function classOpening(
  */
 export function bucketOpening(
   host: ServiceHost,
-  { storagePath, backendOptions = {} }: StorageOptions,
+  storage: PlacedStorage,
   { queue, bucketId }: BucketName,
 ): BucketOpening {
   const { clock, logger, ended: signal } = host;
   const owner = { nodeId: host.service(Opener).id, isGone: () => false, isMember: () => true };
-  const place = { queue, bucketId, storagePath, backendOptions };
+  const { backendOptions = {} } = storage;
+  const place = { queue, bucketId, storagePath: folderOf("queues", storage), backendOptions };
   return { ...place, ...owner, durability: "flush", clock, logger, signal };
 }
 

@@ -103,7 +103,7 @@ export async function storeRequests(
   host: ServiceHost,
   rows: readonly RequestRow[] | "none",
 ): Promise<void> {
-  const client = new PostgresClient(postgresOptions(host.storage?.backendOptions ?? {}), host);
+  const client = new PostgresClient(postgresOptions(host.storage.backendOptions ?? {}), host);
   const table = `${client.options.schema}.requests`;
   const insert = `INSERT INTO ${table} (${REQUEST_COLUMNS}) SELECT ${REQUEST_COLUMNS}
     FROM json_populate_recordset(NULL::${table}, $1::json) ON CONFLICT DO NOTHING`;

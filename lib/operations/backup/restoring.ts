@@ -23,6 +23,7 @@ import { RecordCodec } from "../../services/entity/storage/record_codec.ts";
 import { type ErrorKind, PulsingRuntimeError } from "../../base/errors.ts";
 import { NUM_BUCKETS } from "../../services/queue/definition.ts";
 import { possibleOwners } from "../../services/hosting/key_owners.ts";
+import { checkStorageChoice } from "../../actors/system/services/storage_choice.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { TimeSlice } from "../../base/platform/time_slice.ts";
 import { untilAborted } from "../../base/platform/when_aborted.ts";
@@ -99,8 +100,9 @@ async function* marked(
 
 async function targetOf(host: ServiceHost, mark: RestoreMark): Promise<RestoreTarget> {
   const { storage } = host;
-  if (storage === undefined) {
-    throw refused('the node has no storage, set "storage" or use --storage', "unsupported");
+  checkStorageChoice(host, "the backup");
+  if (storage.isDefault && storage.backend === "memory") {
+    throw refused('a simulated node needs the option "storage" for that', "unsupported");
   }
   if (storage.backend === "memory" && possibleOwners(host).length > 1) {
     throw refused("a restore into memory must come before other nodes join", "unsupported");

@@ -22,7 +22,7 @@ import { bucketKey, type BucketName } from "../../services/queue/bucket_name.ts"
 import { isIntact, SqliteBatches } from "../../services/queue/sqlite/batches.ts";
 import { checkFormat } from "../../services/queue/sqlite/claim.ts";
 import { SqliteGroups } from "../../services/queue/sqlite/groups.ts";
-import { folderOf } from "../../services/queue/sqlite/storage.ts";
+import { folderOf } from "../../base/platform/folder_path.ts";
 import type { TableRow } from "../../services/queue/storage.ts";
 import { type Connection, statementsOf, tuplesOf } from "../../databases/sqlite/connection.ts";
 import { isBusy, sqliteFailure } from "../../databases/sqlite/errors.ts";
@@ -62,7 +62,7 @@ export async function takeSnapshot(
     const message = "Cannot back up or restore the storage: its files are simulated";
     throw new PulsingRuntimeError(message, { kind: "unsupported" });
   }
-  const folder = folderOf(storage.storagePath);
+  const folder = folderOf("queues", storage);
   const deadline = clock.now() + BUSY_MS;
   for (;;) {
     using readers = new DisposableStack();

@@ -16,7 +16,7 @@ import { afterOthers, explained } from "../../services/queue/sqlite/bucket_stora
 import { checkFormat } from "../../services/queue/sqlite/claim.ts";
 import type { Database } from "../../services/queue/sqlite/files.ts";
 import { SqliteGroups } from "../../services/queue/sqlite/groups.ts";
-import { folderOf } from "../../services/queue/sqlite/storage.ts";
+import { folderOf } from "../../base/platform/folder_path.ts";
 import type { BucketOpening, ReadLimits, StoredBatch } from "../../services/queue/storage.ts";
 import { storageError } from "../../services/queue/storage_error.ts";
 import { sqliteFailure } from "../../databases/sqlite/errors.ts";
@@ -49,7 +49,7 @@ export function names(storage: StorageOptions): StoredNames {
     );
     return { classes, ...queuesIn(files) };
   } catch (cause) {
-    const { state, ...failure } = sqliteFailure(folderOf(storage.storagePath), cause);
+    const { state, ...failure } = sqliteFailure(folderOf("queues", storage), cause);
     throw new PulsingRuntimeError(`Cannot list the storage: ${state}`, { ...failure, cause });
   }
 }
@@ -74,9 +74,9 @@ export async function viewBucket(opening: BucketOpening): Promise<BucketView | u
 }
 
 /** Lists the files of classes and then those of buckets, in a fixed order. It opens none. */
-export function listFiles({ storagePath }: StorageOptions): ListedFile[] {
-  const ofClasses = storagePath ?? "entity_storage";
-  const ofQueues = folderOf(storagePath);
+export function listFiles(storage: StorageOptions): ListedFile[] {
+  const ofClasses = folderOf("entities", storage);
+  const ofQueues = folderOf("queues", storage);
   const classes = entriesOf(ofClasses).sort().flatMap((name) => {
     const className = /^\+?([\w-]{1,64})\.sqlite$/.exec(name)?.[1];
     return className === undefined ? [] : { path: `${ofClasses}/${name}`, className };
@@ -131,7 +131,7 @@ async function withFile<R>(
   read: (database: Database) => R,
 ): Promise<R | undefined> {
   const { queue, bucketId, clock } = opening;
-  const folder = folderOf(opening.storagePath);
+  const folder = folderOf("queues", opening);
   const path = `${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}.sqlite`;
   const readOnce = () => {
     if (statOf(path) === undefined) return undefined;

@@ -79,11 +79,10 @@ export function isClassName(name: unknown): name is string {
 }
 
 /** @throws {TypeError} The name does not fit into paths, file names and NATS subjects. */
-export function checkClassName(name: unknown, advice: string = ""): string {
+export function checkClassName(name: unknown): string {
   if (isClassName(name)) return name;
   throw new TypeError(
-    `Cannot name entities "${String(name)}": expected 1 to 64 ASCII letters, digits, "_" and "-"` +
-      advice,
+    `Cannot name entities "${String(name)}": expected 1 to 64 ASCII letters, digits, "_" and "-"`,
   );
 }
 

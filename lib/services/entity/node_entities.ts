@@ -25,7 +25,6 @@ import { runningNodes, type ServiceHost } from "../../actors/system/services/ser
 import { Router } from "./calls/router.ts";
 import type { EntityDefinition } from "./entity_types.ts";
 import { HostLifecycle } from "./host/host_lifecycle.ts";
-import { hasMinifiedName } from "./minified_names.ts";
 import { MemoryStorage } from "./storage/memory_storage.ts";
 
 /** The classes that one system calls or runs, by name. */
@@ -62,11 +61,6 @@ export function host(services: ServiceHost, definition: EntityDefinition): void 
   const room = services.inRoom("entity");
   lifecycles.set(name, new HostLifecycle(room, definition, router, earlier, unhosted.get(name)));
   unhosted.delete(name);
-  if (definition.backend === "memory" || !hasMinifiedName(definition)) return;
-  room.logger.warn(
-    'the name of this class looks minified, so the next build may not find its states: set "name"',
-    { entity: name },
-  );
 }
 
 /**

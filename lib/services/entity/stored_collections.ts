@@ -119,7 +119,7 @@ export interface StoredMap<V> {
  *     return this.messages.slice(-count);
  *   }
  * }, { name: "Chat" });
- * await pul.init();
+ * await pul.init({ storage: "memory" });
  * for (const text of ["hi", "hello", "bye"]) await Chat.at("ann").say(text);
  * assert.deepEqual(await Chat.at("ann").last(2), ["hello", "bye"]);
  * await pul.shutdown();
@@ -150,7 +150,7 @@ export function storedList<T>(): StoredList<T> {
  *     return Array.fromAsync(this.files.entries({ prefix: folder }), ([path]) => path);
  *   }
  * }, { name: "Project" });
- * await pul.init();
+ * await pul.init({ storage: "memory" });
  * for (const path of ["src/b", "docs/a", "src/a"]) await Project.at("site").write(path, "…");
  * assert.deepEqual(await Project.at("site").list("src/"), ["src/a", "src/b"]);
  * await pul.shutdown();

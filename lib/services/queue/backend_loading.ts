@@ -10,9 +10,10 @@
 
 import { withPlainOptions } from "../../base/contracts/storage_options.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
+import { checkStorageChoice } from "../../actors/system/services/storage_choice.ts";
 import { loadOutsideCalls } from "../../base/platform/async_scope.ts";
 import { BUILT_IN, listBackends, registeredBackend } from "./backends.ts";
-import type { QueueDefinition } from "./definition.ts";
+import type { FullDefinition, QueueDefinition } from "./definition.ts";
 import { openMemoryBucket } from "./memory_storage.ts";
 import type { ServerProbe } from "./server_backend.ts";
 import type { Backend } from "./storage.ts";
@@ -109,16 +110,47 @@ export async function isSameAddress(
   return read(one.backendOptions ?? {}).address === read(other.backendOptions ?? {}).address;
 }
 
+/** The settings that a new queue takes from the system's storage. */
+export async function queueStorageOf(host: ServiceHost): Promise<FullDefinition> {
+  const { backend = "sqlite", storagePath, backendOptions } = withPlainOptions(host.storage);
+  const place = { ...(storagePath && { storagePath }), ...(backendOptions && { backendOptions }) };
+  return {
+    ...await withStorageFolder({ backend, ...place }, host),
+    backend,
+    hasSystemStorage: true,
+  };
+}
+
+/** Whether a request may create its queue, or is only about one that exists. */
+export type QueueUse = "create" | "inspect";
+
 /**
- * The settings that a new queue takes from the system's option `storage`; `undefined` if that is
- * not set.
+ * Like {@link queueStorageOf}, for a queue that no node has open and that is about to get that
+ * storage.
+ *
+ * @throws {TypeError} The system must choose a storage, and has not.
  */
-export async function queueStorageOf(host: ServiceHost): Promise<QueueDefinition | undefined> {
-  if (host.storage === undefined) return undefined;
-  return await withStorageFolder(
-    { ...withPlainOptions(host.storage), hasSystemStorage: true },
-    host,
-  );
+export function newQueueStorageOf(host: ServiceHost, queue: string): Promise<FullDefinition> {
+  checkStorageChoice(host, `queue "${queue}"`);
+  return queueStorageOf(host);
+}
+
+/**
+ * Like {@link newQueueStorageOf}, but `undefined` for a look at a queue that the default storage
+ * lacks. A misspelt name then fails, and a program that stores nothing gets no file.
+ */
+export async function storageFor(
+  host: ServiceHost,
+  queue: string,
+  use: QueueUse,
+): Promise<FullDefinition | undefined> {
+  const { isDefault, backend } = host.storage;
+  if (use === "inspect" && isDefault) {
+    if (backend === "memory" || !(await loadSqlite()).mayHaveQueue(host.storage, queue)) {
+      return undefined;
+    }
+  }
+  return await newQueueStorageOf(host, queue);
 }
 
 /** Whether every key of `options` is an option of the built-in backend. */
@@ -139,11 +171,11 @@ export async function knowsOptions(backend: string, options: BackendOptions): Pr
 /** Makes the folder of a queue in files absolute: each node may run in a different folder. */
 export async function withStorageFolder(
   requested: QueueDefinition,
-  { logger }: ServiceHost,
+  { logger, storage: { directory } }: ServiceHost,
 ): Promise<QueueDefinition> {
   if (requested.backend !== "sqlite") return requested;
   const { checkedFolderOf } = await loadSqlite();
-  const storagePath = checkedFolderOf(requested.storagePath, logger);
+  const storagePath = checkedFolderOf({ ...requested, directory }, logger);
   return {
     ...requested,
     storagePath,

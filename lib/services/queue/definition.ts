@@ -23,8 +23,6 @@ export interface QueueDefinition extends QueueStorageOptions {
   readonly isAnyPath?: true;
   /** Whether the backend comes from the option `storage` of the system that created the queue. */
   readonly hasSystemStorage?: true;
-  /** Whether the queue is in memory only because its creator had no `backend` and no `storage`. */
-  readonly hasDefaultBackend?: true;
 }
 
 /** The settings of a queue whose first writer does not choose any. */

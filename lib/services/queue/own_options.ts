@@ -95,7 +95,7 @@ export class OwnOptions {
 
   /** The system's `storage`, if the queue comes from that option and is on the same server. */
   async #systemStorageFor(known: FullDefinition): Promise<QueueDefinition> {
-    const { storage = {}, nodeOptions = {} } = this.#host;
+    const { storage, nodeOptions = {} } = this.#host;
     if (!known.hasSystemStorage) return {};
     // Nodes that link through their storage share it, even if they reach it at different addresses.
     return hasStorageLinks(nodeOptions) || await isSameAddress(storage, known) ? storage : {};

@@ -9,7 +9,7 @@
  * @module
  */
 
-import { DEFAULT_BACKEND, entity } from "../entity/entity.ts";
+import { DECLARED_AS, entity } from "../entity/entity.ts";
 import { storedMap } from "../entity/stored_collections.ts";
 import {
   anything,
@@ -153,6 +153,6 @@ function limitClass(rule: RateRule) {
   }
   return Object.defineProperties(Limit, {
     name: { value: RATE_LIMIT_PREFIX + rule.name },
-    [DEFAULT_BACKEND]: { value: "sqlite" },
+    [DECLARED_AS]: { value: `rate limit "${rule.name}"` },
   });
 }

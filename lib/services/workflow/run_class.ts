@@ -13,13 +13,7 @@
 import { currentEnvelope } from "../../actors/actor/current_call.ts";
 import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import type { StoredRequest } from "../../base/contracts/stored_requests.ts";
-import {
-  DEFAULT_BACKEND,
-  KEEP_SCHEDULE,
-  LATEST_VERSION,
-  ON_REQUEST,
-  SELF_CHECKING,
-} from "../entity/entity.ts";
+import { KEEP_SCHEDULE, LATEST_VERSION, ON_REQUEST, SELF_CHECKING } from "../entity/entity.ts";
 import type { ScheduleHost } from "../entity/entity_types.ts";
 import { SCHEDULE_KEY, SLOTS_KEY, WORKFLOW_PREFIX } from "../entity/key.ts";
 import { storedList, storedMap } from "../entity/stored_collections.ts";
@@ -212,7 +206,6 @@ export function runClass(
   return Object.defineProperties(Run, {
     name: { value: WORKFLOW_PREFIX + definition.name },
     [LATEST_VERSION]: { value: LATEST_RUN_VERSION },
-    [DEFAULT_BACKEND]: { value: "sqlite" },
     [ON_REQUEST]: { value: onRequest },
     [KEEP_SCHEDULE]: { value: definition.schedule && keepSchedule },
     // These methods skip the usual check, before a call, that the state in memory is the stored

@@ -129,9 +129,6 @@ const CONCURRENCY = {
 /** The methods of a workflow's entities that do not wait for a running call. */
 const READ_ONLY = ["status", "outline", "details", "hasClaim", "holderOf"] as const;
 
-/** Marks the body of a chat's workflow, so that the checks of `production` call it a chat. */
-export const IS_CHAT: unique symbol = Symbol();
-
 let hasCheckedTicks = false;
 const definitions = new WeakMap<object, WorkflowDefinition>();
 
@@ -145,8 +142,8 @@ const definitions = new WeakMap<object, WorkflowDefinition>();
  * @param name The name in the cluster and in the storage: up to 55 of `A-Z a-z 0-9 _ -`.
  * @param body Gets the run, and the arguments of `start`.
  * @param options The version, the storage, the schedule, and the limits of the runs.
- * @throws {TypeError | RangeError} The name or an option is wrong. Or a running system has the
- * option `production`, and the workflow lacks a `version` or a storage.
+ * @throws {TypeError | RangeError} The name or an option is wrong. Or a running system must
+ * choose a `storage`, and has not.
  * @category Workflows
  *
  * @example A refund that waits for its approval
@@ -202,10 +199,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   };
   checkTicksOnce();
   const cls = runClass(definition, (id, system) => workflow(name).at(id, { system }));
-  Reflect.set(cls, DECLARED_AS, {
-    what: IS_CHAT in definition.body ? `chat "${name}"` : what,
-    missingOption: version === undefined ? "version: 1" : undefined,
-  });
+  Reflect.set(cls, DECLARED_AS, Reflect.get(definition.body, DECLARED_AS) ?? what);
   const hosted = entity(cls, { ...storage, name: cls.name, readOnly: READ_ONLY });
   const declared = {
     ...workflowsOf(name, hosted, storage.system),

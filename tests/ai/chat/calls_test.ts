@@ -97,7 +97,7 @@ test("a watcher lasts as long as an answer is queued", async () => {
 });
 
 test("a shutdown ends a queued request, and leaves no timer of its watcher", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const chats = chat("c", sleeping, { system, backend: "memory" });
   await (await post(chats, question("first"))).body?.cancel();
   const queued = (await post(chats, question("queued"))).text().catch(String);

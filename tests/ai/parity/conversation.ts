@@ -117,7 +117,7 @@ async function inRun(
   mode: Mode,
   answer: (run: pul.WorkflowContext) => Promise<unknown>,
 ): Promise<{ result: unknown; page?: unknown }> {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   let stopped = Promise.withResolvers<void>();
   let hasEnded = false;
   const Answer = pul.workflow("answer", async (run) => {

@@ -36,7 +36,7 @@ const MARKS = {
 for (const provider of ["anthropic", "openai", "google"] as const) {
   test(`${provider}: a history with stopped answers makes a well-formed request`, async () => {
     await using server = await serveModel(provider, [...Object.values(STOPS), { text: "Yes" }]);
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const { model, requests } = server;
     const question: ai.UIMessage = { id: "q", role: "user", parts: [{ type: "text", text: "Hi" }] };
     const history = [question];

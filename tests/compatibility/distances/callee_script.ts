@@ -11,6 +11,6 @@ import "./tenant_subjects.ts";
 
 const link = LINKS.find(({ name }) => name === process.argv[2]);
 if (link === undefined) throw new RangeError(`Cannot find link "${process.argv[2]}"`);
-const { addr, nodeId } = await pul.actorSystem(nodeOptions(link, []));
+const { addr, nodeId } = await pul.actorSystem({ storage: "memory", ...nodeOptions(link, []) });
 // deno-lint-ignore no-console -- the first line is what the caller waits for
 console.log(`${addr} ${nodeId}`);

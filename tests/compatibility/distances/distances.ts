@@ -35,7 +35,7 @@ export function distancesTo(runtime: Runtime): readonly Distance[] {
 export const SAME_RUNTIME: readonly Distance[] = [...NEAR, ...distancesTo(ownRuntime)];
 
 async function alone(options: pul.InitOptions, placement: "local" | "worker"): Promise<Place> {
-  const system = await pul.actorSystem({ ...options, logger: pul.silentLogger });
+  const system = await pul.actorSystem({ storage: "memory", ...options, logger: pul.silentLogger });
   return {
     system,
     placement,
@@ -46,7 +46,7 @@ async function alone(options: pul.InitOptions, placement: "local" | "worker"): P
 async function openMemory(): Promise<Place> {
   const network = new pul.MemoryNetwork(pul.systemClock);
   const link = { name: "memory", transport: () => pul.memory(network), passphrase: "" };
-  const callee = await pul.actorSystem(nodeOptions(link, []));
+  const callee = await pul.actorSystem({ storage: "memory", ...nodeOptions(link, []) });
   return await join(link, `${callee.addr}`, callee.nodeId, () => callee.shutdown());
 }
 
@@ -65,7 +65,9 @@ async function join(
 ): Promise<Place> {
   await using opening = new AsyncDisposableStack();
   opening.defer(end);
-  const system = opening.use(await pul.actorSystem(nodeOptions(link, [addr])));
+  const system = opening.use(
+    await pul.actorSystem({ storage: "memory", ...nodeOptions(link, [addr]) }),
+  );
   const all = opening.move();
   return { system, placement, [Symbol.asyncDispose]: () => all.disposeAsync() };
 }

@@ -19,17 +19,22 @@ const REMOVED: readonly string[] = [
   "stop",
 ];
 
-/** The changes that the changelog's upgrade steps make in the examples. */
-const UPGRADES = [["19_tls.ts", '"guess"', '"a guess that is long enough"']] as const;
+/** The changes that the changelog's upgrade steps make in the programs. */
+const UPGRADES = {
+  examples: [
+    ["19_tls.ts", '"guess"', '"a guess that is long enough"'],
+    ["24_entity.ts", "  },\n);", '  },\n  { name: "Cart" },\n);'],
+    ["26_agent.ts", "entity(Agent)", 'entity(Agent, { name: "Agent" })'],
+  ],
+  "tests/compatibility/types": [
+    ["interface_values_test.ts", "    },\n  );", '    },\n    { name: "Box" },\n  );'],
+  ],
+} as const;
 
 // The short form leaves Bun to `deno task check examples`, which runs today's examples there.
 if (isLong || runtime === "deno") {
   test("the examples of the last release print what they printed", async () => {
-    await using programs = await copyPrograms("examples");
-    for (const [name, before, after] of UPGRADES) {
-      const path = join(programs.path, "examples", name);
-      await writeFile(path, (await readFile(path, "utf8")).replace(before, after));
-    }
+    await using programs = await upgradedPrograms("examples");
     const expected = await expectedOutputs(programs);
     // Some allow a peer 300 ms or less, and cannot be changed. A real difference shows in every run.
     const outputs = await runExamples(programs, Object.keys(expected));
@@ -43,7 +48,7 @@ if (isLong || runtime === "deno") {
 if (runtime === "deno") {
   test("the examples of the last release, and its tests of types, have no type errors", async () => {
     const types = "tests/compatibility/types";
-    await using programs = await copyPrograms("examples", types);
+    await using programs = await upgradedPrograms("examples", types);
     const tests = ["*_types_test.ts", "*_values_test.ts", "*/*.ts"];
     const files = ["examples/*_*.ts", ...tests.map((pattern) => `${types}/${pattern}`)];
     assert.equal(await checkTypes(programs, ...files), "");
@@ -54,6 +59,17 @@ if (runtime === "deno") {
     const released = await names(await releaseFolder(LAST_RELEASE));
     assert.deepEqual(released.filter((name) => !today.has(name)), REMOVED);
   });
+}
+
+async function upgradedPrograms(...folders: (keyof typeof UPGRADES)[]) {
+  const programs = await copyPrograms(...folders);
+  for (const folder of folders) {
+    for (const [name, before, after] of UPGRADES[folder]) {
+      const path = join(programs.path, folder, name);
+      await writeFile(path, (await readFile(path, "utf8")).replace(before, after));
+    }
+  }
+  return programs;
 }
 
 async function names(path: string): Promise<string[]> {

@@ -63,7 +63,7 @@ export async function refused(model: ChatModel, numbers: AsyncIterable<number>):
 }
 
 test("a writer without a type takes values whose type is an interface", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await using writer = await system.queue.write("mails");
   const mail: Mail = { id: "ann" };
   assert.equal((await writer.put(mail)).offset, 0);

@@ -37,7 +37,7 @@ export async function opened({ queue }: pul.ActorSystem): Promise<void> {
 
 test("an interface is accepted as the type of a queue's records", async () => {
   assert.equal(typeof opened, "function");
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await using writer = await system.queue.write<Login>("logins", { bucketColumn: "user" });
   await writer.put({ user: "ann" });
   await using reader = await system.queue.read<Login>("logins");

@@ -57,7 +57,7 @@ export async function openShop(
 ): Promise<Shop> {
   await using stack = new AsyncDisposableStack();
   const system = stack.use(
-    await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger }),
+    await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0", logger: pul.silentLogger }),
   );
   await Desk.spawn({ name: "desk", system });
   const start = async (runtime: Runtime, args: string) => {
@@ -157,6 +157,7 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
 
   async "a call goes to the chosen node, however the instances change"({ page, url, system }) {
     await using other = await pul.actorSystem({
+      storage: "memory",
       addr: "127.0.0.1:0",
       seeds: [system.addr!],
       logger: pul.silentLogger,
@@ -247,7 +248,7 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
   },
 
   async "the page shows nothing without its token, which is in the URL of no request"({ page }) {
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     await Desk.spawn({ name: "private-desk", system });
     await using server = await serveDashboard({ system, port: 0 });
     const bare = new URL("/?view=actors", server.url).href;

@@ -37,7 +37,8 @@ for (const runtime of isLong ? ["deno", "bun"] as const : ["deno"] as const) {
       const server = stack.use(new WatchedServer());
       const urls = ["--model-url", server.url, "--bank-url", server.url];
       const node = await startExample(stack, runtime, example, urls);
-      const visit = () => pul.actorSystem({ seeds: [node.addr], logger: pul.silentLogger });
+      const visit = () =>
+        pul.actorSystem({ storage: "memory", seeds: [node.addr], logger: pul.silentLogger });
       const sceneOf = (system: pul.ActorSystem, index: number): Scene => {
         const order = `A${index}`;
         return { run: pul.workflow(workflow).at(order, { system }), order, server };

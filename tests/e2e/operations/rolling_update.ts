@@ -32,7 +32,12 @@ export async function checkRollingUpdate(): Promise<string> {
   };
   const old = [await addPod("deno"), await addPod("bun"), await addPod("deno")];
   const seeds = [`127.0.0.1:${ready[0]}`];
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", seeds, passphrase: SECRET });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    seeds,
+    passphrase: SECRET,
+  });
   const replaceAll = async () => {
     for (const [index, pod] of old.entries()) {
       await addPod(index === 1 ? "deno" : "bun");

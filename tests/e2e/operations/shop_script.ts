@@ -16,6 +16,7 @@ if (needsSdk) {
 }
 
 const system = await pul.init({
+  storage: "memory",
   ...(needsSdk && { telemetry: true }),
   http: gateway({ actors: { shop: ["order"] } }).fetch,
 });

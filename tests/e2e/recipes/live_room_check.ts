@@ -138,7 +138,9 @@ async function openStage(stack: AsyncDisposableStack, runtime: Runtime) {
     servers.set(addr, server);
   }
   await Promise.all([recipe.run("bundle.ts"), startServer().then(startServer)]);
-  const system = stack.use(await pul.actorSystem({ seeds: [...servers.keys()] }));
+  const system = stack.use(
+    await pul.actorSystem({ storage: "memory", seeds: [...servers.keys()] }),
+  );
   const room = pul.entity<typeof Room>("Room").at("lobby", { system });
   const script = await Deno.readTextFile(join(recipe.project.path, "app.js"));
   const origin = await startBalancer(stack, servers, script);

@@ -356,7 +356,7 @@ test("a list that has lost an item cannot be read or exported", async (_, admin,
       return this.lines.slice();
     }
   }
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const backendOptions = { servers: server.address, ...SLOW_DIAL };
   const carts = pul.entity(Cart, { name: "Cart", system, backend: "nats", backendOptions });
   await carts.at("a").fill();

@@ -46,8 +46,12 @@ export class Fronting implements AsyncDisposable {
       sendStacks: true,
       limits: { shutdownTimeoutMs: 60_000 },
     };
-    const system = self.router = self.#stack.use(await pul.actorSystem(node));
-    self.node = self.#stack.use(await pul.actorSystem({ ...node, seeds: [system.addr!] }));
+    const system = self.router = self.#stack.use(
+      await pul.actorSystem({ storage: "memory", ...node }),
+    );
+    self.node = self.#stack.use(
+      await pul.actorSystem({ storage: "memory", ...node, seeds: [system.addr!] }),
+    );
     self.app = openai({ discover: true, system, limits: { instanceWaitMs: 1 }, ...options });
     return self;
   }

@@ -59,7 +59,12 @@ async function outcomeOf(
   await using folder = await temporaryFolder();
   await using server = which === "links through the storage" ? await PostgresProcess.start() : null;
   const node = { ...NODE, ...server && { addr: "storage", storage: server.url } };
-  await using system = await pul.actorSystem({ ...node, isHeadNode, logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    ...node,
+    isHeadNode,
+    logger: pul.silentLogger,
+  });
   const writer = await system.queue.write("q", {
     storagePath: folder.path,
     numBuckets: NUM_BUCKETS,

@@ -48,7 +48,7 @@ test("prefetched jobs go to other workers when a job hangs, or at close", async 
 
 test("new jobs do not overtake those that are given back after a job blocks the event loop", async () => {
   await using folder = await temporaryFolder();
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const writer = await system.queue.write("q", { storagePath: folder.path, numBuckets: 1 });
   await writer.put(numbered(300));
   const [runs, done] = [[] as number[], Promise.withResolvers<void>()];

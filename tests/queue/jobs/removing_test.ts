@@ -134,7 +134,11 @@ test("a removal whose answer was lost gets the same answer again", async () => {
 });
 
 test("pulsing queue --remove withdraws jobs, and says which it cannot", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const writer = await system.queue.write("q");
   for (const jobId of ["a", "b"]) await writer.put({}, { jobId, delayMs: 60_000 });
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });

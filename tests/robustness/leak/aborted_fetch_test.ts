@@ -45,7 +45,7 @@ async function startSilentModel() {
 test("a cancel closes the connection to a model that has gone silent", async () => {
   await using server = await startSilentModel();
   const model = createOpenAICompatible({ name: "silent", baseURL: server.url }).chatModel("any");
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const run = pul.workflow("answer", (run) => {
     return readAnswer(run, streamText({ ...durable(run, { model }), prompt: "Hi" }));
   }, { backend: "memory", system }).at("r");

@@ -7,7 +7,11 @@ import { test } from "../../harness.ts";
 import { collect } from "./collector.ts";
 
 test("a node keeps an arrived proxy only as long as the program does", async () => {
-  await using system = await pul.actorSystem({ isolate: "clone", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    isolate: "clone",
+    logger: pul.silentLogger,
+  });
   const seen: WeakRef<object>[] = [];
   let first: unknown;
   const taker = await system.spawn({

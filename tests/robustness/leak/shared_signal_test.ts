@@ -124,7 +124,7 @@ for (const [name, prepare] of Object.entries(KINDS)) {
 }
 
 test("the sleeps of a run share one listener of their signal, and all end when it aborts", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const naps = pul.workflow("naps", async (run) => {
     const controller = new AbortController();
     const { signal } = controller;

@@ -22,7 +22,7 @@ function syncs(): number {
 
 const clock = new ManualClock();
 clock.defer = (work) => pul.systemClock.defer(work);
-const system = await pul.actorSystem({ clock });
+const system = await pul.actorSystem({ storage: "memory", clock });
 const counter = pul.entity(Counter, { name: "Counter", system, backend: "sqlite", storagePath }).at(
   "a",
 );

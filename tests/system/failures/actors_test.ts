@@ -14,7 +14,7 @@ const START_FLAWS = ["constructor", "onStart", "metadata", "business"] as const;
 
 /** Shuts the system down, so that a second report of a failure would have arrived. */
 async function reportsOf(body: (system: pul.ActorSystem, failures: FailureList) => Promise<void>) {
-  await using system = await pul.actorSystem(QUIET);
+  await using system = await pul.actorSystem({ storage: "memory", ...QUIET });
   const failures = new FailureList([system]);
   await body(system, failures);
   return failures;

@@ -88,8 +88,8 @@ test("a job that cannot be decoded is reported", async () => {
 
 test("a job that fails on a visitor is reported on the member, with the handler's line", async () => {
   const logger = pul.silentLogger;
-  await using member = await pul.actorSystem({ addr: "127.0.0.1:0", logger });
-  await using visitor = await pul.actorSystem({ seeds: [member.addr!], logger });
+  await using member = await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0", logger });
+  await using visitor = await pul.actorSystem({ storage: "memory", seeds: [member.addr!], logger });
   const failures = new FailureList([member, visitor]);
   await (await member.queue.write("q")).put({ id: 1 });
   await using _ = await visitor.queue.work("q", breakDown, { attempts: 1 });

@@ -197,12 +197,15 @@ test("PULSING_HOLD: the process starts nothing, whatever is stored or resumed", 
 });
 
 test("hold: wrong options and values are refused, and the list has a limit", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   for (const options of ["emails", { queue: "" }, { queues: "a" }, { workflow: 7 }]) {
     await assert.rejects(system.hold(options as never), TypeError);
     await assert.rejects(system.resume(options as never), TypeError);
   }
   await assert.rejects(system.hold({ queue: "q".repeat(8_000) }), { kind: "limit-exceeded" });
   const environment = new Map([["PULSING_HOLD", "yes"]]);
-  await assert.rejects(pul.actorSystem({ environment }), /Cannot use PULSING_HOLD with "yes"/);
+  await assert.rejects(
+    pul.actorSystem({ storage: "memory", environment }),
+    /Cannot use PULSING_HOLD with "yes"/,
+  );
 });

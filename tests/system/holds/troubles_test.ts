@@ -51,15 +51,14 @@ test("hold: resume lifts a hold from a process whose clock is ahead", async () =
 });
 
 test("hold: reading the holds for the first workflow hides no job from a reader", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const writer = await system.queue.write("q", { numBuckets: 1 });
   for (const id of ["a", "b"]) await writer.put({ id });
   await writer.flush();
   const reader = await system.queue.read("q", { group: "by hand" });
   await (await reader.take({ limit: 1 }))[0]!.ack();
   // A real workflow would make the default folder. Looking for holds there makes nothing.
-  hostOf(system).usesDefaultFolder = true;
-  hostOf(system).service(NodeHolds).followStorage();
+  hostOf(system).service(NodeHolds).followStorage({ backend: "sqlite" });
   await (await reader.take({ limit: 1 }))[0]!.ack();
 });
 

@@ -125,7 +125,7 @@ test("metrics: a token is required once it is set, and a passphrase without one 
 });
 
 test("metrics: errors are counted from zero, also those of calls that were never sent", async () => {
-  await using system = await pul.actorSystem(NODE);
+  await using system = await pul.actorSystem({ storage: "memory", ...NODE });
   const errors = async () =>
     Object.fromEntries(
       [...(await scrape(system)).matchAll(/^pulsing_errors_total.source="(\w+)". (\d+)/gm)]
@@ -168,7 +168,7 @@ test("metrics: an ask and a tell to a node that is gone count as unreached", asy
 });
 
 test("metrics: runs of workflows count by their end, and steps by their attempts", async () => {
-  await using system = await pul.actorSystem(NODE);
+  await using system = await pul.actorSystem({ storage: "memory", ...NODE });
   await scrape(system);
   const Pay = pul.workflow("pay", (run) =>
     run.step("charge", ({ attempt }) => {

@@ -41,9 +41,12 @@ class Step {
 async function start() {
   const exporter = new InMemorySpanExporter();
   const provider = registerTracing(exporter);
-  const one = await pul.actorSystem(NODE);
+  const one = await pul.actorSystem({ storage: "memory", ...NODE });
   // The link opens within a span, which must not become the parent of what arrives on it.
-  const two = await inSpan("start", () => pul.actorSystem({ ...NODE, seeds: [one.addr!] }));
+  const two = await inSpan(
+    "start",
+    () => pul.actorSystem({ storage: "memory", ...NODE, seeds: [one.addr!] }),
+  );
   await one.spawnClass(Step, { name: "near" });
   await two.spawnClass(Step, { name: "far" });
   const [near, far] = [await one.resolve("near"), await one.resolve("far", { timeoutMs: 20_000 })];

@@ -52,7 +52,7 @@ const CAUSES: Record<string, Cause> = {
 const { cause, runs, bytes, total, storage }: Backlog = JSON.parse(process.argv[2]!);
 const ids = Array.from({ length: runs }, (_, n) => `${n}`);
 const allQueued = Promise.withResolvers<void>();
-let system = await pul.actorSystem({ logger: pul.silentLogger });
+let system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
 let isMorning = false;
 let gathered = 0;
 let finished = 0;
@@ -148,7 +148,7 @@ async function restartLater(): Promise<void> {
   await system.shutdown();
   const { now } = Date;
   Date.now = () => now() + 2 * DAY;
-  system = await pul.actorSystem({ logger: pul.silentLogger });
+  system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
 }
 
 /** A run that pauses between attempts counts as running. */

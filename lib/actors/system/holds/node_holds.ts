@@ -18,8 +18,13 @@
  */
 
 import type { Hold, HoldList, HoldOptions } from "../../../base/contracts/holds.ts";
-import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import {
+  DEFAULT_FOLDERS,
+  type PlacedStorage,
+  type SystemStorage,
+} from "../../../base/contracts/storage_options.ts";
 import { endsWithin } from "../../../base/platform/clock.ts";
+import { isGranted } from "../../../base/platform/runtime.ts";
 import type { ServiceHost } from "../services/service_host.ts";
 import {
   changed,
@@ -36,8 +41,6 @@ import { StoredHolds } from "./stored_holds.ts";
 
 /** How long {@link NodeHolds.untilRead} waits at most. */
 const READ_MS = 1_000;
-
-const DEFAULT_FOLDER: StorageOptions = { backend: "sqlite" };
 
 /**
  * A node's holds after a change.
@@ -78,7 +81,7 @@ export class NodeHolds {
     if (host.isHeld && host.nodeOptions !== undefined) {
       host.logger.warn("PULSING_HOLD is set: this process starts no step, job, timer or schedule");
     }
-    this.followStorage();
+    if (!host.storage.isDefault) this.followStorage();
     this.#followNotices();
     host.cluster.onChange((paths) => {
       if (paths === undefined || paths.includes(NOTICE_PATH)) this.#followNotices();
@@ -136,11 +139,16 @@ export class NodeHolds {
     return reading && endsWithin(this.#host.clock, reading, READ_MS);
   }
 
-  /** Begins to read and store the holds in the node's storage, if it is a member that has one. */
-  followStorage(): void {
+  /**
+   * Begins to read and store the holds, if the node is a member with a storage. For the default
+   * storage, this is first called when the node gets work that can be held. So a program with only
+   * actors looks at no file.
+   *
+   * @param storage Set by work that is in the default storage itself.
+   */
+  followStorage(storage: PlacedStorage | undefined = usable(this.#host.storage)): void {
     const host = this.#host;
     if (this.#stored !== undefined || !this.#isMember || host.draining.aborted) return;
-    const storage = host.storage ?? (host.usesDefaultFolder ? DEFAULT_FOLDER : undefined);
     if (storage === undefined || storage.backend === "memory") return;
     this.#isUnknown = true;
     const onList = (list: HoldList) => this.#onStored(list);
@@ -218,6 +226,13 @@ export class NodeHolds {
   #notify(): void {
     for (const listener of [...this.#listeners]) listener();
   }
+}
+
+/** A program whose classes and queues have their own backends may be unable to use the default. */
+function usable(storage: SystemStorage): SystemStorage | undefined {
+  if (!storage.isDefault) return storage;
+  const path = `${storage.directory}/${DEFAULT_FOLDERS.entities}`;
+  return storage.whyChoose === undefined && isGranted({ name: "read", path }) ? storage : undefined;
 }
 
 function addUntil<T>(set: Set<T>, item: T, signal: AbortSignal): void {

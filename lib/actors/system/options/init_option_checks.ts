@@ -48,6 +48,7 @@ import {
   checkStorageLinks,
   isVisitor,
 } from "./address_checks.ts";
+import { defaultStorageOf } from "./default_storage.ts";
 import { DISCOVERY } from "./discovery_options.ts";
 import { isTransportName } from "./named_transports.ts";
 import type { InitOptions } from "./init_options.ts";
@@ -109,7 +110,7 @@ const INIT_OPTIONS = {
 } satisfies OptionTable<InitOptions>;
 
 /**
- * Checks options and fills in the defaults. It leaves out `storage`, whose check loads code.
+ * Checks options and fills in the defaults. It ignores `storage`, whose check loads code.
  *
  * @param early Gets the warnings about the options, which are also logged.
  * @throws {TypeError} An option is unknown, malformed, or contradicts another one.
@@ -164,6 +165,7 @@ export function resolveOptions(options: InitOptions, early: LogEntry[] = []): Sy
     addr: addr && withListenHost(addr),
     seeds: read.seeds ?? [],
     role,
+    storage: defaultStorageOf(options, read.clock),
     isVisitor: isVisitor(options),
     isHeld: hasHoldVariable(environment),
     traits: traitsOf(labels, workers),

@@ -207,13 +207,10 @@ export interface InitOptions {
    */
   readonly shutdownOnSignal?: boolean;
   /**
-   * Refuses unsafe defaults, with a `TypeError` that says what to add:
+   * Demands a `storage` from a program that stores something, since a container's disk is lost at a
+   * deploy. It may be `"memory"`, and a class or queue may have a `backend` of its own instead.
    *
-   * - Entities, workflows and jobs need a `storage`, which may be `"memory"`, or a `backend` of
-   *   their own.
-   * - A workflow or chat needs a `version`, and an entity class a `name`.
-   *
-   * The start checks all that has been declared before it, and a later declaration throws. The
+   * The `TypeError` comes from the start, from a later declaration, or from opening a queue. The
    * option also sets `shutdownOnSignal` to `true`.
    *
    * @default false
@@ -246,8 +243,12 @@ export interface InitOptions {
    */
   readonly workers?: number;
   /**
-   * The storage of every entity, workflow and new queue that sets no `backend`, `backendOptions` or
-   * `storagePath`: `"memory"`, `"sqlite:./folder"`, `"postgresql://…"`, `"nats://…"`, or an object.
+   * The storage of every entity, workflow and new queue that sets no `backend` or `storagePath`:
+   * `"memory"`, `"sqlite:./folder"`, `"postgresql://…"`, `"nats://…"`, or an object. Relative
+   * folders start from the working directory at the system's start.
+   *
+   * With `production`, or an address that other machines reach, a program that stores something
+   * must set it.
    *
    * A wrong value fails the start. A server that is down does not, since each storage opens later.
    * No data is moved. `docs/storage.md` has the details.
@@ -259,8 +260,8 @@ export interface InitOptions {
    * `TestCluster` do not. An empty variable counts as not set, and so does one that Deno hides
    * without `--allow-env`.
    *
-   * @default for `init`, the variable `PULSING_STORAGE`; else SQLite for workflows, and memory for
-   * entities and queues
+   * @default for `init`, the variable `PULSING_STORAGE`; else `"sqlite"`, which uses the folders
+   * `entity_storage` and `queue_storage`
    */
   readonly storage?: string | StorageOptions | undefined;
   /**

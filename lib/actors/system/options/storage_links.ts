@@ -6,7 +6,7 @@
  * @module
  */
 
-import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import type { SystemStorage } from "../../../base/contracts/storage_options.ts";
 import type { Transport } from "../../../base/contracts/transport.ts";
 import { HigherModule } from "../../../base/platform/late_module.ts";
 import type { NodeBasics } from "../../actor/cell/cell_node.ts";
@@ -57,9 +57,9 @@ export function hasStorageLinks(
  *
  * @throws {TypeError} The storage is not PostgreSQL.
  */
-export function databaseOf(storage: StorageOptions | undefined): Exclude<Discovery, string> {
-  if (storage?.backend !== "postgres") {
-    const found = storage === undefined ? "none is set" : `it is "${storage.backend}"`;
+export function databaseOf(storage: SystemStorage): Exclude<Discovery, string> {
+  if (storage.backend !== "postgres") {
+    const found = storage.isDefault ? "none is set" : `it is "${storage.backend}"`;
     throw storageRefusal(`that needs PostgreSQL as "storage" or PULSING_STORAGE, but ${found}`);
   }
   const { maxBytes: _, ...backendOptions } = storage.backendOptions ?? {};

@@ -3,7 +3,7 @@
  * `init_option_checks.ts` makes them, and `init_options.ts` explains each.
  */
 
-import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import type { SystemStorage } from "../../../base/contracts/storage_options.ts";
 import type { GossipSettings } from "../../cluster/settings.ts";
 import type { HttpConnection } from "../../../base/contracts/http_handler.ts";
 import type { Transport } from "../../../base/contracts/transport.ts";
@@ -50,10 +50,9 @@ export interface SystemOptions {
   readonly callTimeoutMs: number | undefined;
   /** `undefined`: only if the program has no handler for the signal. */
   readonly shutdownOnSignal: boolean | undefined;
-  readonly production: boolean;
   readonly transport?: Transport | TransportName | undefined;
   readonly workers: number;
-  readonly storage?: StorageOptions | undefined;
+  readonly storage: SystemStorage;
   /**
    * Whether the environment variable `PULSING_HOLD` keeps this process from starting steps, jobs,
    * timers and schedules.

@@ -53,12 +53,11 @@ export class NodePool {
       max: options.workers,
       launcher: workerLauncher,
       settings: (workerId, currentActor) => {
-        const { isolate, zeroCopy, callTimeoutMs, isVisitor } = options;
+        const { isolate, zeroCopy, callTimeoutMs, isVisitor, isHeld } = options;
         const { address } = node;
         const ofNode = { nodeId, address, isVisitor, limits, isolate, zeroCopy, callTimeoutMs };
-        const storage = options.storage && withPlainOptions(options.storage);
-        const { isHeld, production } = options;
-        return { workerId, currentActor, storage, isHeld, production, ...ofNode };
+        const storage = withPlainOptions(options.storage);
+        return { workerId, currentActor, storage, isHeld, ...ofNode };
       },
       linkHost: (worker) => this.#linkHost(worker),
       labelOf: (actorId) => node.cellWithId(actorId)?.label ?? actorId,

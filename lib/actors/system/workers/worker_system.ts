@@ -31,7 +31,7 @@ export function beginWorker(settings: WorkerSettings, host: WorkerHost): void {
   });
   const access = { transport: NO_TRANSPORT, authentication: undefined };
   const network = (parts: NetworkParts) => new ClusterNetwork(parts, access);
-  const ofNode = { storage, isVisitor, isHeld, production: settings.production ?? false };
+  const ofNode = { storage, isVisitor, isHeld };
   setWorkerSystem(new ActorSystem({ ...options, ...ofNode }, network, () => {}, parent));
   parent.connect();
 }

@@ -28,7 +28,6 @@ import type { EntityStorage } from "../storage/entity_storage.ts";
 import { Backoff } from "../../../base/platform/backoff.ts";
 import { EntityHost, type HostRouter } from "./entity_host.ts";
 import { spawnHostActor } from "./host_actor.ts";
-import { MemoryWarning } from "../../hosting/memory_warning.ts";
 
 /** The first pause after the storage has failed to open. */
 const FIRST_RETRY_MS = 100;
@@ -69,11 +68,11 @@ export class HostLifecycle {
     this.#notReady = definition.backend === "memory" ? undefined : services.addOpeningStorage();
     const kept = earlier?.memory ?? restored;
     this.#memory = definition.backend === "memory" ? kept ?? new MemoryStorage() : undefined;
-    if (this.#memory !== undefined && !definition.hasOwnStorage && services.storage === undefined) {
-      this.#memory.onNewRecord = () =>
-        services.service(MemoryWarning).warn("entity", definition.name);
-    }
-    services.service(NodeHolds).followStorage();
+    const { isDefault, directory } = services.storage;
+    const isInDefault = isDefault && definition.backend === "sqlite" && !definition.storagePath;
+    services.service(NodeHolds).followStorage(
+      isInDefault ? { backend: "sqlite", directory } : undefined,
+    );
     router.owners.exit(); // no later call may run the earlier class
     const ended = earlier?.close();
     this.#started = runInBackground(() => this.#start(ended));
@@ -175,7 +174,8 @@ export class HostLifecycle {
     const isMember = (other: string) => this.#services.isMember(other);
     const failures = this.#services.service(StorageWatch);
     const node = { nodeId, isMember, clock, random, logger, failures };
-    const opening = { name, storagePath, backendOptions, ...node };
+    const { directory } = this.#services.storage;
+    const opening = { name, storagePath, directory, backendOptions, ...node };
     const warnings = new RateLimitedWarnings(clock, logger);
     const { signal } = this.#leaving;
     this.#router.owners.failure = undefined;

@@ -305,6 +305,8 @@ export interface EntityOpening {
 export interface InternalOpening extends EntityOpening {
   /** The class exists, and is only read: nothing is created, upgraded, announced or tidied up. */
   readonly isReadOnly?: true;
+  /** The directory that a relative `storagePath` starts from. */
+  readonly directory?: string | undefined;
 }
 
 /**

@@ -11,7 +11,7 @@
  */
 
 import type { HoldRecord } from "../../../base/contracts/holds.ts";
-import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import type { PlacedStorage } from "../../../base/contracts/storage_options.ts";
 import { storedListIn } from "../../../actors/system/holds/hold_list.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { LateModule } from "../../../base/platform/late_module.ts";
@@ -28,11 +28,11 @@ const nats = new LateModule(() => import("./nats/stream_watch.ts"));
 type Backend = "sqlite" | "nats" | "postgres";
 
 /** Returns the record of the holds in a storage, whose backend must not be `"memory"`. */
-export function holdRecordIn(host: ServiceHost, storage: StorageOptions): HoldRecord {
-  const { storagePath, backendOptions = {} } = storage;
+export function holdRecordIn(host: ServiceHost, storage: PlacedStorage): HoldRecord {
+  const { storagePath, directory, backendOptions = {} } = storage;
   const { nodeId, clock, random, logger } = host.inRoom("entity");
   const isMember = (other: string) => host.isMember(other);
-  const place = { name: HOLDS_CLASS, storagePath, backendOptions };
+  const place = { name: HOLDS_CLASS, storagePath, directory, backendOptions };
   const opening = { ...place, nodeId, isMember, clock, random, logger };
   return new EntityHoldRecord(storage.backend as Backend, opening); // the caller has excluded memory
 }

@@ -36,8 +36,6 @@ export class MemoryStorage implements EntityStorage {
    * deleted and created again never repeats a revision.
    */
   #floor = 0;
-  /** Called when a key gets its first record. */
-  onNewRecord: (() => void) | undefined = undefined;
 
   load(key: string): MovedRecord | undefined {
     return this.#records.get(key);
@@ -49,7 +47,6 @@ export class MemoryStorage implements EntityStorage {
 
   store(key: string, { bytes, dueAt }: EntityRecord, expected: number): number | undefined {
     if (this.revision(key) !== expected) return undefined;
-    if (expected === 0) this.onNewRecord?.();
     const revision = (expected || this.#floor) + 1;
     this.#set({ key, revision, bytes, dueAt });
     return revision;

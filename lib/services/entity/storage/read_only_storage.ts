@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
+import type { PlacedStorage } from "../../../base/contracts/storage_options.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { backendOf } from "./backends.ts";
 import type { EntityOpening, EntityStorage, InternalOpening } from "./entity_storage.ts";
@@ -13,10 +13,11 @@ import { assertMethods } from "./storage_methods.ts";
 
 /** Opens a class that exists. The result refuses writes, and has no timers and no index of runs. */
 export async function openReadOnlyStorage(
-  { backend, storagePath, backendOptions = {} }: StorageOptions,
+  { backend, storagePath, directory, backendOptions = {} }: PlacedStorage,
   given: Omit<EntityOpening, "storagePath" | "backendOptions">,
 ): Promise<EntityStorage> {
-  const opening: InternalOpening = { ...given, storagePath, backendOptions, isReadOnly: true };
+  const place = { storagePath, directory, backendOptions };
+  const opening: InternalOpening = { ...given, ...place, isReadOnly: true };
   const open = await backendOf(backend === "nats" || backend === "postgres" ? backend : "sqlite");
   const storage = await open(opening);
   assertMethods(storage, ["readItems", "keys"], "a reader");

@@ -34,7 +34,7 @@ import { isPulsingError } from "../../../base/errors.ts";
 import { otherOwners } from "../../hosting/key_owners.ts";
 import { runInBackground } from "../../hosting/run_outside_call.ts";
 import { endsWithin } from "../../../base/platform/clock.ts";
-import { hasServer } from "../backend_loading.ts";
+import { hasServer, newQueueStorageOf } from "../backend_loading.ts";
 import { KnownBatches, type LogPart } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import {
@@ -47,6 +47,7 @@ import {
 import { Mutex } from "../../../base/platform/mutex.ts";
 import { OwnOptions } from "../own_options.ts";
 import { notOwner } from "../ownership_error.ts";
+import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { keyAfter } from "../state/typed_rows.ts";
 import { StorageReports } from "../storage_reports.ts";
@@ -345,8 +346,10 @@ export class Ownership {
     await startQueueNode(this.#host); // first: failing after the takeover would lose records
     const open = (part: BucketPart) => this.#openLog(part.definition, part);
     const definition: FullDefinition = requested.backend === undefined
-      ? { ...requested, backend: "memory", hasDefaultBackend: true }
+      ? { ...requested, ...await newQueueStorageOf(this.#host, this.#name.queue) }
       : { ...requested, backend: requested.backend };
+    const isInDefault = definition.hasSystemStorage && definition.backend === "sqlite";
+    this.#host.service(NodeHolds).followStorage(isInDefault ? this.#host.storage : undefined);
     const opened = await openFromParts(this.#name, this.#partsOfOthers(), open) ??
       await this.#openLog(definition);
     try {

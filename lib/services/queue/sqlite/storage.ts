@@ -14,19 +14,17 @@
 
 import { isPulsingError } from "../../../base/errors.ts";
 import { machineOf } from "../../../base/platform/clock.ts";
-import { checkFolderPath } from "../../../base/platform/folder_path.ts";
+import { isGranted } from "../../../base/platform/runtime.ts";
+import { checkFolderPath, folderOf, type FolderPlace } from "../../../base/platform/folder_path.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
 import { integer, readOptions } from "../../../base/options.ts";
-import { storedName } from "../../../databases/sqlite/files.ts";
+import { entriesOf, storedName } from "../../../databases/sqlite/files.ts";
 import { safeName } from "../bucket_file_path.ts";
 import type { Backend, BucketOpening } from "../storage.ts";
 import { claimBucket } from "./claim.ts";
 import { absolutePath, SqliteFiles } from "./files.ts";
 import { simulatedFiles } from "./simulated_files.ts";
 import { afterOthers, explained, SqliteStorage } from "./bucket_storage.ts";
-
-/** The folder of queues that set none, relative to the one in which the process runs. */
-const DEFAULT_FOLDER = "queue_storage";
 
 const PAGE_BYTES = 4_096;
 /** The smallest `maxBytes`: enough for the empty tables and some batches. */
@@ -47,7 +45,7 @@ const OPTIONS = { maxBytes: integer(65_536) };
 export const openSqliteBucket: Backend = async (opening) => {
   const { backendOptions, queue, bucketId } = opening;
   const maxPages = maxPagesOf(backendOptions);
-  const folder = folderOf(opening.storagePath);
+  const folder = folderOf("queues", opening);
   const stem = absolutePath(`${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}`);
   try {
     // `afterOthers` tries again for a few seconds while another process is writing to the file.
@@ -57,15 +55,17 @@ export const openSqliteBucket: Backend = async (opening) => {
   }
 };
 
-/** The absolute path of a queue's folder, for all nodes: they may run in different folders. */
-export function folderOf(storagePath: string = DEFAULT_FOLDER): string {
-  return absolutePath(storagePath);
+/** Whether a storage may have a queue. Without the permission to look, its opening explains why. */
+export function mayHaveQueue(place: FolderPlace, queue: string): boolean {
+  const folder = folderOf("queues", place);
+  const path = `${folder}/${storedName(folder, safeName(queue))}`;
+  return !isGranted({ name: "read", path }) || entriesOf(path).length > 0;
 }
 
-/** Like {@link folderOf}, but first checks the user's path with {@link checkFolderPath}. */
-export function checkedFolderOf(storagePath: string | undefined, logger: Logger): string {
-  checkFolderPath('"storagePath"', storagePath, logger);
-  return folderOf(storagePath);
+/** Checks the path that a user gives for a queue's folder, and makes it absolute. */
+export function checkedFolderOf(place: FolderPlace, logger: Logger): string {
+  checkFolderPath('"storagePath"', place, logger);
+  return folderOf("queues", place);
 }
 
 /** Tries to open a bucket once. Closes its files if that fails. */

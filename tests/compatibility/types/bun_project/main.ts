@@ -26,7 +26,7 @@ const Greeter = pul.remote(
 /** Waits as long as its caller does. */
 export async function greet(name: string, { timeoutMs, signal }: Wait = {}): Promise<string> {
   const wait = { timeoutMs, signal };
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const greeter = await Greeter.spawn({ name: "greeter", system, ...wait });
   const ref = await system.resolve("greeter", wait);
   await ref.ask(Message.pack("Greet", name), wait);

@@ -17,7 +17,11 @@ test("the timeout of a hanging job does not keep the process alive after its shu
       return timer;
     },
   };
-  await using system = await pul.actorSystem({ clock, logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    clock,
+    logger: pul.silentLogger,
+  });
   await (await system.queue.write("q")).put({ id: 1 });
   const began = Promise.withResolvers<void>();
   const hang = () => new Promise(() => began.resolve());

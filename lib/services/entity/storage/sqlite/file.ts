@@ -23,6 +23,7 @@ import { kernelId } from "../../../../databases/sqlite/file_locks.ts";
 import { openToRead, OWNER_ONLY, storedName } from "../../../../databases/sqlite/files.ts";
 import { openGuarded } from "../../../../databases/sqlite/guarded_connection.ts";
 import { inTransaction } from "../../../../databases/sqlite/transaction.ts";
+import { folderOf } from "../../../../base/platform/folder_path.ts";
 import { machineOf } from "../../../../base/platform/clock.ts";
 import { randomId } from "../../../../base/platform/random.ts";
 import type { EntityOpening, InternalOpening, StoragePlace } from "../entity_storage.ts";
@@ -31,7 +32,7 @@ import type { EntityOpening, InternalOpening, StoragePlace } from "../entity_sto
 export type Database = DatabaseSync;
 
 /** The options that determine the path of a class's file. */
-type Place = Pick<EntityOpening, "name" | "storagePath">;
+type Place = Pick<InternalOpening, "name" | "storagePath" | "directory">;
 
 /** "PulE" in ASCII. */
 const APPLICATION_ID = 0x50756c45;
@@ -68,8 +69,9 @@ CREATE TABLE staged (entity TEXT PRIMARY KEY, at INTEGER NOT NULL) STRICT;
 `;
 
 /** The absolute path of the file. */
-export function pathOf({ storagePath = "entity_storage", name }: Place): string {
-  return resolve(storagePath, storedName(storagePath, `${name}.sqlite`));
+export function pathOf(place: Place): string {
+  const folder = folderOf("entities", place);
+  return resolve(folder, storedName(folder, `${place.name}.sqlite`));
 }
 
 /** Whether the file exists. */

@@ -54,7 +54,7 @@ const UPDATE_RECORD = "UPDATE entities SET revision = revision + 1, record = ? "
 
 /** Opens the file of a class. */
 export const openSqliteStorage: EntityBackend = async (opening) => {
-  checkFolderPath('"storagePath"', opening.storagePath, opening.logger);
+  checkFolderPath('"storagePath"', opening, opening.logger);
   return await retryWhileLocked("open", opening, () => {
     const { file, id } = openFile(opening);
     try {
