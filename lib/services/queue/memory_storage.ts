@@ -4,14 +4,16 @@
  *
  * A bucket holds up to `maxBytes`. When it is full, it deletes the oldest batches that all consumer
  * groups have committed. If that is not enough, it refuses the new batch with "limit-exceeded".
+ * Unless the user has set `maxBytes`, it keeps only the newest of those batches even before that.
  *
  * @module
  */
 
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { DEFAULT_BUCKET_BYTES } from "../../base/fixed_limits.ts";
-import { integer, readOptions, withDefault } from "../../base/options.ts";
+import { integer, readOptions } from "../../base/options.ts";
 import { partitionPoint } from "../../base/platform/partition_point.ts";
+import { NUM_BUCKETS } from "./definition.ts";
 import { committedByAll, committedOffsets } from "./group_offsets.ts";
 import type {
   Backend,
@@ -29,7 +31,14 @@ const BATCH_BYTES = 128;
 /** How many groups an error names when they prevent a full bucket from deleting records. */
 const MAX_NAMED = 5;
 
-const OPTIONS = { maxBytes: withDefault(integer(1), DEFAULT_BUCKET_BYTES) };
+/**
+ * How much a bucket keeps of what all groups have committed, for readers and groups that come
+ * later. If a queue has more buckets than {@link KEEPING_BUCKETS}, each keeps less.
+ */
+const FINISHED_BYTES = 32 * 2 ** 20;
+const KEEPING_BUCKETS = 4;
+
+const OPTIONS = { maxBytes: integer(1) };
 
 /** Opens an empty bucket in memory. */
 export const openMemoryBucket: Backend = (opening) => {
@@ -51,15 +60,19 @@ class MemoryStorage implements VolatileStorage {
   };
   readonly #bucket: string;
   readonly #maxBytes: number;
+  readonly #keepsFinished: boolean;
   /** Batches before `#first` are deleted. They are cut off once they make up half of the array. */
   #batches: (StoredBatch | undefined)[] = [];
   #first = 0;
   #bytes = 0;
   #end = 0;
+  /** The offset up to which all groups have once committed, and the bytes before it. */
+  readonly #finished = { end: 0, bytes: 0 };
 
-  constructor({ queue, bucketId }: BucketOpening, maxBytes: number) {
+  constructor({ queue, bucketId }: BucketOpening, maxBytes: number | undefined) {
     this.#bucket = `bucket ${bucketId} of queue "${queue}"`;
-    this.#maxBytes = maxBytes;
+    this.#maxBytes = maxBytes ?? DEFAULT_BUCKET_BYTES;
+    this.#keepsFinished = maxBytes !== undefined;
   }
 
   get end(): number {
@@ -106,7 +119,10 @@ class MemoryStorage implements VolatileStorage {
   flush(): void {}
 
   commit(group: string, offset: number): void {
+    // A handover names the groups one by one, so the others may still be missing.
+    const isNew = !this.groups.has(group);
     this.groups.set(group, offset);
+    if (!isNew && !this.#keepsFinished) this.#dropFinished();
   }
 
   committed(group: string): number {
@@ -136,13 +152,35 @@ class MemoryStorage implements VolatileStorage {
     }
   }
 
+  /** Deletes the oldest batches that all groups have committed, if there are too many of them. */
+  #dropFinished(): void {
+    const shares = Math.max(1, this.committed(NUM_BUCKETS) / KEEPING_BUCKETS);
+    const keptBytes = FINISHED_BYTES / shares;
+    if (this.#bytes <= keptBytes) return;
+    const done = committedByAll(this.groups);
+    const finished = this.#finished;
+    for (let index = this.#indexOf(finished.end);; index++) {
+      const batch = this.#batches[index];
+      if (batch === undefined || batch.offset + batch.count > done) break;
+      finished.end = batch.offset + batch.count;
+      finished.bytes += batch.bytes.length + BATCH_BYTES;
+    }
+    while (finished.bytes > keptBytes) {
+      const oldest = this.#batches[this.#first];
+      if (oldest === undefined || oldest.offset + oldest.count > done) return;
+      this.#trim(oldest.offset + oldest.count);
+    }
+  }
+
   #trim(offset: number): void {
     for (;;) {
       const oldest = this.#batches[this.#first];
       if (oldest === undefined || oldest.offset + oldest.count > offset) break;
       this.#batches[this.#first] = undefined;
       this.#first++;
-      this.#bytes -= oldest.bytes.length + BATCH_BYTES;
+      const cost = oldest.bytes.length + BATCH_BYTES;
+      this.#bytes -= cost;
+      if (oldest.offset < this.#finished.end) this.#finished.bytes -= cost;
     }
     if (this.#first * 2 < this.#batches.length) return;
     this.#batches = this.#batches.slice(this.#first);

@@ -24,3 +24,40 @@ test("memory: a small batch does not keep the buffer that it was a part of", asy
   assert.deepEqual(batch!.bytes, new Uint8Array(20).fill(7));
   assert.equal(batch!.bytes.buffer.byteLength, 20);
 });
+
+/** A bucket with 48 batches of about 1 MiB, and the groups "a" and "b". */
+async function filled(backendOptions: BucketOpening["backendOptions"] = {}) {
+  const opening = { queue: "q", bucketId: 0, backendOptions } as BucketOpening;
+  const storage = await openMemoryBucket(opening);
+  const bytes = new Uint8Array(2 ** 20 - 128);
+  for (const group of ["a", "b"]) await storage.commit(group, 0);
+  for (let count = 0; count < 48; count++) await storage.append({ count: 1, bytes });
+  const startAfter = async (name: string, offset: number) => {
+    await storage.commit(name, offset);
+    return storage.upkeep!.start();
+  };
+  return { storage, startAfter };
+}
+
+test("memory: a bucket keeps the last 32 MiB of what all groups have committed", async () => {
+  const { storage, startAfter } = await filled();
+  assert.equal(await startAfter("a", 48), 0);
+  assert.equal(await startAfter("b", 32), 0);
+  assert.equal(await startAfter("b", 40), 8);
+  await storage.commit("late", 9);
+  assert.equal(await startAfter("b", 48), 8);
+  assert.equal(await startAfter("late", 48), 16);
+});
+
+test("memory: a queue with many buckets keeps 128 MiB of finished records", async () => {
+  const { storage, startAfter } = await filled();
+  await storage.commit("$numBuckets", 32);
+  await storage.commit("a", 48);
+  assert.equal(await startAfter("b", 48), 44);
+});
+
+test("memory: with maxBytes, finished records stay until the bucket is full", async () => {
+  const { storage, startAfter } = await filled({ maxBytes: 2 ** 26 });
+  await storage.commit("a", 48);
+  assert.equal(await startAfter("b", 48), 0);
+});

@@ -91,7 +91,8 @@ async function checkStorage(
  */
 async function copyPart(log: BucketLog, part: BucketPart, state: Changes): Promise<void> {
   for (const batch of part.batches) await log.adopt(batch);
-  for (const [group, offset] of part.groups) await log.commit(group, offset);
+  // The newest group goes first: a commit may drop records that only a missing group still needs.
+  for (const [group, offset] of part.groups.toReversed()) await log.commit(group, offset);
   for (const [key, value] of part.state ?? []) state.set(key, value);
   if (!part.hasMoreState) log.state.memory.write(state);
 }
