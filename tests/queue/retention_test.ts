@@ -107,7 +107,7 @@ test("a bucket that is left over from a removed queue does not keep others from 
   await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   const host = hostOf(system);
   const leftOver = await actorOn(host, host.nodeId, bucketActor({ queue: "q", bucketId: 3 }));
-  await leftOver.attach({ ...storage, numBuckets: 4, bucketColumn: "id" });
+  await leftOver.attach({ ...storage, numBuckets: 4, bucketColumn: "id" }, host.nodeId); // a handover
   await (await system.queue.write("q", storage)).put(numbered(16));
   assert.partialDeepStrictEqual(await system.queue.stats("q"), { numBuckets: 2, records: 16 });
 });
