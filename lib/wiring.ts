@@ -14,6 +14,7 @@ import { poolCode } from "./actors/system/remote.ts";
 import { backupCode } from "./actors/system/services/lazy_backups.ts";
 import { holdRecordCode, queueCode, topicCode } from "./actors/system/services/lazy_services.ts";
 import { attachEntity } from "./services/entity/entity.ts";
+import { storageReaderCode } from "./services/queue/storage_reading.ts";
 
 // A reference to an entity is made while a message is decoded, which cannot wait for an import.
 setEntityRefs(attachEntity);
@@ -26,5 +27,6 @@ holdRecordCode.provide(
   "in simulations too",
 );
 backupCode.provide(() => import("./operations/backup/system_backups.ts"), "in simulations too");
+storageReaderCode.provide(() => import("./operations/storage_readers/storage_reader.ts"));
 dashboardCode.provide(() => import("./dashboard/own_port.ts"));
 pythonCode.provide(() => import("./python/python_actor.ts"));

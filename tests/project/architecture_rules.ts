@@ -49,7 +49,7 @@ const WORLD_READERS =
 
 /** What `lib/wiring.ts` provides. */
 const HIGHER_MODULES =
-  /^lib\/(?:services\/(?:queue|topic)\/system_\w+|(?:python|dashboard|actors\/pool|operations\/backup)\/\w+)\.ts$/;
+  /^lib\/(?:services\/(?:queue|topic)\/system_\w+|(?:python|dashboard|actors\/pool|operations\/(?:backup|storage_readers))\/\w+)\.ts$/;
 
 /**
  * What a room loads only when it is used: whoever simulates starts no process, who has no

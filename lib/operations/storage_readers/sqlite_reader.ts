@@ -55,8 +55,11 @@ export function names(storage: StorageOptions): StoredNames {
 }
 
 /** The view keeps no file open: a storage may have more buckets than a process has descriptors. */
-export async function viewBucket(opening: BucketOpening): Promise<BucketView | undefined> {
-  const contents = await withFile(opening, contentsOf);
+export async function viewBucket(
+  opening: BucketOpening,
+  parts: "all" | "log" = "all",
+): Promise<BucketView | undefined> {
+  const contents = await withFile(opening, (database) => contentsOf(database, parts));
   if (contents === undefined) return undefined;
   const read: BucketView["read"] = async (from, limits) => {
     const found = await withFile(opening, (database) => {
@@ -151,9 +154,9 @@ async function withFile<R>(
   }
 }
 
-function contentsOf(database: Database): Omit<BucketView, "read" | "close"> {
+function contentsOf(database: Database, parts: "all" | "log"): Omit<BucketView, "read" | "close"> {
   const batches = new SqliteBatches(database, NO_EPOCH);
-  const hasState = hasTable(database, "state");
+  const hasState = parts === "all" && hasTable(database, "state");
   const state = hasState ? database.prepare("SELECT key, value FROM state").all() : [];
   return {
     start: batches.start,

@@ -57,8 +57,12 @@ export interface StorageReader {
   readonly logsJobs: boolean;
   /** The names, in any order. A missing folder or schema has none. */
   names(storage: StorageOptions, host: ServiceHost): StoredNames | Promise<StoredNames>;
-  /** Resolves with `undefined` if there is no such bucket. */
-  viewBucket(opening: BucketOpening): Promise<BucketView | undefined>;
+  /**
+   * Resolves with `undefined` if there is no such bucket.
+   *
+   * @param parts `"log"` leaves out {@link BucketView.rows}, which may be many.
+   */
+  viewBucket(opening: BucketOpening, parts?: "all" | "log"): Promise<BucketView | undefined>;
 }
 
 /** @throws {TypeError} The backend is `"memory"`. */

@@ -90,6 +90,11 @@ export class NodeBuckets {
     return [...new Set(this.#buckets.flatMap(({ queue, open }) => open ? [queue] : []))];
   }
 
+  /** Whether a bucket has an actor on this node, which may still be opening it. */
+  has({ queue, bucketId }: BucketName): boolean {
+    return this.#byQueue.get(queue)?.values().some((one) => one.bucketId === bucketId) ?? false;
+  }
+
   /** Returns a bucket if it is open on this node. */
   find({ queue, bucketId }: BucketName): OwnedBucket | undefined {
     return this.#byQueue.get(queue)?.values().find((one) => one.bucketId === bucketId)?.open;

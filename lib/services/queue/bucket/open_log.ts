@@ -92,7 +92,8 @@ export async function probeServer(
   await probe(await openingOf(host, { queue, bucketId: 0 }, definition));
 }
 
-async function openingOf(
+/** What a backend needs to open a bucket on this node. */
+export async function openingOf(
   host: ServiceHost,
   name: BucketName,
   definition: FullDefinition,

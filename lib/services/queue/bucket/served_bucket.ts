@@ -37,7 +37,7 @@ export class ServedBucket {
   readonly jobs: BucketJobs;
   /** Knows whether the bucket and its groups are in use, and since when they are not. */
   readonly idleness: BucketIdleness;
-  readonly onIdle: () => Promise<unknown>;
+  readonly onIdle: () => void | Promise<void>;
   readonly #retaining = new Mutex();
   #sweeper = new AbortController();
   #retention: QueueRetention | undefined = undefined;
@@ -83,12 +83,17 @@ export class ServedBucket {
     return this.#generation;
   }
 
-  /** Continues with what is stored. */
-  async resume(): Promise<void> {
-    const { log } = this;
+  /** Reads the stored groups and jobs. */
+  async load(): Promise<void> {
     await this.#rewindGroups();
     await this.jobs.resume();
     await this.groups.resume();
+  }
+
+  /** Continues with what is stored. */
+  async resume(): Promise<void> {
+    const { log } = this;
+    await this.load();
     if (log.canDelete && log.volatile === undefined) {
       if (!log.commits.has(GENERATION)) await log.commit(GENERATION, this.host.random.next());
       this.#generation = log.commits.get(GENERATION);

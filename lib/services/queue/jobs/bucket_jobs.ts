@@ -266,6 +266,16 @@ export class BucketJobs implements Disposable {
     }, delayMs);
   }
 
+  /** Does the cleanups that are scheduled, for a log that closes before their time. */
+  async tidyNow(): Promise<void> {
+    const store = this.#store;
+    if (store === undefined) return;
+    this.#tidying?.cancel();
+    await this.#tidy(store);
+    this.#erasing?.cancel();
+    if (store.table instanceof LoggedTable) await this.#erase(store.log, store.table);
+  }
+
   [Symbol.dispose](): void {
     this.#isEnded = true;
     this.#dropped[Symbol.dispose]();

@@ -1,7 +1,8 @@
 /**
  * Applies the retention of a queue to one of its buckets (partitions), at intervals: deletes
  * expired records, and removes idle consumer groups and queues. `bucket/served_bucket.ts` starts a
- * sweeper for each open bucket, and a new one when the retention changes.
+ * sweeper for each open bucket, and a new one when the retention changes. `bucket/closed_buckets.ts`
+ * runs single sweeps for the others.
  *
  * @module
  */
@@ -27,6 +28,9 @@ const SIZE_MS = 1_000;
 /** The longest interval otherwise. */
 const LONGEST_MS = 60_000;
 
+/** The warning about a sweep that has failed. */
+export const NOT_APPLIED = "the retention of a queue cannot be applied";
+
 /** The bucket that is swept. */
 export interface SweptBucket {
   readonly name: BucketName;
@@ -36,7 +40,42 @@ export interface SweptBucket {
   trim(offset: number): Promise<void>;
   remove(removal: Removal): Promise<boolean>;
   /** Called when the bucket has been idle for `queueIdleMs`. */
-  onIdle(): Promise<unknown>;
+  onIdle(): void | Promise<void>;
+}
+
+/** Deletes what a bucket has expired, each time it is run. */
+export class Sweep {
+  readonly #bucket: SweptBucket;
+  readonly #retention: QueueRetention;
+  readonly #signal: AbortSignal;
+  readonly #expired: ExpiredRecords;
+  /** The offset up to which all is deleted. It may be within a batch, which then stays. */
+  #trimmed = 0;
+
+  constructor(bucket: SweptBucket, retention: QueueRetention, signal: AbortSignal) {
+    this.#bucket = bucket;
+    this.#retention = retention;
+    this.#signal = signal;
+    this.#expired = new ExpiredRecords(bucket.log, retention);
+  }
+
+  /** Whether the last run has stopped its search for expired records early. */
+  get isBehind(): boolean {
+    return this.#expired.isBehind;
+  }
+
+  /** Returns whether the storage may have left some of the records for later. */
+  async run(): Promise<boolean> {
+    const { log, host: { clock } } = this.#bucket;
+    const now = Math.floor(clock.wallTime());
+    await removeIdle(this.#bucket, this.#retention, now);
+    const end = await this.#expired.end(now);
+    if (end <= Math.max(log.start, this.#trimmed) || this.#signal.aborted) return false;
+    const { start } = log;
+    await this.#bucket.trim(end);
+    if (log.start === start) this.#trimmed = end;
+    return log.start > start && log.start < end;
+  }
 }
 
 /**
@@ -49,30 +88,20 @@ export function startSweeper(
   signal: AbortSignal,
 ): void {
   if (Object.keys(retention).length === 0 || onlyShowsBuckets(bucket.host)) return;
-  const { name, log, host: { clock, logger } } = bucket;
-  const expired = new ExpiredRecords(log, retention);
-  let trimmed = 0; // may be within a batch, which then stays
+  const { name, host: { clock, logger } } = bucket;
+  const sweep = new Sweep(bucket, retention, signal);
   const holds = bucket.host.service(NodeHolds);
-  const sweep = async () => {
-    const now = Math.floor(clock.wallTime());
-    await removeIdle(bucket, retention, now);
-    const end = await expired.end(now);
-    if (end <= Math.max(log.start, trimmed) || signal.aborted) return;
-    const { start } = log;
-    await bucket.trim(end);
-    if (log.start === start) trimmed = end; // otherwise the storage may have left some for later
-  };
   startInBackground(async () => {
     for (let isFailing = false; !signal.aborted;) {
       try {
-        const isBehind = expired.isBehind && !isFailing && !holds.holds(name);
+        const isBehind = sweep.isBehind && !isFailing && !holds.holds(name);
         await sleep(clock, isBehind ? 0 : intervalOf(retention), signal);
-        if (!holds.holds(name)) await sweep();
+        if (!holds.holds(name)) await sweep.run();
         isFailing = false;
       } catch (error) {
         if (signal.aborted) return;
         const level = isFailing || effectOfFailedCall(error) !== undefined ? "debug" : "warn";
-        logger[level]("the retention of a queue cannot be applied", { ...name, error });
+        logger[level](NOT_APPLIED, { ...name, error });
         isFailing = true;
       }
     }
@@ -98,7 +127,12 @@ async function removeIdle(
 }
 
 function intervalOf(retention: QueueRetention): number {
-  const { maxAgeMs = Infinity, groupIdleMs = Infinity, queueIdleMs = Infinity } = retention;
   const longest = retention.deleteConsumed || retention.maxBytes ? SIZE_MS : LONGEST_MS;
-  return Math.max(SHORTEST_MS, Math.min(longest, Math.min(maxAgeMs, groupIdleMs, queueIdleMs) / 8));
+  return Math.max(SHORTEST_MS, Math.min(longest, intervalOfAges(retention)));
+}
+
+/** The time between sweeps that the rules about ages need; `Infinity` if there are none. */
+export function intervalOfAges(retention: QueueRetention): number {
+  const { maxAgeMs = Infinity, groupIdleMs = Infinity, queueIdleMs = Infinity } = retention;
+  return Math.min(maxAgeMs, groupIdleMs, queueIdleMs) / 8;
 }
