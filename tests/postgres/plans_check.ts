@@ -1,6 +1,7 @@
 /** A statement is planned once for each connection. That plan must still be good on large tables. */
 
 import assert from "node:assert/strict";
+import type { RequestHandler } from "../../lib/base/contracts/stored_requests.ts";
 import type { ItemChange } from "../../lib/services/entity/storage/entity_storage.ts";
 import type { IndexingStorage } from "../../lib/services/entity/storage/run_index.ts";
 import * as pul from "../../mod.ts";
@@ -244,5 +245,30 @@ for (const [state, analyse] of Object.entries(LIST_STATISTICS)) {
     assert.match(plans[0]!, /^'filled'/, "the log is whole");
     const byQuery = new Map(plans.filter(isQuadratic).map((plan) => [plan.slice(0, 150), plan]));
     assert.ok(byQuery.size === 0, [...byQuery.values()].join("\n"));
+  });
+}
+
+for (
+  const [state, analyse] of Object.entries({
+    "were never analysed": "",
+    "were analysed": "ANALYZE",
+  })
+) {
+  test(`postgres: ordered starts are taken without reading their backlog, in tables that ${state}`, async () => {
+    await using server = await PostgresProcess.start(EXPLAINING);
+    await using storages = new Storages();
+    const storage = await storages.open({ url: server.url }, CLASS);
+    await server.psql(`INSERT INTO pulsing.requests (kind, name, target, value)
+      SELECT 'start', 'large', to_json(n::text), '[]' FROM generate_series(1, 3000) n; ${analyse}`);
+    await server.sql("SELECT 'filled'");
+    const targets: unknown[] = [];
+    const start: RequestHandler = ({ target }) => Promise.resolve(void targets.push(target));
+    using _ = storage.takeRequests("large", Object.assign(start, { keyOf: () => "one key" }));
+    await eventually(() => targets.length === 3_000, PATIENT);
+    assert.deepEqual(targets, Array.from({ length: 3_000 }, (_, index) => `${index + 1}`));
+    const plans = server.log.slice(server.log.indexOf("'filled'")).split("plan:\n");
+    assert.ok(plans.length > 20, `${plans.length} plans`);
+    const costly = plans.find((plan) => /(?:actual rows=|Rows Removed by .*: )\d{4}/.test(plan));
+    assert.equal(costly, undefined);
   });
 }

@@ -4,6 +4,8 @@ import assert from "node:assert/strict";
 import { formatValue } from "../../lib/base/platform/logger.ts";
 import { PostgresClient } from "../../lib/databases/postgres/client.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
+import { REQUEST_TABLES } from "../../lib/databases/postgres/request_tables.ts";
+import { hasTables, tablesScript } from "../../lib/databases/postgres/tables.ts";
 import type { Runtime } from "../../lib/testing/processes/child_process.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
@@ -76,33 +78,50 @@ test("postgres: requests from SQL take effect in their order, and wait for what 
   assert.deepEqual(others, []);
 });
 
-test("postgres: a rounded number from SQL gets one warning for each queue and workflow", async () => {
-  await using server = await PostgresProcess.start();
+const ID = "1234567890123456789";
+
+test("postgres: a number from SQL arrives with all its digits, or fails the statement", async () => {
+  await using server = await PostgresProcess.start({ extra_float_digits: 0 });
   await using nodes = new Nodes();
   const storage = storageAt(server.url);
   const system = await nodes.start({ discovery: storage });
   const jobs: unknown[] = [];
   await system.queue.work("mails", ({ n }) => void jobs.push(n), storage);
-  for (const name of ["started", "sent"]) pul.workflow(name, collect, { ...storage, system });
   const put = (n: string) => `SELECT pulsing.put_job('mails', jsonb_build_object('n', ${n}))`;
-  const warned = () =>
-    nodes.warnings(/is rounded/).map(({ fields }) => fields?.["queue"] ?? fields?.["workflow"]);
+  const rounded = [`${ID}::bigint`, "2::numeric ^ 53 + 1", "1 / 3::numeric", "1e400", "-1e-400"];
+  for (
+    const call of [
+      ...rounded.map(put),
+      `SELECT pulsing.start_run('w', '"a"', '[1, {"a": [${ID}]}]')`,
+      `SELECT pulsing.send_event('w', '"a"', 'next', '-${ID}')`,
+    ]
+  ) await assert.rejects(server.sql(call), /Cannot pass the number -?\d.*id::text/, call);
 
-  const id = "1234567890123456789";
-  const exact = [`${id}::text`, "1 / 3::float8", "1e300::float8", "19.99::numeric(30, 20)"];
-  await server.sql(...exact.map(put), `SELECT pulsing.start_run('sent', '"a"', '[0]')`);
-  await untilNoRequest(server);
-  assert.deepEqual(warned(), []);
+  const exact = [0, 1 / 3, 0.1 + 0.2, 1e23, 2 ** 53, -Number.MAX_VALUE, Number.MIN_VALUE];
+  await server.sql(...[`${ID}::text`, "19.99::numeric(30, 20)", ...exact.map(String)].map(put));
+  await eventually(() => jobs.length === exact.length + 2, PATIENT);
+  assert.deepEqual(new Set(jobs), new Set([ID, 19.99, ...exact]));
+});
 
-  await server.sql(
-    `${put(`${id}::bigint`)} FROM generate_series(1, 3)`,
-    `SELECT pulsing.start_run('started', '"a"', jsonb_build_array(1 / 3::numeric))`,
-    `SELECT pulsing.send_event('sent', '"a"', 'next', '-${id}')`,
-  );
+test("postgres: the requests of an older release are carried out, but none is rounded", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const versions = (schema: string) => REQUEST_TABLES.versions(schema).slice(0, 1);
+  await server.psql(tablesScript([{ ...REQUEST_TABLES, versions }], "pulsing"));
+  const put = (n: string) => `SELECT pulsing.put_job('mails', '{"n": ${n}}')`;
+  await server.sql(put(ID), put("7"));
+  await using client = clientOf(server.url, 1);
+  assert.ok(await hasTables(client, REQUEST_TABLES), "a backup reads them");
+
+  const jobs: unknown[] = [];
+  const system = await nodes.start({ storage: server.url });
+  await system.queue.work("mails", ({ n }) => void jobs.push(n));
   await untilNoRequest(server);
-  assert.deepEqual(warned().sort(), ["mails", "sent", "started"]);
-  await eventually(() => jobs.length === 7, PATIENT);
-  assert.deepEqual(new Set(jobs), new Set([id, 1 / 3, 1e300, 19.99, Number(id)]));
+  await eventually(() => jobs.length > 0, PATIENT);
+  assert.deepEqual(jobs, [7]);
+  const [kept] = await server.sql("SELECT value, error FROM pulsing.requests");
+  assert.match(`${kept!["value"]} ${kept!["error"]}`, new RegExp(`${ID}.*would round it`));
+  await assert.rejects(server.sql(put(ID)), /would round it/);
 });
 
 test("postgres: a transaction that commits after a later one is not missed", async () => {

@@ -24,7 +24,7 @@ import type { Logger } from "../../base/platform/logger.ts";
 import type { PostgresClient } from "./client.ts";
 import type { Heartbeat } from "./heartbeat.ts";
 import { bytesOfName } from "./names.ts";
-import { hasRoundedNumber } from "./rounded_numbers.ts";
+import { hasRoundedNumber, ROUNDED } from "./rounded_numbers.ts";
 import type { Statement } from "./statement.ts";
 
 /** How many requests a node takes at a time. */
@@ -81,7 +81,6 @@ export class RequestRelay implements Disposable {
   readonly #poll: Disposable;
   #isRunning = false;
   #isDisposed = false;
-  #hasWarnedOfRounding = false;
 
   constructor(
     { client, heartbeat, logger }: { client: PostgresClient; heartbeat: Heartbeat; logger: Logger },
@@ -172,11 +171,13 @@ export class RequestRelay implements Disposable {
    */
   async #relay(request: RequestRow): Promise<Outcome> {
     const { id, kind, target, event, value } = request;
-    this.#warnIfRounded(target, value);
     let error: Error | undefined;
     try {
       const parsed = { target: JSON.parse(target), value: JSON.parse(value) };
-      error = await this.#handler({ id, kind, event: event ?? "", ...parsed });
+      // The SQL functions refuse such a number, but those of older releases did not.
+      error = hasRoundedNumber(value)
+        ? new RangeError(`Cannot pass a number of the request: ${ROUNDED}`)
+        : await this.#handler({ id, kind, event: event ?? "", ...parsed });
     } catch (thrown) {
       const hasNoRun = kind === "event" && isPulsingError(thrown, "wrong-state") &&
         !thrown.retryable;
@@ -204,17 +205,6 @@ export class RequestRelay implements Disposable {
     return { id, state: "waiting", error: NO_RUN };
   }
 
-  /** Warns only once, since a trigger makes the same mistake for each row. */
-  #warnIfRounded(target: string, value: string): void {
-    if (this.#hasWarnedOfRounding || !hasRoundedNumber(value)) return;
-    this.#hasWarnedOfRounding = true;
-    this.#logger.warn(
-      "a number in a request from SQL has too many digits and is rounded: cast it to text, as in " +
-        "jsonb_build_object('id', id::text)",
-      { [this.#addressee.kind]: this.#addressee.name, target },
-    );
-  }
-
   /**
    * Takes due requests, and reads the open ones of their targets. A start goes before all events.
    *
@@ -225,10 +215,11 @@ export class RequestRelay implements Disposable {
   #takeStatement(): Statement {
     const table = this.#table;
     const isOwn = isFor("$1", "$2");
-    const isTaken = this.#handler.keyOf ? "kind <> 'start'" : "true";
+    const isTaken = this.#handler.keyOf ? "kind = 'event'" : "true";
+    const isWanted = this.#handler.keyOf ? isOfKind("event", "$2") : isOwn;
     const sql = `WITH taken AS (
       UPDATE ${table} SET due_at = now() + ${LEASE} WHERE id = ANY (ARRAY(
-        SELECT id FROM ${table} r WHERE ${isOwn} AND ${isTaken} AND due_at <= now()
+        SELECT id FROM ${table} r WHERE ${isWanted} AND due_at <= now()
         ORDER BY due_at LIMIT ${TAKEN} FOR UPDATE SKIP LOCKED
       )) RETURNING target
     ) SELECT id, kind, target, event, value, error,
@@ -251,7 +242,7 @@ export class RequestRelay implements Disposable {
   #startsStatement(): Statement {
     const table = this.#table;
     const sql = `WITH oldest AS (
-      SELECT * FROM ${table} r WHERE ${isFor("$1", "$2")} AND due_at IS NOT NULL AND kind = 'start'
+      SELECT * FROM ${table} r WHERE ${isOfKind("start", "$1")} AND due_at IS NOT NULL
       ORDER BY serial, id LIMIT ${TAKEN}
     ), taken AS (
       UPDATE ${table} SET due_at = now() + ${LEASE} WHERE id = ANY (ARRAY(
@@ -262,7 +253,7 @@ export class RequestRelay implements Disposable {
     ) SELECT id, kind, target, event, value, error, false AS "isOld" FROM (
       SELECT *, sum(octet_length(value)) OVER (ORDER BY serial, id) AS total FROM oldest
     ) r WHERE total - octet_length(value) < ${MAX_BYTES} AND EXISTS (TABLE taken) ORDER BY total`;
-    return [sql, ...this.#values()];
+    return [sql, bytesOfName(this.#addressee.name)];
   }
 
   /** Rows that another node is changing are skipped, which avoids deadlocks. They come again. */
@@ -292,4 +283,9 @@ export class RequestRelay implements Disposable {
 function isFor(isJob: string, name: string): string {
   return `(r.kind = 'job') = (SELECT ${isJob}::bool)
     AND md5(r.name) = md5(convert_from(${name}, 'UTF8'))`;
+}
+
+/** The condition for the starts or the events `r` of one workflow. Each kind has its own index. */
+function isOfKind(kind: "start" | "event", name: string): string {
+  return `r.kind = '${kind}' AND md5(r.name) = md5(convert_from(${name}, 'UTF8'))`;
 }

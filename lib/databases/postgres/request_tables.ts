@@ -6,6 +6,7 @@
  * @module
  */
 
+import { ROUNDED } from "./rounded_numbers.ts";
 import type { Tables } from "./tables.ts";
 
 /**
@@ -18,6 +19,7 @@ import type { Tables } from "./tables.ts";
  */
 export const REQUEST_TABLES: Tables = {
   part: "requests",
+  sameRowsSince: 1,
   versions: (schema) => [[
     `CREATE TABLE ${schema}.requests (
   id uuid PRIMARY KEY DEFAULT gen_random_uuid(), serial bigint GENERATED ALWAYS AS IDENTITY,
@@ -47,12 +49,27 @@ export const REQUEST_TABLES: Tables = {
       - CASE jsonb_typeof(id) WHEN 'array' THEN jsonb_array_length(id) - 1 ELSE 0 END <= 1024,
     'Cannot use the id: it is longer than 1024 bytes');`,
     ),
+    ...requestFunctions(schema, () => ""),
+  ], [
+    // For a workflow whose starts keep their order, which reads them apart from its events.
+    `CREATE INDEX ON ${schema}.requests (md5(name), serial, id)
+  WHERE kind = 'start' AND due_at IS NOT NULL`,
+    `CREATE INDEX ON ${schema}.requests (md5(name), due_at)
+  WHERE kind = 'event' AND due_at IS NOT NULL`,
+    ...requestFunctions(schema, numbersCheckOf),
+  ]],
+};
+
+/** @param checkOf Makes the statement that checks the JSON in a parameter. */
+function requestFunctions(schema: string, checkOf: (json: string) => string): string[] {
+  return [
     functionOf(
       schema,
       "start_run(workflow text, id jsonb, args jsonb DEFAULT '[]') RETURNS void",
       `PERFORM check_run(workflow, id);
   PERFORM check_request(jsonb_typeof(args) = 'array',
     format('Cannot start the run: expected a JSON array of arguments, got %s', coalesce(jsonb_typeof(args), 'NULL')));
+  ${checkOf("args")}
   INSERT INTO requests (kind, name, target, value) VALUES ('start', workflow, id::text, args::text);`,
     ),
     functionOf(
@@ -61,6 +78,7 @@ export const REQUEST_TABLES: Tables = {
       `PERFORM check_run(workflow, id);
   PERFORM check_request(length(name) BETWEEN 1 AND 1024,
     'Cannot send the event: expected a name of 1 to 1024 characters');
+  ${checkOf("value")}
   INSERT INTO requests (kind, name, target, event, value)
   VALUES ('event', workflow, id::text, name, coalesce(value, 'null')::text);`,
     ),
@@ -73,15 +91,29 @@ export const REQUEST_TABLES: Tables = {
     format('Cannot put the job: expected a JSON object, got %s', coalesce(jsonb_typeof(job), 'NULL')));
   PERFORM check_request(length(id) BETWEEN 1 AND 256,
     'Cannot put the job: expected an id of 1 to 256 characters');
+  ${checkOf("job")}
   INSERT INTO requests (kind, name, target, value) VALUES ('job', queue, to_jsonb(id)::text, job::text);
   RETURN id;`,
     ),
-  ]],
-};
+  ];
+}
+
+/**
+ * Refuses a number that has other digits as a `float8`, as `rounded_numbers.ts` does. The cast to
+ * `numeric` keeps 15 digits, and the one to `text` as many as tell the value from its neighbours.
+ */
+function numbersCheckOf(json: string): string {
+  return `PERFORM check_request(false, format('Cannot pass the number %s: ${
+    ROUNDED.replaceAll("'", "''")
+  }', n))
+  FROM (SELECT jsonb_path_query(${json}, 'strict $.** ? (@.type() == "number")')::numeric) numbers (n)
+  WHERE CASE WHEN n = 0 THEN false WHEN abs(n) NOT BETWEEN 5e-324 AND 1.7976931348623157e308 THEN true
+    ELSE n NOT IN (n::float8::numeric, n::float8::text::numeric) END;`;
+}
 
 function functionOf(schema: string, signature: string, body: string): string {
-  return `CREATE FUNCTION ${schema}.${signature}
-LANGUAGE plpgsql SET search_path = ${schema}, pg_temp AS $$ BEGIN
+  return `CREATE OR REPLACE FUNCTION ${schema}.${signature}
+LANGUAGE plpgsql SET search_path = ${schema}, pg_temp SET extra_float_digits = 1 AS $$ BEGIN
   ${body}
 END $$`;
 }

@@ -21,6 +21,8 @@ import type { Statement } from "./statement.ts";
 export interface Tables {
   /** The name of the part in the table of versions, such as `"entities"`. */
   readonly part: string;
+  /** The oldest version whose rows can be read as those of the newest; by default, only that. */
+  readonly sameRowsSince?: number;
   /** For each version from 1 on, the statements that lead to it. `schema` is in quotes. */
   readonly versions: (schema: string) => readonly (readonly string[])[];
 }
@@ -65,7 +67,7 @@ export async function ensureTables(client: PostgresClient, tables: Tables): Prom
 /**
  * Whether a schema has the tables. It changes nothing.
  *
- * @throws {Problem} They have another version.
+ * @throws {Problem} They have a version that this release cannot read.
  */
 export async function hasTables(
   client: Pick<PostgresClient, "read" | "options">,
@@ -77,7 +79,8 @@ export async function hasTables(
   const sql = `SELECT version FROM ${schema}.table_versions WHERE part = $1`;
   const [row] = await client.read<{ version: number }>([sql, tables.part]);
   if (row === undefined) return false;
-  if (row.version === tables.versions(schema).length) return true;
+  const newest = tables.versions(schema).length;
+  if (row.version >= (tables.sameRowsSince ?? newest) && row.version <= newest) return true;
   throw new Problem(
     "final",
     `has version ${row.version} of the tables of ${tables.part}, use the release that the app uses`,
