@@ -45,6 +45,14 @@ export function nextCronTime(cron: string, timeZone: string, after: number): num
 }
 
 /**
+ * The latest time for which a schedule may wait after the clock was set back. It is the second next
+ * one, since the next may have had its run by the old clock.
+ */
+export function latestCronTime(cron: string, timeZone: string, now: number): number {
+  return nextCronTime(cron, timeZone, nextCronTime(cron, timeZone, now) ?? now) ?? Infinity;
+}
+
+/**
  * Says what to write if an expression has the form of AWS: minute, hour, day, month, weekday and
  * year, with a `?` as the day or the weekday. Returns `undefined` for any other form.
  *

@@ -22,7 +22,8 @@ import {
   readOptions,
 } from "../../base/options.ts";
 import { backoffMs } from "../../base/platform/backoff.ts";
-import { faultOfAwsCron, nextCronTime } from "./cron.ts";
+import { isSetBack } from "../hosting/clock_set_back.ts";
+import { faultOfAwsCron, latestCronTime, nextCronTime } from "./cron.ts";
 
 /** The most timers of one entity. All of them are written with every change of the state. */
 const MAX_TIMERS = 1_024;
@@ -31,7 +32,7 @@ const MIN_BACKOFF_MS = 1_000;
 /** The longest delay between two retries. */
 const MAX_BACKOFF_MS = 300_000;
 /** The last time that a `Date` can hold. */
-const MAX_TIME_MS = 8.64e15;
+export const MAX_TIME_MS = 8.64e15;
 const AT = range("a Date, or milliseconds from 0 on", (ms) => ms >= 0 && ms <= MAX_TIME_MS);
 const OPTIONS = {
   afterMs: anything,
@@ -42,7 +43,7 @@ const OPTIONS = {
 };
 const PLAN_FIELDS = [
   ...["name", "method", "dueAt", "everyMs", "failures"] as const,
-  ...["plannedAt", "cron", "timeZone", "user"] as const,
+  ...["plannedAt", "cron", "timeZone", "user", "setAt"] as const,
 ];
 
 /** One timer. It is immutable: a change makes a new object and a new list. */
@@ -64,13 +65,20 @@ export interface StoredTimer {
   readonly timeZone?: string;
   /** The user of the call that set the timer, as JSON. */
   readonly user?: string;
+  /**
+   * When `dueAt` was computed from the clock; see `hosting/clock_set_back.ts`. Absent if the user
+   * has given it as a date, or a release before 0.8.0 has stored it.
+   */
+  readonly setAt?: number | undefined;
+  /** Set if `everyMs` counts from the moment of setting, and not from a date. */
+  readonly isFloating?: true;
 }
 
 /** Checked options of a timer. */
 export type Schedule = Omit<ScheduleOptions, "at"> & { readonly at?: number };
 
 /** When a timer runs. */
-export type Plan = Pick<StoredTimer, "dueAt" | "everyMs" | "cron" | "timeZone">;
+export type Plan = Pick<StoredTimer, "dueAt" | "everyMs" | "cron" | "timeZone" | "isFloating">;
 
 /** The circumstances in which a timer is set. */
 export interface Setting {
@@ -109,7 +117,12 @@ export function checkSchedule(when: ScheduleOptions): Schedule {
 export function planOf(when: Schedule, now: number): Plan {
   const { afterMs, at, everyMs, cron, timeZone = "UTC" } = when;
   if (cron === undefined) {
-    return { dueAt: Math.ceil(at ?? now + (afterMs ?? everyMs ?? 0)), everyMs };
+    const dueAt = Math.ceil(at ?? now + (afterMs ?? everyMs ?? 0));
+    return {
+      dueAt,
+      everyMs,
+      ...(everyMs !== undefined && at === undefined && { isFloating: true }),
+    };
   }
   const dueAt = nextCronTime(cron, timeZone, now);
   if (dueAt !== undefined) return { dueAt, everyMs, cron, timeZone };
@@ -126,13 +139,14 @@ export function withTimer(timers: Timers, timer: StoredTimer, setting: Setting):
       { kind: "limit-exceeded" },
     );
   }
-  const { dueAt, failures } = old;
+  const { dueAt, failures, setAt } = old;
   const keeping = (plannedAt: number | undefined) => {
     const isOff = plannedAt !== undefined;
     return timers.with(timers.indexOf(old), {
       ...timer,
       dueAt,
       failures,
+      setAt,
       ...(isOff && { plannedAt }),
     });
   };
@@ -141,6 +155,17 @@ export function withTimer(timers: Timers, timer: StoredTimer, setting: Setting):
     return keeping(timer.everyMs === undefined ? old.plannedAt : timer.dueAt);
   }
   return timers.with(timers.indexOf(old), timer);
+}
+
+/**
+ * The `setAt` for the timer of background work, such as a run or a rate limit. That timer is the
+ * earliest of several stored times, and stays marked until they have been corrected. Setting it to
+ * the same time again changes nothing.
+ */
+export function backgroundSetAt(timers: Timers, { dueAt }: Plan, now: number): number {
+  const [old] = timers; // such an entity has one timer
+  const isKept = old?.dueAt === dueAt || isSetBack(old?.setAt, now);
+  return (isKept ? old?.setAt : undefined) ?? now;
 }
 
 /** Whether a repeating timer is set again with the same schedule. It then keeps its next run. */
@@ -189,7 +214,7 @@ export function afterRun(timers: Timers, ran: StoredTimer, now: number): Timers 
     if (!isSameRun(timer, ran)) return timer;
     const { plannedAt: _, ...rest } = timer;
     const dueAt = nextRun(timer, now);
-    return dueAt === undefined ? [] : { ...rest, dueAt, failures: 0 };
+    return dueAt === undefined ? [] : { ...rest, dueAt, failures: 0, setAt: now };
   });
 }
 
@@ -205,13 +230,44 @@ function nextRun(timer: StoredTimer, now: number): number | undefined {
 export function delayed(
   timers: Timers,
   ran: StoredTimer,
-  retry: Pick<StoredTimer, "dueAt" | "failures">,
+  retry: Pick<StoredTimer, "dueAt" | "failures" | "setAt">,
 ): Timers {
   return timers.map((timer) => {
     if (!isSameRun(timer, ran)) return timer;
     const { dueAt, plannedAt = dueAt } = timer;
     return { ...timer, ...retry, plannedAt };
   });
+}
+
+/** Whether the clock has gone back since one of the timers was set. */
+export function areSetBack(timers: Timers, now: number): boolean {
+  return timers.some(({ setAt }) => isSetBack(setAt, now));
+}
+
+/** When the alarm of an entity has to ring: for its next timer, or at once to correct one. */
+export function alarmTime(timers: Timers, now: number): number | undefined {
+  return areSetBack(timers, now) ? now : earliest(timers)?.dueAt;
+}
+
+/**
+ * Begins the wait of a timer again, if the clock was set back. One that repeats by the calendar or
+ * from a date keeps to its times, such as midnight, and does not run twice in a row for one of them.
+ */
+export function corrected(timer: StoredTimer, now: number): StoredTimer {
+  const { setAt, dueAt, plannedAt, everyMs, cron, timeZone = "UTC", failures } = timer;
+  if (!isSetBack(setAt, now)) return timer;
+  const backMs = setAt - now;
+  const regular = (time: number) => {
+    if (cron !== undefined) return Math.min(time, latestCronTime(cron, timeZone, now));
+    const keptMs = everyMs === undefined || timer.isFloating ? 0 : backMs % everyMs;
+    return Math.ceil(time - backMs + keptMs);
+  };
+  return {
+    ...timer,
+    setAt: now,
+    dueAt: failures > 0 ? Math.ceil(dueAt - backMs) : regular(dueAt),
+    ...(plannedAt !== undefined && { plannedAt: regular(plannedAt) }),
+  };
 }
 
 /** A timer as users see it. */

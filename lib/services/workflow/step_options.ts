@@ -131,6 +131,8 @@ export interface StepFailure {
 /** The checked options of a sleep or a wait. */
 export interface CheckedWaitOptions {
   readonly dueAt: number;
+  /** Set for a sleep with `afterMs`. */
+  readonly isDelay?: true;
   /** The event names, if `waitFor` was given a list of them. */
   readonly names?: readonly string[];
   readonly signal: AbortSignal | undefined;
@@ -204,7 +206,11 @@ export function checkSleepOptions(
   // Check a string before it is converted, so that the error quotes the string and not NaN.
   if (typeof at === "string") checkOption(what, "at", at, TIME);
   const time = afterMs === undefined ? Number(at) : now + Math.max(0, afterMs);
-  return { dueAt: checkOption(what, "at", time, TIME), signal };
+  return {
+    dueAt: checkOption(what, "at", time, TIME),
+    signal,
+    ...(at === undefined && { isDelay: true }),
+  };
 }
 
 /** Checks the options of a wait. Throws a `TypeError` or `RangeError`. */

@@ -14,13 +14,28 @@
  * While an operator has put the class on hold, no alarm is set and none fires, so the timers wait
  * in the storage.
  *
+ * After the wall clock was set back, timers that should be due soon lie far ahead, where no scan
+ * finds them. So the host then reads all records with timers, and wakes those to correct. If that
+ * has happened while no node ran, only the records show it. So whenever the host takes over keys,
+ * it reads the first few, and it goes on if one of those or any entity that wakes shows it.
+ *
  * @module
  */
 
 import { outsideCalls } from "../../../actors/actor/current_call.ts";
-import { machineOf, type Timer } from "../../../base/platform/clock.ts";
+import { isPulsingError } from "../../../base/errors.ts";
+import { machineOf, sleep, type Timer } from "../../../base/platform/clock.ts";
+import { isSetBack } from "../../hosting/clock_set_back.ts";
 import { TimerCall } from "../instance/timer_run.ts";
-import { earliest, retryDelayMs } from "../timer_schedule.ts";
+import {
+  alarmTime,
+  areSetBack,
+  earliest,
+  MAX_TIME_MS,
+  retryDelayMs,
+  type Timers,
+} from "../timer_schedule.ts";
+import { load } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 import type { KeyActivator } from "./key_activator.ts";
 
@@ -32,6 +47,8 @@ const MAX_ALARMS = 1_024;
 const SLOW_MS = 100;
 /** The most keys whose backoff is kept in memory because their entities could not store it. */
 const MAX_BACKOFFS = 16_384;
+/** How many records are read to see whether the clock was set back before a takeover. */
+const SAMPLED_RECORDS = 256;
 
 /** The alarms of one host, at most one for each key. */
 export class Alarms {
@@ -57,6 +74,12 @@ export class Alarms {
   #ownedSince = Infinity;
   /** For each key whose last alarm has failed: the failures in a row, and when to try again. */
   readonly #backoffs = new Map<string, { readonly failures: number; readonly until: number }>();
+  /** The wall time of the last scan. */
+  #scannedAt = -Infinity;
+  /** Whether the clock is known to have been set back, since the owners last changed. */
+  #isSetBack = false;
+  #isSearchDue = false;
+  #isSearching = false;
   #isScanning = false;
   /** Whether a due timer got no alarm because of a limit. The next scan then starts early. */
   #isBehind = false;
@@ -80,13 +103,21 @@ export class Alarms {
     this.#isBehind = false;
     // Under an operator's hold, the scan asks for no timers, and only tests that the storage
     // answers.
-    const until = this.#host.isHeld ? 0 : node.clock.wallTime() + HORIZON_MS;
+    const now = node.clock.wallTime();
+    const until = this.#host.isHeld ? 0 : now + HORIZON_MS;
+    if (isSetBack(this.#scannedAt, now)) {
+      this.onOwnersChanged();
+      this.#backoffs.clear();
+      this.#isSetBack = true;
+    }
+    this.#scannedAt = now;
     try {
       for await (const { key, dueAt } of storage.due(until)) {
         if (!this.#set.has(key)) this.#arm(key, dueAt);
         if (this.#isBehind || this.#isClosed || this.#host.isHeld) break;
       }
       this.unansweredScans = 0;
+      if (this.#isSearchDue && !this.#isSearching && !this.#host.isHeld) void this.#search();
     } catch (error) {
       if (!this.#isClosed) this.#host.warn("the timers of entities cannot be read", { error });
     }
@@ -94,21 +125,58 @@ export class Alarms {
   }
 
   /** Resets the alarm of a key after its instance on this node has stored its timers. */
-  update(key: string, dueAt: number | undefined): void {
-    machineOf(this.#host.services.clock)?.noteTimer(this.#host.definition.name + key, dueAt);
+  update(key: string, timers: Timers): void {
+    const { services: { clock }, definition } = this.#host;
+    machineOf(clock)?.noteTimer(definition.name + key, earliest(timers)?.dueAt);
     this.#backoffs.delete(key);
-    this.#arm(key, dueAt);
+    this.#arm(key, timers.length > 0 ? alarmTime(timers, clock.wallTime()) : undefined);
+  }
+
+  /** Looks at the timers of an entity that has woken, for a sign that the clock was set back. */
+  onLoaded(timers: Timers): void {
+    if (this.#isSetBack || !areSetBack(timers, this.#host.services.clock.wallTime())) return;
+    this.#isSetBack = true;
+    this.#isSearchDue = true;
   }
 
   /** Notes the time at which this node may have taken over keys from a dead node. */
   onOwnersChanged(): void {
     this.#ownedSince = this.#host.services.clock.wallTime();
+    this.#isSetBack = false;
+    this.#isSearchDue = true;
   }
 
   close(): void {
     this.#isClosed = true;
     for (const timer of this.#set.values()) timer.cancel();
     this.#set.clear();
+  }
+
+  /** Sets an alarm for each timer from before the clock was set back. Never rejects. */
+  async #search(): Promise<void> {
+    const host = this.#host;
+    const { storage, owners, closed, services: { clock } } = host;
+    const soon = clock.wallTime() + HORIZON_MS;
+    let left = SAMPLED_RECORDS;
+    this.#isSearchDue = false;
+    this.#isSearching = true;
+    try {
+      for await (const { key, dueAt } of storage.due(MAX_TIME_MS)) {
+        if (dueAt <= soon || !owners.isOwn(key)) continue;
+        if (this.#isClosed || (left <= 0 && !this.#isSetBack)) break;
+        left--;
+        const timers = await storedTimers(host, key);
+        // A storage may answer without I/O, and other work has to go on.
+        if (left % SAMPLED_RECORDS === 0) await sleep(clock, 1, closed);
+        if (!areSetBack(timers, clock.wallTime())) continue;
+        this.#isSetBack = true;
+        while (host.isHeld || this.#isFull()) await sleep(clock, SLOW_MS, closed);
+        this.#arm(key, clock.wallTime());
+      }
+    } catch {
+      this.#isSearchDue = true; // the scan reports an outage
+    }
+    this.#isSearching = false;
   }
 
   #arm(key: string, dueAt: number | undefined): void {
@@ -153,18 +221,23 @@ export class Alarms {
     this.#set.delete(key);
     if (!this.#host.owners.isOwn(key) || this.#host.isHeld) return;
     const activator = this.#host.activatorOf(key);
+    const { services: { clock, node: { observer } } } = this.#host;
+    const timersOf = () => activator.cell?.body?.state.stored.timers ?? [];
+    // A run has more times in memory. A new instance corrects them as it loads them.
+    if (activator.cell?.backgroundWork && areSetBack(timersOf(), clock.wallTime())) {
+      activator.renew();
+    }
     const call = new TimerCall(this.#ownedSince);
     this.#ringing.add(key);
-    const { observer } = this.#host.services.node;
     if (observer === undefined) activator.post(call);
     else observer.apart(() => activator.post(call)); // else a periodic timer is one endless trace
     await this.#untilEnded(activator, call);
     this.#ringing.delete(key);
-    const next = earliest(activator.cell?.body?.state.stored.timers ?? []);
+    const next = earliest(timersOf());
     // If the entity has stored the failure, the stored backoff applies. It delays only the timer
     // that failed, whereas the one here would delay all timers of the key.
     if (call.timer && next && next !== call.timer) this.#backoffs.delete(key);
-    this.#arm(key, next?.dueAt);
+    this.#arm(key, alarmTime(timersOf(), clock.wallTime()));
     this.#catchUp();
   }
 
@@ -197,6 +270,16 @@ export class Alarms {
     const until = this.#host.services.clock.wallTime() + retryDelayMs(failures);
     if (this.#backoffs.size >= MAX_BACKOFFS) this.#backoffs.clear();
     this.#backoffs.set(key, { failures: failures + 1, until });
+  }
+}
+
+/** The timers of a record; none if it is damaged, which a call to its entity reports. */
+async function storedTimers(host: EntityHost, key: string): Promise<Timers> {
+  try {
+    return (await load(host, key)).content?.timers ?? [];
+  } catch (error) {
+    if (isPulsingError(error) && error.retryable) throw error;
+    return [];
   }
 }
 

@@ -35,10 +35,11 @@ import type { EntityCell } from "./entity_cell.ts";
 import { initialStateVaries } from "./initial_state.ts";
 import { LateChanges } from "./late_changes.ts";
 import { lacking, withFields } from "./new_fields.ts";
-import { TimerCall, TimerRun } from "./timer_run.ts";
+import { correctTimers, TimerCall, TimerRun } from "./timer_run.ts";
 import { type TransactionEnd, Transactions } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 import { PROBE } from "../protocol.ts";
+import { areSetBack } from "../timer_schedule.ts";
 
 const TIMER: Method = { name: "$timer", body: () => {}, form: "async" };
 const NOTHING: Method = { name: PROBE, body: () => {}, form: "plain" };
@@ -186,7 +187,10 @@ export class EntityBody implements ActorBody, TransactionEnd {
 
   #runTimer(call: TimerCall): unknown {
     const { timer, ownedSince } = call;
-    if (timer === undefined) return undefined;
+    if (timer === undefined) {
+      if (!areSetBack(this.state.timers, this.#cell.node.clock.wallTime())) return undefined;
+      return this.#transact(call, () => correctTimers(this.#cell, this.state), HOOK_END);
+    }
     const run = new TimerRun(this.#cell, this.state, timer);
     const method = () => this.#methods.run(this.#methods.lookup(call), call);
     return this.#transact(call, () => run.begin(ownedSince)?.then(method) ?? method(), run);

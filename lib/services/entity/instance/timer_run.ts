@@ -14,6 +14,8 @@ import { loadCron } from "../cron.ts";
 import { isOwnConflict } from "../errors.ts";
 import {
   afterRun,
+  areSetBack,
+  corrected,
   delayed,
   earliest,
   plannedTime,
@@ -24,7 +26,10 @@ import type { EntityCell } from "./entity_cell.ts";
 import type { TransactionEnd } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 
-/** Asks an entity to run its earliest timer, if that is due and no operator's hold is in force. */
+/**
+ * Asks an entity to run its earliest timer, if that is due and no operator's hold is in force. If
+ * the clock was set back, the call corrects the timers instead.
+ */
 export class TimerCall extends LocalAsk {
   /**
    * When the owners of keys last changed. A timer that was due before that may have crashed the
@@ -50,7 +55,8 @@ export class TimerCall extends LocalAsk {
   /** Fills in method, arguments and user, so that interceptors see a timer as they see a call. */
   prepare({ node, host, label: actor }: EntityCell, { timers }: WorkingState): void {
     const timer = earliest(timers);
-    if (host.isHeld || timer === undefined || timer.dueAt > node.clock.wallTime()) return;
+    const now = node.clock.wallTime();
+    if (host.isHeld || timer === undefined || timer.dueAt > now || areSetBack(timers, now)) return;
     this.timer = timer;
     this.method = timer.method;
     try {
@@ -65,6 +71,21 @@ export class TimerCall extends LocalAsk {
     }
     if (timer.user !== undefined) this.chain = new TraceChain(this.chain.origin, timer.user);
   }
+}
+
+/**
+ * Corrects the timers after the clock was set back. That of background work is due at once, since its
+ * method corrects the times that it stands for, and sets it again.
+ */
+export async function correctTimers(
+  { backgroundWork, node }: EntityCell,
+  state: WorkingState,
+): Promise<void> {
+  if (state.timers.some(({ cron }) => cron !== undefined)) await loadCron();
+  const now = node.clock.wallTime();
+  state.timers = state.timers.map((timer) =>
+    backgroundWork ? { ...timer, dueAt: Math.floor(now), setAt: now } : corrected(timer, now)
+  );
 }
 
 /** What happens to a timer before and after its method. */
@@ -116,8 +137,8 @@ export class TimerRun implements TransactionEnd {
   }
 
   #delay(delayMs: number): void {
-    const dueAt = Math.ceil(this.#cell.node.clock.wallTime() + delayMs);
-    const retry = { dueAt, failures: this.#due.failures + 1 };
+    const setAt = this.#cell.node.clock.wallTime();
+    const retry = { dueAt: Math.ceil(setAt + delayMs), failures: this.#due.failures + 1, setAt };
     this.#state.timers = delayed(this.#state.timers, this.#running, retry);
   }
 }

@@ -37,6 +37,8 @@ export interface Progress {
   next: number;
   pending: number;
   dead: number;
+  /** The latest `setAt` of its pending jobs. */
+  setAt?: number;
 }
 
 /** A job that is neither finished nor dead. */
@@ -53,6 +55,8 @@ export interface OpenJob {
 /** A job that can be taken from a time on. */
 export interface PendingJob extends OpenJob {
   readonly dueAt: number;
+  /** When a retry or a postponement has begun its delay; see `hosting/clock_set_back.ts`. */
+  readonly setAt?: number;
   /** Set if a handler has run the job. Postponing uses no attempt, so `attempt` may still be 0. */
   readonly hasRun?: true | undefined;
 }
@@ -153,6 +157,7 @@ export class GroupRows {
     this.pending.set(changes, numberKey(job.offset), job.offset);
     this.byTime.set(changes, timeKey(job), job);
     postponed.push(job);
+    if (job.setAt !== undefined) progress.setAt = Math.max(job.setAt, progress.setAt ?? 0);
     progress.pending++;
   }
 

@@ -16,6 +16,7 @@
  */
 
 import { MAX_BUCKET_LEASES } from "../../../base/fixed_limits.ts";
+import { isSetBack } from "../../hosting/clock_set_back.ts";
 import {
   jobIdOf,
   type JobOutcome,
@@ -102,7 +103,26 @@ export class JobStates {
   get hasMore(): boolean {
     const { log, now } = this.#store;
     if (this.#leases.size >= MAX_BUCKET_LEASES) return false;
-    return this.#progress.next < log.end || this.#dueAt <= now();
+    return this.#progress.next < log.end || this.#dueAt <= now() || this.isSetBack;
+  }
+
+  /** Whether the clock was set back since a job has begun to wait for its next attempt. */
+  get isSetBack(): boolean {
+    return this.#progress.pending > 0 && isSetBack(this.#progress.setAt, this.#store.now());
+  }
+
+  /** Begins the delays of such jobs again, of at most `MAX_SCANNED` at a time. */
+  async restartDelays(): Promise<void> {
+    const step = await this.begin();
+    const now = this.#store.now();
+    const jobs = this.rows.byTime.values(Infinity).filter(({ setAt }) => isSetBack(setAt, now));
+    for (const job of jobs.slice(0, MAX_SCANNED)) {
+      const { dueAt, setAt = now } = job;
+      this.rows.removePending(step, job);
+      this.rows.addPending(step, { ...job, dueAt: now + dueAt - setAt, setAt: now });
+    }
+    if (jobs.length <= MAX_SCANNED) step.progress.setAt = now;
+    await this.finish(step);
   }
 
   /** The due jobs among those that {@link JobStates.progress} counts, the oldest first. */
@@ -203,7 +223,7 @@ export class JobStates {
       const hasRun = !lease.isReserved && (reported?.kind !== "unused" || "delayMs" in reported);
       const isStillSuspect = hasRun ? undefined : lease.isSuspect;
       const isSuspect = reported === undefined ? true : isStillSuspect;
-      const job = { offset, copy, attempt, dueAt, isSuspect };
+      const job = { offset, copy, attempt, dueAt, setAt: now, isSuspect };
       return this.rows.addPending(step, hasRun ? { ...job, hasRun } : job);
     }
     if (jobId !== undefined) labels.release(step.changes, jobId, offset, now);

@@ -13,6 +13,7 @@
  * @module
  */
 
+import { isSetBack } from "../../hosting/clock_set_back.ts";
 import type { Saved } from "../run_control.ts";
 import type { AttemptStatus, StepStatus } from "../workflow_types.ts";
 import { ChildTable } from "./child_table.ts";
@@ -68,6 +69,8 @@ export interface Entry {
    * reset it.
    */
   dueAt: number | undefined;
+  /** When `dueAt` was computed from the clock; `undefined` for a sleep until a date. */
+  setAt: number | undefined;
   /** The length of the timeout of a wait or a child, for its error. */
   timeoutMs: number;
   /** The event names, if the entry is a `waitFor` with a list of them. */
@@ -193,6 +196,13 @@ export class History {
     this.length = firstIndex;
   }
 
+  /** The open entries whose time was computed before the clock was set back. */
+  setBackEntries(now: number): Entry[] {
+    return this.entries.values().filter(({ end, dueAt = Infinity, setAt }) =>
+      end === undefined && dueAt < Infinity && isSetBack(setAt, now)
+    ).toArray();
+  }
+
   apply(record: JournalRecord): void {
     if (record.kind === "childState") this.#onChildState(record);
     else if ("step" in record) this.#onStepRecord(record);
@@ -203,6 +213,7 @@ export class History {
     else if (record.kind === "cancel") this.#cancel(record);
     else if (record.kind === "end") this.#end(record);
     else if (record.kind === "matchByItem") this.places.matchesByItem = true;
+    else if (record.kind === "clockSetBack") this.#restartDelays(record.at);
     else if (record.kind === "matchAgain") this.#matchAgain();
     else this.#retry(record);
     this.length++;
@@ -311,6 +322,7 @@ export class History {
       limited: undefined,
       history: [],
       dueAt: undefined,
+      setAt: undefined,
       timeoutMs: Infinity,
       names: undefined,
       taken: undefined,
@@ -333,6 +345,14 @@ export class History {
     return entry;
   }
 
+  #restartDelays(now: number): void {
+    for (const entry of this.setBackEntries(now)) {
+      const { dueAt = Infinity, setAt = now } = entry;
+      entry.dueAt = now + dueAt - setAt;
+      entry.setAt = now;
+    }
+  }
+
   #applyToEntry(entry: Entry, record: StepRecord & { at: number }): void {
     const { at } = record;
     // Any other record means that the workflow has asked for the entry again, so it is no longer
@@ -340,6 +360,9 @@ export class History {
     // it out.
     entry.isSkipped = record.kind === "skipped" || (entry.isSkipped && entry.kind === "child");
     entry.isHeldBack = record.kind === "held";
+    if ("dueAt" in record || record.kind === "timeout") {
+      entry.setAt = record.kind === "sleep" && !record.isDelay ? undefined : at;
+    }
     const { limited } = entry;
     if (limited !== undefined) {
       entry.limited = undefined;

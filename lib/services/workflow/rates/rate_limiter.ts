@@ -49,7 +49,7 @@ const RESERVED_MS = { least: 2_000, most: 60_000 };
 interface Reservation {
   readonly waiter: Waiter;
   readonly place: number;
-  readonly until: number;
+  until: number;
 }
 
 /** The `state` of a rate limiter's entity. The names of its fields are stored, and so are fixed. */
@@ -146,6 +146,8 @@ export class RateLimiter implements BackgroundWork {
     try {
       if (!this.#hasCalledAgain) state.turns.forEach((reservation) => this.#call(reservation));
       state.turns = state.turns.filter(({ until }) => until > now);
+      // The clock may have been set back.
+      for (const turn of state.turns) turn.until = Math.min(turn.until, now + this.#reservedMs);
       await change(window);
       await this.#callNext(window);
       Object.assign(state, window.stored);
@@ -201,7 +203,7 @@ export class RateLimiter implements BackgroundWork {
     const { state, line } = this.#fields;
     const limit = Math.min(state.waiting, Math.min(room, MAX_RESERVATIONS) - state.turns.length);
     if (limit <= 0) return;
-    const until = now + Math.min(Math.max(this.#rule.perMs, RESERVED_MS.least), RESERVED_MS.most);
+    const until = now + this.#reservedMs;
     for (const [key, waiter] of await Array.fromAsync(line.entries({ limit }))) {
       const reservation = { waiter, place: Number(key), until };
       line.delete(key);
@@ -226,6 +228,10 @@ export class RateLimiter implements BackgroundWork {
       }
       return answer === "later" ? "later" : "delivered";
     });
+  }
+
+  get #reservedMs(): number {
+    return Math.min(Math.max(this.#rule.perMs, RESERVED_MS.least), RESERVED_MS.most);
   }
 
   #nextWake({ now, nextChangeAt }: RateWindow): number {

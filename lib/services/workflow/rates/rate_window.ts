@@ -12,7 +12,8 @@
  * @module
  */
 
-import { PERMIT_MS, type RateBatch, type RateGrant } from "./rate_messages.ts";
+import { isSetBack } from "../../hosting/clock_set_back.ts";
+import { MAX_PAUSE_MS, PERMIT_MS, type RateBatch, type RateGrant } from "./rate_messages.ts";
 
 /** Times are rounded up to this fraction of the window, which bounds the stored list. */
 const GRAINS = 128;
@@ -54,8 +55,13 @@ export class RateWindow {
   constructor(rule: RateRule, stored: StoredWindow, now: number) {
     this.now = now;
     this.#rule = rule;
-    this.#pausedUntil = stored.heldUntil;
-    for (const usage of stored.usage) if (this.#endOf(usage) > now) this.#add(usage);
+    // The clock may have been set back, so no stored time counts as later than it can be.
+    this.#pausedUntil = stored.heldUntil > now ? Math.min(stored.heldUntil, now + MAX_PAUSE_MS) : 0;
+    const latest = this.#rounded(now + PERMIT_MS + MAX_TRAVEL_MS);
+    for (const usage of stored.usage) {
+      if (isSetBack(usage.at, latest)) this.#add({ ...usage, at: this.#rounded(now) });
+      else if (this.#endOf(usage) > now) this.#add(usage);
+    }
   }
 
   /** How many attempts may start now. */

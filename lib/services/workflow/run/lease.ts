@@ -14,6 +14,7 @@
 import { outsideCalls } from "../../../actors/actor/current_call.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { Timer } from "../../../base/platform/clock.ts";
+import { isSetBack } from "../../hosting/clock_set_back.ts";
 
 /** The shortest time between two renewals. */
 const RENEW_MS = 1_500;
@@ -35,6 +36,8 @@ export interface StoredLease {
   readonly nodeId: string;
   /** The wall time at which the lease ends. */
   readonly until: number;
+  /** The wall time of its last renewal. Releases before 0.8.0 have not stored it. */
+  readonly setAt?: number;
   /**
    * How many replays of the run have begun in a row without being recorded as over. A replay calls
    * the workflow's function again, and cannot record that it has killed its process. So it is
@@ -116,7 +119,8 @@ export class Lease {
     const { nodeId, clock } = this.#services;
     const { count } = this.#services.service(NodeLeases);
     const renewMs = Math.max(RENEW_MS, RENEW_MS_PER_LEASE * count);
-    this.stored = { nodeId, until: clock.wallTime() + renewMs + SLACK_MS, replays };
+    const setAt = clock.wallTime();
+    this.stored = { nodeId, until: setAt + renewMs + SLACK_MS, setAt, replays };
     return renewMs;
   }
 
@@ -131,6 +135,16 @@ export class Lease {
     const batchedMs = delayMs - (clock.now() + delayMs) % BATCH_MS;
     this.#timer = outsideCalls(() => clock.setTimer(onDue, batchedMs));
   }
+}
+
+/** Copies a stored lease. If the clock was set back, its time begins again. */
+export function loadLease(
+  { clock }: ServiceHost,
+  lease: StoredLease | undefined,
+): StoredLease | undefined {
+  const now = clock.wallTime();
+  if (lease === undefined || !isSetBack(lease.setAt, now)) return lease && { ...lease };
+  return { ...lease, until: now + lease.until - lease.setAt, setAt: now };
 }
 
 /**

@@ -26,7 +26,7 @@ import { takeCall } from "../rates/step_throttle.ts";
 import { type RunEnvironment, runEnvironment } from "../run_environment.ts";
 import type { RunStatus, WorkflowDefinition } from "../workflow_types.ts";
 import type { Outline } from "./inspection.ts";
-import { replicaLease, type StoredLease } from "./lease.ts";
+import { loadLease, replicaLease, type StoredLease } from "./lease.ts";
 import type { LoadReason } from "./load_permits.ts";
 import type { LoadedRun } from "./loaded_run.ts";
 import { hasClaim, replaceRun, whenPlaced, withHolder } from "./overlap.ts";
@@ -83,7 +83,7 @@ export class RunController implements BackgroundWork {
     const entity = attachBackgroundWork(this);
     this.env = runEnvironment(entity, definition);
     this.fields = fields;
-    this.#leaseAtWake = fields.state.lease;
+    this.#leaseAtWake = loadLease(entity.services, fields.state.lease);
     this.#loader = new RunLoader(this.env, fields);
     this.reader = this.#loader.reader;
     entity.beforeHostEnds(finisherOf(entity.services, definition.name));

@@ -9,7 +9,7 @@
  * @module
  */
 
-import { nextCronTime } from "../../entity/workflow_support.ts";
+import { latestCronTime, nextCronTime } from "../../entity/workflow_support.ts";
 import type { WorkflowSchedule } from "../workflow_types.ts";
 
 /**
@@ -73,7 +73,9 @@ function firstOpenTime(
 ): number {
   if (stored === undefined) return timeAfter(declared, now);
   const { cron, timeZone, nextAt } = stored;
-  if (cron === declared.cron && timeZone === declared.timeZone) return nextAt;
+  if (cron === declared.cron && timeZone === declared.timeZone) {
+    return Math.min(nextAt, latestCronTime(cron, timeZone, now)); // the clock may have been set back
+  }
   const hasJustCome = nextAt <= now && now < nextAt + ON_TIME_MS;
   if (hasJustCome && timeAfter(declared, nextAt - 1) === nextAt) return nextAt;
   return timeAfter(declared, now);

@@ -1,0 +1,17 @@
+/**
+ * Recognizes that the wall clock was set back, as when a fast one is corrected.
+ *
+ * A delay, a lease or a period is stored as the wall time of its end, so it would then last longer
+ * by the whole correction. The time at which it was set is stored too. If that lies in the future,
+ * the wait begins again, and so never takes longer than it was meant to.
+ *
+ * @module
+ */
+
+/** The clocks of two nodes may differ by this much without either counting as set back. */
+const TOLERANCE_MS = 5_000;
+
+/** Whether a time that was once the present lies in the future. */
+export function isSetBack(setAt: number | undefined, now: number): setAt is number {
+  return setAt !== undefined && setAt > now + TOLERANCE_MS;
+}
