@@ -39,7 +39,7 @@ export class NamedNodes implements AsyncDisposable {
     const seeds = this.#nodes.slice(0, 1).map(({ system }) => system.addr!);
     const random = randomOf(clock);
     const common = { addr: "127.0.0.1:0", transport: mortal, clock, random, logger, seeds };
-    const system = await this.soon(pul.actorSystem({ ...common, ...options }));
+    const system = await this.soon(pul.actorSystem({ storage: "memory", ...common, ...options }));
     this.#nodes.push({ system, mortal });
     return system;
   }

@@ -29,7 +29,7 @@ export class Town implements AsyncDisposable {
   /** Starts a node. */
   start(addr: string, options: pul.InitOptions): Started {
     const started: Started = { outcome: undefined };
-    pul.actorSystem(this.options(addr, options)).then((system) => {
+    pul.actorSystem({ storage: "memory", ...this.options(addr, options) }).then((system) => {
       this.systems.push(system);
       started.outcome = system;
     }, (error) => started.outcome = error);

@@ -27,7 +27,12 @@ export interface LoggedNode extends AsyncDisposable {
 /** Starts a system on a free port of loopback. */
 export async function startNode(options: pul.InitOptions): Promise<LoggedNode> {
   const { logger, lines } = logged();
-  const system = await pul.actorSystem({ addr: "127.0.0.1:0", logger, ...options });
+  const system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger,
+    ...options,
+  });
   const dispose = () => system.shutdown();
   return { system, addr: system.addr ?? "", lines, [Symbol.asyncDispose]: dispose };
 }

@@ -22,7 +22,11 @@ const written: readonly (readonly [Careless, string, RegExp])[] = [
   [{ backend: "attic" }, "TypeError", /Unknown backend, known are memory, sqlite/],
   [{ backend: class Attic {} }, "TypeError", /registerBackend/],
   [{ durability: "never" }, "TypeError", /"flush" or "always"/],
-  [{ durability: "always" }, "TypeError", /the records of "memory" end with their node/],
+  [
+    { backend: "memory", durability: "always" },
+    "TypeError",
+    /the records of "memory" end with their node/,
+  ],
   [{ backendOptions: { maxByte: 1 } }, "TypeError", /"maxByte" of the backend "memory"/],
   [{ backendOptions: { maxBytes: 0 } }, "RangeError", /"maxBytes" of the backend "memory" to 0/],
 ];

@@ -72,7 +72,11 @@ for (const [name, [block, expected]] of Object.entries(BLOCKERS)) {
     const warn = (text: string, { actor, method }: pul.LogFields = {}) => {
       if (text.startsWith("the event loop was blocked by")) named.push(`${actor} ${method}`);
     };
-    await using system = await pul.actorSystem({ clock, logger: { ...pul.silentLogger, warn } });
+    await using system = await pul.actorSystem({
+      storage: "memory",
+      clock,
+      logger: { ...pul.silentLogger, warn },
+    });
     await block(system);
     assert.match(await eventually(() => named.join()), expected);
   });

@@ -108,7 +108,9 @@ export class ProcessStage implements Stage, AsyncDisposable {
 
   async #open(): Promise<pul.ActorSystem> {
     const logger = journalLogger(this.journal.address, "seed");
-    const system = this.#stack.use(await pul.actorSystem({ addr: "127.0.0.1:0", logger }));
+    const system = this.#stack.use(
+      await pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0", logger }),
+    );
     await system.spawnClass(Reception, { name: "reception", args: [this.#expected] });
     return system;
   }

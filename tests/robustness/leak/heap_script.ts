@@ -34,8 +34,13 @@ class Worker {
 
 const network = new pul.MemoryNetwork(pul.systemClock);
 const common = { logger: pul.silentLogger, transport: pul.memory(network) };
-const one = await pul.actorSystem({ ...common, addr: "127.0.0.1:1" });
-const two = await pul.actorSystem({ ...common, addr: "127.0.0.1:2", seeds: ["127.0.0.1:1"] });
+const one = await pul.actorSystem({ storage: "memory", ...common, addr: "127.0.0.1:1" });
+const two = await pul.actorSystem({
+  storage: "memory",
+  ...common,
+  addr: "127.0.0.1:2",
+  seeds: ["127.0.0.1:1"],
+});
 const local = await one.spawnClass(Worker, { mailboxCapacity: IN_FLIGHT });
 await two.spawnClass(Worker, { name: "far", mailboxCapacity: IN_FLIGHT });
 const found = await one.resolve("far", { timeoutMs: 10_000 });

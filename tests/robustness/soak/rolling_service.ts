@@ -19,6 +19,7 @@ export const LONGEST_MS = 30_000;
 
 /** Options of every node. */
 export const ROLLING_OPTIONS: TestNodeOptions = {
+  storage: "memory",
   gossip: "local",
   logger: pul.silentLogger,
   workers: 1,
