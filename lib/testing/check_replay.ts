@@ -44,7 +44,7 @@ const code = new LateModule(
 
 /**
  * Replays each unfinished run of an export up to its last record, and lists those that would pause
- * or fail. A workflow without a `version` is checked as if it had version 1.
+ * or fail.
  *
  * The check calls no step, needs no running system, and does not touch the workflow's storage. Code
  * that calls `context()` outside of its steps throws here, and is listed.

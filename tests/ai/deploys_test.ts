@@ -8,7 +8,6 @@ import { durable, type DurableOptions, readAnswer } from "../../lib/ai/mod.ts";
 import { joinParts, type ModelPart } from "../../lib/ai/model_parts.ts";
 import { isSameData } from "../../lib/ai/plain_data.ts";
 import { test } from "../harness.ts";
-import { repetitions } from "../tools/test_length.ts";
 import { declareBox, declareSecret, opened } from "../wire/declared_classes.ts";
 import { type Body, never, Rig } from "../workflow/rig.ts";
 import { type Line, messageOf, outline, pageOf, scripted, toolResults } from "./script.ts";
@@ -58,11 +57,9 @@ class Shop {
   readonly script = scripted((turn, request) => this.turns[turn] ?? [toolResults(request)]);
   readonly paid: unknown[] = [];
   readonly loop: Loop;
-  readonly options: pul.WorkflowOptions;
 
-  constructor(loop: Loop, options: pul.WorkflowOptions) {
+  constructor(loop: Loop) {
     this.loop = loop;
-    this.options = options;
   }
 
   tools(more: object = {}): { pay: ai.Tool } {
@@ -89,7 +86,7 @@ class Shop {
   }
 
   async start(code: Body): Promise<void> {
-    this.rig = await Rig.start(held(code), { idleMs: 100, ...this.options });
+    this.rig = await Rig.start(held(code), { idleMs: 100 });
     await this.rig.started();
     await this.rest();
   }
@@ -138,22 +135,15 @@ function held(code: Body): Body {
   };
 }
 
-const SETUPS: [Loop, pul.WorkflowOptions][] = [
-  ["generateText", {}],
-  ["streamText", { version: 1 }],
-  ["generateText", { version: 1 }],
-  ["streamText", {}],
-];
-
-/** Makes a test that runs the body for both loops, and with and without a `version`. */
+/** Makes a test that runs the body for both loops. */
 function inShops(body: (shop: Shop) => Promise<void>): () => Promise<void> {
   return async () => {
-    for (const [loop, options] of SETUPS.slice(0, repetitions({ short: 2, long: 4 }))) {
-      const shop = new Shop(loop, options);
+    for (const loop of ["generateText", "streamText"] as const) {
+      const shop = new Shop(loop);
       try {
         await body(shop);
       } catch (cause) {
-        throw new Error(`${loop} with ${JSON.stringify(options)}: ${cause}`, { cause });
+        throw new Error(`${loop}: ${cause}`, { cause });
       } finally {
         await shop.rig?.[Symbol.asyncDispose]();
       }
@@ -322,7 +312,7 @@ test(
     const triage = shop.agent({ name: "triage", model: scripted(() => ["Urgent"]).model });
     await shop.start(shop.agent());
     await shop.deploy((run) => Promise.all([triage(run), shop.agent()(run)]));
-    if (shop.options.version) await shop.rig.at().retry({ force: true }); // it precedes the wait
+    await shop.rig.at().retry({ force: true }); // it precedes the wait
     assert.deepEqual([await shop.finish(), shop.paid], [["Urgent", "paid 1"], [1]]);
     assert.ok((await shop.rig.steps()).includes("triage#1 done 1"));
   }),

@@ -1,4 +1,4 @@
-/** Deploys that add or remove the option `key` in a workflow without `version`. */
+/** Deploys that add or remove the option `key`. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -33,7 +33,7 @@ class Billing {
   }
 }
 
-test("adding or removing a key pauses a run without a version, until a rollback", async () => {
+test("adding or removing a key pauses a run, until a rollback", async () => {
   for (const [hasKeys, hasChildren] of [[false, false], [true, false], [false, true]] as const) {
     const billing = Object.assign(new Billing(), { hasChildren });
     await using rig = await Rig.start(billing.body(hasKeys));
@@ -47,57 +47,33 @@ test("adding or removing a key pauses a run without a version, until a rollback"
   }
 });
 
-test("the pause for an added or removed key names that option also with a version", async () => {
-  for (const hasKeys of [false, true]) {
-    const billing = new Billing();
-    await using rig = await Rig.start(billing.body(hasKeys), { version: 1 });
-    await rig.started();
-    await rig.until("waiting");
-    await rig.deploy(billing.body(!hasKeys));
-    await billing.expectPause(rig);
-  }
-});
-
 test("a new key pauses the run also behind a new step, and force then goes on", async () => {
   const billing = new Billing();
   await using rig = await Rig.start(billing.body(false));
   const run = await rig.started();
   await rig.until("waiting");
   await rig.deploy(billing.body(true, (run) => run.step("audit", () => {})));
-  await billing.expectPause(rig);
+  await run.send("go");
+  await rig.cluster.advance(1_000);
+  assert.match(`${(await run.status()).paused?.error}`, /stored step "charge#1"/);
   await run.retry({ force: true });
   await run.result();
   assert.deepEqual(billing.charged, ["ann", "bob", "ann", "bob"]);
 });
 
-test("a new key pauses the run also for steps from before a retry, even with a version", async () => {
-  for (const options of [{}, { version: 1 }]) {
-    const billing = Object.assign(new Billing(), { isDown: true });
-    await using rig = await Rig.start(billing.body(false), options);
-    const run = await rig.started();
-    await assert.rejects(run.result());
-    billing.isDown = false;
-    await run.retry();
-    await rig.until("waiting");
-    await rig.deploy(billing.body(true));
-    await rig.at().send("go");
-    await rig.cluster.advance(1_000);
-    assert.match(`${(await run.status()).paused?.error}`, /calls "charge#=ann"/);
-    assert.deepEqual(billing.charged, ["ann", "bob"]);
-  }
-});
-
-test("a new key pauses the run also for steps that a failure has skipped", async () => {
-  const billing = new Billing();
+test("a new key pauses the run also for steps from before a retry", async () => {
+  const billing = Object.assign(new Billing(), { isDown: true });
   await using rig = await Rig.start(billing.body(false));
   const run = await rig.started();
-  await rig.until("waiting");
-  await rig.deploy(() => Promise.reject(new pul.PulsingBusinessError(1, "closed")));
-  await run.send("go");
-  await assert.rejects(run.result(), /closed/);
-  await rig.deploy(billing.body(true));
+  await assert.rejects(run.result());
+  billing.isDown = false;
   await run.retry();
-  await billing.expectPause(rig);
+  await rig.until("waiting");
+  await rig.deploy(billing.body(true));
+  await rig.at().send("go");
+  await rig.cluster.advance(1_000);
+  assert.match(`${(await run.status()).paused?.error}`, /calls "charge#=ann"/);
+  assert.deepEqual(billing.charged, ["ann", "bob"]);
 });
 
 test("unchanged code may use one name with and without a key", async () => {

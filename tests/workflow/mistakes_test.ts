@@ -34,13 +34,15 @@ test("a bare value in place of options is refused with the form that was meant",
   await assert.rejects(Reflect.apply(run.result, run, [{ timeoutMs: 1 }]), /use \$with/);
 });
 
-test("a step that is added before an open sleep leaves its time as it was", async () => {
+test("a step that is forced in before an open sleep leaves its time as it was", async () => {
   const old: Body = (run) => run.sleep("trial", { afterMs: 30 * DAY });
   await using rig = await Rig.start(old);
   await rig.started();
   await rig.cluster.skip(20 * DAY);
   await rig.crash(async (run) => (await run.step("audit", () => 1), await old(run)));
   await rig.at().send("wake", 1);
+  await rig.cluster.advance(1_000);
+  await rig.at().retry({ force: true });
   await rig.cluster.skip(9 * DAY);
   assert.equal((await rig.at().status()).state, "waiting");
   await rig.cluster.skip(2 * DAY);

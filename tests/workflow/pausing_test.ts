@@ -2,10 +2,9 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { definitionOf } from "../../lib/services/workflow/workflow.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, fail, ONCE, pause, Rig } from "./rig.ts";
-
-const VERSIONS = [{}, { version: 1 }];
 
 /** Makes workflows from words: a step, `?event` for a wait, and `!` for a bug. */
 class Script {
@@ -48,17 +47,15 @@ async function assertPaused(run: pul.WorkflowRun, reason: RegExp): Promise<void>
 }
 
 test("a run whose replay throws pauses, keeps its events, and continues after the rollback", async () => {
-  for (const options of VERSIONS) {
-    const script = new Script();
-    await using rig = await Rig.start(script.of("load ?go ?paid"), options);
-    const run = await wakeUnder(rig, script.of("load ! ?go ?paid"));
-    await run.send("paid", "paid");
-    await assertPaused(run, /wait "go#1" \(TypeError: no such field\); fix the code/);
-    await rig.deploy(script.of("load ?go ?paid"));
-    assert.equal(await run.result(), "load went paid");
-    assert.equal((await run.status()).paused, undefined);
-    assert.deepEqual(script.calls, ["load"]);
-  }
+  const script = new Script();
+  await using rig = await Rig.start(script.of("load ?go ?paid"));
+  const run = await wakeUnder(rig, script.of("load ! ?go ?paid"));
+  await run.send("paid", "paid");
+  await assertPaused(run, /wait "go#1" \(TypeError: no such field\); fix the code/);
+  await rig.deploy(script.of("load ?go ?paid"));
+  assert.equal(await run.result(), "load went paid");
+  assert.equal((await run.status()).paused, undefined);
+  assert.deepEqual(script.calls, ["load"]);
 });
 
 test("a paused run does not ask for an event that it has got", async () => {
@@ -76,22 +73,17 @@ test("a throw between asking for a stored wait and awaiting it pauses", async ()
   await assertPaused(run, /bug/);
 });
 
-test("a bug beyond the last record fails the run, also after a step was removed", async () => {
+test("a bug beyond the last record fails the run", async () => {
   const script = new Script();
-  for (const options of VERSIONS) {
-    await using rig = await Rig.start(script.of("old a ?go"), options);
-    const run = await wakeUnder(rig, script.of(options.version ? "old a ?go !" : "a ?go !"));
-    await assert.rejects(run.result(), /no such field/);
-  }
+  await using rig = await Rig.start(script.of("old a ?go"));
+  const run = await wakeUnder(rig, script.of("old a ?go !"));
+  await assert.rejects(run.result(), /no such field/);
 });
 
-test("a business error in a replay fails a run without a version, and pauses one with it", async () => {
-  for (const options of VERSIONS) {
-    await using rig = await Rig.start((run) => run.waitFor("go"), options);
-    const run = await wakeUnder(rig, () => Promise.reject(new pul.PulsingBusinessError(1, "gone")));
-    if (options.version) await assertPaused(run, /gone/);
-    else await assert.rejects(run.result(), { kind: "business" });
-  }
+test("a business error in a replay pauses the run", async () => {
+  await using rig = await Rig.start((run) => run.waitFor("go"));
+  const run = await wakeUnder(rig, () => Promise.reject(new pul.PulsingBusinessError(1, "gone")));
+  await assertPaused(run, /gone/);
 });
 
 const CHANGES: [change: string, words: string, reason: RegExp][] = [
@@ -104,31 +96,29 @@ const CHANGES: [change: string, words: string, reason: RegExp][] = [
 ];
 
 for (const [change, words, reason] of CHANGES) {
-  test(`with a version, code that ${change} pauses a run and adds nothing to it`, async () => {
+  test(`code that ${change} pauses a run and adds nothing to it`, async () => {
     const script = new Script();
-    await using rig = await Rig.start(script.of("charge ?go"), { version: 1 });
-    const run = await wakeUnder(rig, script.of(words), 2);
+    await using rig = await Rig.start(script.of("charge ?go"));
+    const run = await wakeUnder(rig, script.of(words));
     await assertPaused(run, reason);
     assert.deepEqual(await rig.steps(), ["charge#1 done 1", "go#1 waiting 0"]);
-    await rig.deploy(script.of("charge ?go"), 1);
+    await rig.deploy(script.of("charge ?go"));
     assert.equal(await run.result(), "charge went");
     assert.deepEqual(script.calls, ["charge"]);
   });
 }
 
-test("the catch of a replay that throws runs its steps only without a version", async () => {
-  for (const options of VERSIONS) {
-    const script = new Script();
-    await using rig = await Rig.start(script.of("charge ?go"), options);
-    await wakeUnder(rig, async (run) => {
-      try {
-        await script.of("charge !")(run);
-      } catch {
-        await script.step(run, "refund");
-      }
-    });
-    assert.deepEqual(script.calls, options.version ? ["charge"] : ["charge", "refund"]);
-  }
+test("the catch of a replay that throws runs none of its steps", async () => {
+  const script = new Script();
+  await using rig = await Rig.start(script.of("charge ?go"));
+  await wakeUnder(rig, async (run) => {
+    try {
+      await script.of("charge !")(run);
+    } catch {
+      await script.step(run, "refund");
+    }
+  });
+  assert.deepEqual(script.calls, ["charge"]);
 });
 
 test("a replay that pauses starts and cancels no child, and the run takes their results", async () => {
@@ -146,17 +136,15 @@ test("a replay that pauses starts and cancels no child, and the run takes their 
       controller.abort();
     }
   };
-  for (const options of VERSIONS) {
-    await using rig = await Rig.start(parent(false), options);
-    const { system } = rig.cluster.at(0);
-    const run = await wakeUnder(rig, parent(true));
-    await rig.runs.at(["r", "ask#1"], { system }).send("answer", 42);
-    await rig.cluster.advance(1_000);
-    await assertPaused(run, /AssertionError/);
-    assert.deepEqual(await rig.steps(), ["ask#1 done 0", "plan#1 done 1", "go#1 waiting 0"]);
-    await rig.deploy(parent(false));
-    assert.equal(await run.result(), 42);
-  }
+  await using rig = await Rig.start(parent(false));
+  const { system } = rig.cluster.at(0);
+  const run = await wakeUnder(rig, parent(true));
+  await rig.runs.at(["r", "ask#1"], { system }).send("answer", 42);
+  await rig.cluster.advance(1_000);
+  await assertPaused(run, /AssertionError/);
+  assert.deepEqual(await rig.steps(), ["ask#1 done 0", "plan#1 done 1", "go#1 waiting 0"]);
+  await rig.deploy(parent(false));
+  assert.equal(await run.result(), 42);
 });
 
 test("a run keeps the version under which it was started, which is 1 without the option", async () => {
@@ -249,7 +237,7 @@ test("a retry does nothing on a run that has continued from a pause, until that 
 
 test("a forced retry continues a paused run for good, and repeats no stored step", async () => {
   const script = new Script();
-  await using rig = await Rig.start(script.of("old charge ?go"), { version: 1 });
+  await using rig = await Rig.start(script.of("old charge ?go"));
   const run = await wakeUnder(rig, script.of("check charge ?go ?more"));
   await run.retry({ force: true });
   await rig.crash();
@@ -262,7 +250,7 @@ test("a forced retry continues a paused run for good, and repeats no stored step
 test("a forced retry frees the name of a wait that has become a step", async () => {
   for (const words of ["a b ?go", "new a b ?go"]) {
     const script = new Script();
-    await using rig = await Rig.start(script.of("a ?b"), { version: 1 });
+    await using rig = await Rig.start(script.of("a ?b"));
     const run = await wakeUnder(rig, script.of(words));
     await run.retry({ force: true });
     assert.equal(await run.result(), words.replace("?go", "went"));
@@ -271,7 +259,7 @@ test("a forced retry frees the name of a wait that has become a step", async () 
 
 test("a step that a forced retry has skipped is not lost to a later change of its kind", async () => {
   const script = new Script();
-  await using rig = await Rig.start(script.of("charge ?go"), { version: 1 });
+  await using rig = await Rig.start(script.of("charge ?go"));
   const run = await wakeUnder(rig, script.of("check charge ?more"));
   await run.retry({ force: true });
   await rig.cluster.advance(1_000);
@@ -287,7 +275,7 @@ test("a forced retry waits for a running step, and does not start it again", asy
   let payments = 0;
   const pay: Body = (run) => run.step("pay", () => pause(8_000 * ++payments));
   const limits = { shutdownTimeoutMs: 20_000 };
-  await using rig = await Rig.start(pay, { hosts: 2, version: 1 }, { limits });
+  await using rig = await Rig.start(pay, { hosts: 2 }, { limits });
   await rig.cluster.stop(2);
   const run = await rig.started();
   rig.body = (run) => run.step("check", () => {}).then(() => pay(run));
@@ -301,14 +289,110 @@ test("a forced retry waits for a running step, and does not start it again", asy
   assert.equal(payments, 1);
 });
 
-test("a throw after a step that an earlier deploy has inserted pauses", async () => {
+test("a step of a clean-up that is renamed or removed pauses the cancelled run", async () => {
+  for (const words of ["repay ?go", "?go"]) {
+    const script = new Script();
+    const cleaning = (words: string): Body => (run) =>
+      run.waitFor("never").catch(() => script.of(words)(run));
+    await using rig = await Rig.start(cleaning("refund ?go"));
+    await (await rig.started()).cancel();
+    const run = await wakeUnder(rig, cleaning(words));
+    await assertPaused(run, /stored step "refund#1"/);
+    await rig.deploy(cleaning("refund ?go"));
+    await assert.rejects(run.result(), { kind: "cancelled" });
+    assert.deepEqual(script.calls, ["refund"]);
+  }
+});
+
+test("a renamed step from before a retry pauses the run", async () => {
   const script = new Script();
-  await using rig = await Rig.start(script.of("a b ?more"));
-  const run = await wakeUnder(rig, script.of("a new b ?more"));
-  await rig.deploy(script.of("a new ! b ?more"));
-  await run.send("more");
+  await using rig = await Rig.start(script.of("pay !"));
+  await assert.rejects((await rig.started()).result(), /no such field/);
+  await rig.deploy(script.of("pay ship ?go"));
+  await rig.at().retry();
+  const run = await wakeUnder(rig, async (run) => {
+    await Promise.all([script.of("charge")(run), script.of("ship ?go")(run)]);
+  });
+  await assertPaused(run, /stored step "pay#1"/);
+  assert.deepEqual(script.calls, ["pay", "ship"]);
+});
+
+test("a fix that renames the step of a batch charges no finished item again", async () => {
+  const charged: string[] = [];
+  const billing = (name: string, declined?: string): Body => async (run) => {
+    const errors: unknown[] = [];
+    for (const key of ["ann", "bob"]) {
+      const charge = () => key === declined ? fail("declined")() : charged.push(key);
+      await run.step(name, charge, { ...ONCE, key }).catch((error) => errors.push(error));
+    }
+    if (errors.length > 0) throw new AggregateError(errors);
+  };
+  await using rig = await Rig.start(billing("charge", "ann"));
+  const run = await rig.started();
+  await assert.rejects(run.result());
+  await rig.deploy(billing("charge card"));
+  await run.retry();
   await rig.cluster.advance(1_000);
-  await assertPaused(run, /no such field/);
+  await assertPaused(run, /stored step "charge#=bob"/);
+  assert.deepEqual(charged, ["bob", "ann"]);
+});
+
+test("steps that are swapped in concurrent branches pause the run, unless they have keys", async () => {
+  for (const hasKeys of [false, true]) {
+    const quoting = (isSwapped: boolean): Body => async (run) => {
+      const quotes = await Promise.all(["ann", "bob"].map(async (id) => {
+        const options = hasKeys ? { key: id } : {};
+        const check = () => run.step("check", () => pause(id === "ann" ? 200 : 10), options);
+        if (!isSwapped) await check();
+        const quote = await run.step("quote", () => id, options);
+        if (isSwapped) await check();
+        return quote;
+      }));
+      await run.waitFor("go");
+      return quotes;
+    };
+    await using rig = await Rig.start(quoting(false));
+    const run = await wakeUnder(rig, quoting(true));
+    if (!hasKeys) {
+      await assertPaused(run, /had called it before/);
+      await rig.deploy(quoting(false));
+    }
+    assert.deepEqual(await run.result(), ["ann", "bob"]);
+  }
+});
+
+/** Starts a run as releases up to 0.7.0 did for a workflow without the option `version`. */
+async function startWithoutVersion(rig: Rig, body: Body): Promise<void> {
+  await rig.cluster.stop(1);
+  await using old = pul.workflow("w", body, { system: rig.cluster.at(0).system });
+  Object.assign(definitionOf(old)!, { version: undefined });
+  await rig.started();
+  await rig.until("waiting");
+}
+
+test("a run that was stored without a version goes on without a step that the code has dropped", async () => {
+  const script = new Script();
+  await using rig = await Rig.start(script.of("pay ?go ship ?more"));
+  await startWithoutVersion(rig, script.of("old pay ?go"));
+  await rig.cluster.restart(1);
+  await rig.at().send("go", "went");
+  await rig.crash();
+  await rig.at().send("more", "more");
+  assert.equal(await rig.at().result(), "pay went ship more");
+  assert.deepEqual(script.calls, ["old", "pay", "ship"]);
+});
+
+test("a run that was stored without a version pauses for a renamed step", async () => {
+  const script = new Script();
+  const paying = (name: string): Body => (run) =>
+    Promise.all([script.step(run, name), run.waitFor("go")]);
+  await using rig = await Rig.start(paying("charge"));
+  await startWithoutVersion(rig, paying("pay"));
+  await rig.cluster.restart(1);
+  await rig.at().send("go");
+  await rig.cluster.advance(1_000);
+  await assertPaused(rig.at(), /stored step "pay#1"/);
+  assert.deepEqual(script.calls, ["pay"]);
 });
 
 test("a child that a forced retry has left out does not pause the run when it ends", async () => {
@@ -317,7 +401,7 @@ test("a child that a forced retry has left out does not pause the run when it en
     if (hasChild) await run.child("ask", pul.workflow("w"), { args: [1] });
     await run.sleep("rest", { afterMs: 2 * DAY });
   };
-  await using rig = await Rig.start(body(true), { version: 1 });
+  await using rig = await Rig.start(body(true));
   const run = await wakeUnder(rig, body(false));
   await run.retry({ force: true });
   await rig.cluster.skip(3 * DAY);

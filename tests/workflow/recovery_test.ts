@@ -127,7 +127,7 @@ test("the only node shuts down with a step, an event and a reader, and the next 
   assert.deepEqual(await result, [1, "went"]);
 });
 
-test("new code can drop and add steps, and a step that has become a sleep can be fixed", async () => {
+test("force lets new code drop and add steps, and the run then pauses for the next change", async () => {
   const ran: string[] = [];
   const version = (...names: string[]): Body => async (run) => {
     for (const name of names) {
@@ -142,15 +142,14 @@ test("new code can drop and add steps, and a step that has become a sleep can be
   await rig.crash(version("new", "b", "go?"));
   await run.send("other");
   await rig.cluster.advance(100);
+  await run.retry({ force: true });
+  await rig.cluster.advance(100);
   assert.deepEqual((await rig.until("waiting")).waitingFor, ["go?"]);
   await rig.crash(version("b!", "go?"));
   await run.send("go?");
-  await assert.rejects(run.result(), {
-    kind: "not-deterministic",
-    message: /"b#1" was a step and is a sleep/,
-  });
-  await rig.crash(version("b", "go?"));
-  await run.retry();
+  await rig.cluster.advance(100);
+  assert.match(`${(await run.status()).paused?.error}`, /"b#1" was a step and is a sleep/);
+  await rig.crash(version("new", "b", "go?"));
   await run.result();
   assert.deepEqual(ran, ["a", "b", "new"]);
 });

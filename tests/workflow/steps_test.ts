@@ -293,23 +293,21 @@ test("the mistakes of a workflow end it with an error that says what to do", asy
   await assert.rejects(rig.at().result(), { kind: "wrong-state" });
 });
 
-test("a forgotten await, an await outside of steps and a changing name are warned of", async () => {
+test("an await outside of steps is warned of, and a changing name pauses the run", async () => {
   await using rig = await Rig.start(async (run) => {
-    if (run.id === "forgets") return void run.step("mail", () => {});
     if (run.id === "strays") return await never();
     await run.step(`at ${Date.now()}`, () => {});
     await run.waitFor("go");
   });
-  for (const id of ["forgets", "strays", "r"]) await rig.at(id).start();
+  for (const id of ["strays", "r"]) await rig.at(id).start();
   await rig.cluster.advance(2_000);
   await rig.at("strays").cancel();
   await assert.rejects(rig.at("strays").result(), { kind: "cancelled" });
   await rig.crash();
   await rig.at().send("go");
-  await rig.at().result();
-  for (const text of [/was open: await it/, /use run.step/, /move times, random numbers/]) {
-    assert.match(rig.warnings.join("\n"), text);
-  }
+  await rig.cluster.advance(1_000);
+  assert.match(`${(await rig.at().status()).paused?.error}`, /randomness outside of steps/);
+  assert.match(rig.warnings.join("\n"), /use run.step/);
 });
 
 test("a run refuses more than 1 024 events that nobody takes", async () => {

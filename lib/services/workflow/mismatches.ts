@@ -61,6 +61,14 @@ export function leftUnasked(label: string, entry: Entry, instead: string | undef
   return { kind: "unasked", cause: nameOf(instead ?? entry.step), message };
 }
 
+/** The code asks for an entry without a `key` later than it did, so its count may have changed. */
+export function changedOrder(label: string, { step }: Entry, after: Entry): Mismatch {
+  const message = `Cannot replay ${label}: its code calls "${step}" after "${after.step}", and ` +
+    "had called it before; roll the change back or put it behind run.version, or else look for a " +
+    "timer, I/O or randomness outside of steps";
+  return { kind: "unasked", cause: nameOf(step), message };
+}
+
 /**
  * The code has added the option `key` to a step, sleep, wait or child, or has removed it.
  *

@@ -107,13 +107,15 @@ const ENTITY_OPTIONS = {
 };
 
 /** The options of `workflow`. */
-export const WORKFLOW_OPTIONS: OptionTable<WorkflowOptions> & { keepMs: Filled<number> } = {
-  ...ENTITY_OPTIONS,
-  keepMs: withDefault(duration, Infinity),
-  concurrency: object,
-  schedule: object,
-  version: integer(1),
-};
+export const WORKFLOW_OPTIONS:
+  & OptionTable<WorkflowOptions>
+  & Record<"keepMs" | "version", Filled<number>> = {
+    ...ENTITY_OPTIONS,
+    keepMs: withDefault(duration, Infinity),
+    concurrency: object,
+    schedule: object,
+    version: withDefault(integer(1), 1),
+  };
 
 const isLimit = (value: unknown) => value === Infinity || integer(1).accepts(value);
 const CONCURRENCY = {
@@ -154,7 +156,7 @@ const definitions = new WeakMap<object, WorkflowDefinition>();
  * const Refund = pul.workflow("refund", async (run, cents: number) => {
  *   if (!await run.waitFor<boolean>("approval")) return "declined";
  *   return await run.step("pay", () => `paid ${cents}`);
- * }, { version: 1, backend: "memory" });
+ * }, { backend: "memory" });
  * await pul.init();
  * const refund = Refund.at("order-7");
  * await refund.start(250);

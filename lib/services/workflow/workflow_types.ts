@@ -27,26 +27,11 @@ export interface WorkflowOptions<Args extends unknown[] = unknown[]> extends
    * The version of the workflow's code, a positive integer. Raise it when the steps change, and
    * branch on `run.version`. `docs/deploys.md` has the details.
    *
-   * With a version, a run pauses if its replay leaves out a stored step. A run always pauses on a
-   * host whose version is lower than the run's.
+   * A run pauses if a deploy changes a part that it has passed: a step, sleep, wait or child is
+   * added, removed or renamed there, gains or loses its `key`, or the code throws there. It also
+   * pauses on a host whose version is lower than the run's.
    *
-   * Without a version, this is what happens if a deploy changes a part that a run has passed:
-   *
-   * - An added or renamed step runs at the next replay, and a removed one is ignored with a
-   *   warning.
-   * - A step, sleep, wait or child that has gained or lost its `key` pauses the run, even if it ran
-   *   before a retry. So does a retry that leaves out a step and calls its name in the other form,
-   *   until you add `force`.
-   * - A step that has become a sleep or a wait fails the run with `"not-deterministic"`. Fix the
-   *   code, then retry.
-   * - Code that throws pauses the run, unless the error is a `PulsingBusinessError` or is caught,
-   *   or a `finally` calls a step.
-   *
-   * With a version, all of these pause the run, unless the code catches the error and still calls
-   * all stored steps. Steps that began before the retry of a failed run, or after a cancel, are not
-   * compared.
-   *
-   * @default none: runs have version 1, and their replays may add and leave out steps
+   * @default 1
    */
   readonly version?: number;
   /**
@@ -177,8 +162,7 @@ export interface WorkflowContext {
   /** The key of the run. */
   readonly id: EntityKey;
   /**
-   * The `version` of the host that has started the run, or 1 if it had none. Only `continueWith`
-   * changes it.
+   * The `version` of the host that has started the run. Only `continueWith` changes it.
    */
   readonly version: number;
   /**
@@ -973,7 +957,7 @@ export interface WorkflowDefinition {
   readonly name: string;
   readonly body: (run: WorkflowContext, ...args: unknown[]) => unknown;
   readonly keepMs: number;
-  readonly version: number | undefined;
+  readonly version: number;
   readonly concurrency: ConcurrencyOptions | undefined;
   readonly schedule: Required<WorkflowSchedule> | undefined;
 }

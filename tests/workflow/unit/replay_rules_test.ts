@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { PulsingBusinessError } from "../../../lib/base/errors.ts";
 import {
   decideUnasked,
   firstMissed,
@@ -18,22 +17,22 @@ const OPEN = {
 } as const;
 const DONE = { ...OPEN, end: { kind: "done", at: 0, index: 2 } } as const;
 const FACTS = { retry: undefined, cancel: undefined, hasAttempt: false };
-const MOMENTS = ["past-records", "return", "failure"] as const;
+const MOMENTS = ["past-records", "return"] as const;
 
 /** The last column has the decision at each of the moments. */
 const CASES: [string, Parameters<typeof decideUnasked>[0], Partial<UnaskedFacts>, string][] = [
-  ["an open step", OPEN, {}, "skip, keep, keep"],
-  ["an open wait after a retry", { ...OPEN, kind: "wait" }, { retry: "usual" }, "skip, keep, keep"],
-  ["a running step", OPEN, { hasAttempt: true }, "keep, keep, keep"],
-  ["a finished step", DONE, {}, "keep, keep, skip"],
-  ["a finished step after a retry", DONE, { retry: "usual" }, "refuse, refuse, keep"],
-  ["a finished step after a forced retry", DONE, { retry: "forced" }, "skip, skip, keep"],
-  ["a draft", { ...DONE, saves: "draft" }, { retry: "forced" }, "forget, forget, keep"],
-  ["a step of a later item", { ...DONE, isAhead: true }, { retry: "usual" }, "keep, keep, keep"],
-  ["a finished step after a cancel", DONE, { retry: "usual", cancel: "asked" }, "keep, keep, keep"],
-  ["a finished child", { ...DONE, kind: "child" }, { retry: "usual" }, "refuse, refuse, keep"],
-  ["a finished sleep", { ...DONE, kind: "sleep" }, { retry: "usual" }, "keep, keep, keep"],
-  ["a skipped step", { ...DONE, isSkipped: true }, { retry: "usual" }, "keep, keep, keep"],
+  ["an open step", OPEN, {}, "skip, keep"],
+  ["an open wait after a retry", { ...OPEN, kind: "wait" }, { retry: "usual" }, "skip, keep"],
+  ["a running step", OPEN, { hasAttempt: true }, "keep, keep"],
+  ["a finished step", DONE, {}, "keep, keep"],
+  ["a finished step after a retry", DONE, { retry: "usual" }, "refuse, refuse"],
+  ["a finished step after a forced retry", DONE, { retry: "forced" }, "skip, skip"],
+  ["a draft", { ...DONE, saves: "draft" }, { retry: "forced" }, "forget, forget"],
+  ["a step of a later item", { ...DONE, isAhead: true }, { retry: "usual" }, "keep, keep"],
+  ["a finished step after a cancel", DONE, { retry: "usual", cancel: "asked" }, "keep, keep"],
+  ["a finished child", { ...DONE, kind: "child" }, { retry: "usual" }, "refuse, refuse"],
+  ["a finished sleep", { ...DONE, kind: "sleep" }, { retry: "usual" }, "keep, keep"],
+  ["a skipped step", { ...DONE, isSkipped: true }, { retry: "usual" }, "keep, keep"],
 ];
 
 for (const [what, entry, facts, expected] of CASES) {
@@ -57,31 +56,34 @@ test("a replay is past its records at its first open entry, and after a retry at
 });
 
 test("an entry binds a replay unless it was skipped, or began before a retry or after a cancel", () => {
-  const history = { retryIndex: 4, cancelled: { at: 0, index: 8 } };
-  const binds = (begunIndex: number) => isBinding({ begunIndex, isSkipped: false }, history);
+  const history = { retry: "usual", retryIndex: 4, cancelled: { at: 0, index: 8 } } as const;
+  const binds = (begunIndex: number) => isBinding({ ...DONE, begunIndex }, history);
   assert.deepEqual([3, 5, 9].map(binds), [false, true, false]);
-  assert.ok(!isBinding({ begunIndex: 5, isSkipped: true }, history));
+  assert.ok(!isBinding({ ...DONE, begunIndex: 5, isSkipped: true }, history));
+});
+
+test("a step from before a retry binds again once new work has begun, unless it lies ahead", () => {
+  const history = { retry: undefined, retryIndex: 4, cancelled: undefined };
+  const binds = (entry: object) => isBinding({ ...DONE, begunIndex: 3, ...entry }, history);
+  assert.deepEqual([{}, { isAhead: true }, { kind: "wait" }].map(binds), [true, false, false]);
 });
 
 const EARLIER = [{ begunIndex: 3 }];
 const LATER = [{ begunIndex: 7 }];
 const BUG = { error: new TypeError("bug") };
-const REFUSAL = { error: new PulsingBusinessError(1, "no") };
 const STOP = { failure: undefined, unasked: [], justAsked: [], settledIndex: 5 };
 
-const STOPS: [string, object, withoutVersion: boolean, withVersion: boolean][] = [
-  ["has asked for everything", { justAsked: LATER }, false, false],
-  ["leaves an entry out", { unasked: LATER }, false, true],
-  ["throws after its last record", { failure: BUG }, false, false],
-  ["throws there, and lacks an earlier step", { failure: BUG, unasked: EARLIER }, false, true],
-  ["throws before an entry", { failure: BUG, unasked: LATER }, true, true],
-  ["throws while it asks for an entry", { failure: BUG, justAsked: LATER }, true, true],
-  ["throws a business error before an entry", { failure: REFUSAL, unasked: LATER }, false, true],
+const STOPS: [string, object, pauses: boolean][] = [
+  ["has asked for everything", { justAsked: LATER }, false],
+  ["leaves an entry out", { unasked: LATER }, true],
+  ["throws after its last record", { failure: BUG }, false],
+  ["throws there, and lacks an earlier step", { failure: BUG, unasked: EARLIER }, true],
+  ["throws before an entry", { failure: BUG, unasked: LATER }, true],
+  ["throws while it asks for an entry", { failure: BUG, justAsked: LATER }, true],
 ];
 
-for (const [what, stop, ...expected] of STOPS) {
+for (const [what, stop, pauses] of STOPS) {
   test(`firstMissed decides whether a replay pauses that ${what}`, () => {
-    const pauses = (hasVersion: boolean) => !!firstMissed({ ...STOP, ...stop, hasVersion });
-    assert.deepEqual([pauses(false), pauses(true)], expected);
+    assert.equal(firstMissed({ ...STOP, ...stop }) !== undefined, pauses);
   });
 }

@@ -8,6 +8,9 @@
  * file looks for a new id beside a recorded one that the workflow has left out, where both have the
  * same name and only one has a key.
  *
+ * It also detects that the fix before a retry has renamed a step with a key, which would run again
+ * for all the items that the retry has kept.
+ *
  * @module
  */
 
@@ -26,11 +29,32 @@ export class KeyChanges {
    * replay had no recorded result left to give. They are grouped by {@link formOf}.
    */
   readonly #leftOut: Map<string, Entry[]>;
+  /** The finished steps and children that a retry has kept for its later items, by key. */
+  readonly #kept: Map<string | undefined, Entry[]>;
+  readonly #history: History;
   readonly #replay: Replay;
 
   constructor(history: History, replay: Replay) {
-    this.#leftOut = Map.groupBy(expectedOf(replay.unasked(), history), formOf);
+    const unasked = replay.unasked();
+    this.#leftOut = Map.groupBy(expectedOf(unasked, history), formOf);
+    const kept = history.retry === "forced" ? [] : unasked.filter(isKeptWork);
+    this.#kept = Map.groupBy(kept, ({ step }) => keyOf(step));
+    this.#history = history;
     this.#replay = replay;
+  }
+
+  /**
+   * Returns the finished steps of an item that a new step of that item has overtaken. Unchanged
+   * code comes to an item's stored work first, unless a retry has made it forget the new step.
+   */
+  overtakenBy(asked: Call): Entry[] {
+    if (this.#kept.size === 0) return [];
+    const key = keyOf(asked.step);
+    const { generations, keptIds } = this.#history;
+    const wasForgotten = generations.has(asked.step) || keptIds.has(asked.step);
+    if (key === undefined || wasForgotten || !hasEffects(asked)) return [];
+    const kept = this.#kept.get(key) ?? [];
+    return kept.filter((one) => !one.isSkipped && !this.#replay.hasAsked(one.step));
   }
 
   /**
@@ -46,10 +70,13 @@ export class KeyChanges {
   }
 }
 
+function isKeptWork(entry: Entry): boolean {
+  return entry.isAhead && hasEffects(entry) && entry.end?.kind === "done";
+}
+
 /**
  * Picks the recorded entries that the workflow would ask for, had its code not changed.
- * That is certain for those that pass `isBinding` of `replay_rules.ts`: they began after the run's
- * last retry and before any cancel, and no replay has left them out.
+ * That is certain for those that pass `isBinding` of `replay_rules.ts`.
  *
  * The others are picked too, except after a cancel or right after a retry with `force`. If the
  * journal has their name both with and without a key, there are two more exceptions.

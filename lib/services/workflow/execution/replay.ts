@@ -20,7 +20,6 @@ import { type Entry, nameOf } from "../journal/history.ts";
 import { countIn, idInRound } from "../journal/rounds.ts";
 import { keyedId, keyOf } from "../journal/step_keys.ts";
 import type { ReplayableRun } from "../owning_run.ts";
-import { WARNINGS } from "../warnings.ts";
 import {
   decideUnasked,
   isPastRecords,
@@ -122,34 +121,16 @@ export class Replay {
     return takesLaterStep(label, entry);
   }
 
-  /**
-   * Ends the replay once the workflow has gone beyond what the journal has recorded, and warns if
-   * the workflow has left out a recorded entry.
-   */
+  /** Ends the replay once the workflow has gone beyond what the journal has recorded. */
   onProgress(progress: ReplayProgress): Error | undefined {
     if (this.#isOver || !isPastRecords(this.#run.journal.history, progress)) return undefined;
     this.#isOver = true;
-    const refusal = this.#handleUnasked("past-records");
-    if (refusal !== undefined) return refusal;
-    // An entry with `isAhead` comes after a step that is being retried, so it may still be asked
-    // for.
-    const first = this.unasked().find(({ isAhead }) => !isAhead);
-    if (first !== undefined) this.#run.env.entity.warn(WARNINGS.notAsked, { step: first.step });
-    return undefined;
+    return this.#handleUnasked("past-records");
   }
 
   /** Decides about the left-out entries of a workflow that returns before its replay is over. */
   onReturn(): Error | undefined {
     return this.#isOver ? undefined : this.#handleUnasked("return");
-  }
-
-  /**
-   * When the run fails, marks the finished steps that new code has dropped as skipped. A retry
-   * would otherwise take such a step for one that only the failure has reached, like a refund in a
-   * `catch`, and refuse to go on.
-   */
-  onFailure(): void {
-    this.#handleUnasked("failure");
   }
 
   /**

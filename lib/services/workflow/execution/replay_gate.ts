@@ -1,24 +1,28 @@
 /**
  * Decides whether the replayed code of a workflow fits the run's journal, and prevents the replay
  * from changing the run until that is decided. If the code does not fit, the run pauses: it does
- * nothing until a later replay fits (`run/pause.ts`). For example, a deploy has renamed a step of a
- * workflow with a `version`, so the code no longer asks for one of the recorded steps, sleeps,
- * waits and child runs (the "entries").
+ * nothing until a later replay fits (`run/pause.ts`). For example, a deploy has renamed a step, so
+ * the code no longer asks for one of the recorded steps, sleeps, waits and child runs (the
+ * "entries").
  *
  * The gate decides once: when the workflow throws, returns, or first needs something that is not
  * recorded. A later pause would not be safe. New code might refund an order in a `catch` before it
  * pauses, and after a rollback the old code would ship that order.
  *
- * Only two things pause the run after the gate has opened. One is a model's answer that does not
- * fit the code, since a model step may end on a node with other code; see `refuseResult`. The other
- * is an entry that has gained or lost its `key`, since its finished calls would be repeated.
+ * Only three things pause the run after the gate has opened. One is a model's answer that does not
+ * fit the code, since a model step may end on a node with other code; see `refuseResult`. The others
+ * would repeat finished calls: an entry that has gained or lost its `key`, and a new step of an item
+ * whose finished steps a retry has kept.
  *
  * @module
  */
 
-import type { Entry } from "../journal/history.ts";
+import { type Entry, nameOf } from "../journal/history.ts";
+import { idInRound } from "../journal/rounds.ts";
+import { keyOf } from "../journal/step_keys.ts";
 import {
   changedKey,
+  changedOrder,
   leftUnasked,
   type Mismatch,
   newerVersion,
@@ -29,7 +33,7 @@ import {
 import type { ReplayableRun } from "../owning_run.ts";
 import { type Call, differInKeyUse, KeyChanges } from "./key_changes.ts";
 import type { Replay } from "./replay.ts";
-import { firstMissed, isBinding } from "./replay_rules.ts";
+import { firstMissed, isBinding, isLeftover } from "./replay_rules.ts";
 import type { Outcome } from "./run_end.ts";
 
 /**
@@ -55,6 +59,8 @@ export class ReplayGate {
   readonly #justAsked: Entry[] = [];
   /** The new entries that the workflow has asked for while the gate was closed. */
   readonly #newCalls: Call[] = [];
+  /** The index of the last result that the workflow had received before the first of them. */
+  #firstNewIndex = Infinity;
   /** Detects steps that have gained or lost their `key`. `pass` creates it. */
   #keyChanges: KeyChanges | undefined = undefined;
 
@@ -102,7 +108,7 @@ export class ReplayGate {
    */
   checkVersion(): Mismatch | undefined {
     const { env: { definition, label }, journal } = this.#run;
-    const versions = { run: journal.history.version, host: definition.version ?? 1 };
+    const versions = { run: journal.history.version, host: definition.version };
     return versions.run > versions.host ? newerVersion(label, versions) : undefined;
   }
 
@@ -112,7 +118,7 @@ export class ReplayGate {
     if (entry === undefined) return this.#onNew({ step: id, kind });
     if (entry.kind !== kind) return this.#onOtherKind(entry, kind);
     this.#justAsked.push(entry);
-    return undefined;
+    return this.#isOpen ? undefined : this.#checkOrder(entry);
   }
 
   /**
@@ -138,20 +144,47 @@ export class ReplayGate {
    */
   pass(outcome: Outcome | undefined): Mismatch | undefined {
     if (this.#isOpen) return undefined;
-    const mismatch = this.#findMissed(outcome);
-    if (mismatch !== undefined && !this.#skipByForce(this.#bindingUnasked())) return mismatch;
-    this.#keyChanges = new KeyChanges(this.#run.journal.history, this.#replay);
+    const { journal } = this.#run;
+    const { leftovers = [], missed = [] } = Object.groupBy(
+      this.#bindingUnasked(outcome),
+      (entry) => isLeftover(entry, journal.history, this.#firstNewIndex) ? "leftovers" : "missed",
+    );
+    const mismatch = this.#findMissed(missed, outcome);
+    if (mismatch !== undefined && !this.#skipByForce(missed)) return mismatch;
+    this.#keyChanges = new KeyChanges(journal.history, this.#replay);
     for (const call of this.#newCalls.splice(0)) {
       const change = this.#checkKey(call);
       if (change !== undefined) return change;
     }
+    for (const { step } of leftovers) journal.add({ kind: "skipped", step });
     this.#isOpen = true;
     this.#run.onMatch();
     return undefined;
   }
 
+  get #settledIndex(): number {
+    return this.#lastSettled?.end?.index ?? 0;
+  }
+
+  /**
+   * Unchanged code asks for an entry before it gets any result that is newer than the entry. If it
+   * asks later, and the entry goes by its count among others of its name, that count may now mean
+   * another call. For example, concurrent branches have swapped two steps.
+   */
+  #checkOrder(entry: Entry): Mismatch | undefined {
+    const { env: { label }, journal: { history } } = this.#run;
+    const last = this.#lastSettled;
+    if (last === undefined || this.#settledIndex < entry.begunIndex) return undefined;
+    // A retry renews older results, and a run without a stored version may have inserted steps.
+    if (entry.begunIndex < history.retryIndex || !history.start?.version) return undefined;
+    if (!isBinding(entry, history) || keyOf(entry.step) !== undefined) return undefined;
+    if (!history.entries.has(idInRound(`${nameOf(entry.step)}#2`, history.round))) return undefined;
+    return this.#skipByForce([entry]) ? undefined : changedOrder(label, entry, last);
+  }
+
   #onNew(call: Call): Mismatch | undefined {
     if (this.#isOpen) return this.#checkKey(call);
+    if (this.#newCalls.length === 0) this.#firstNewIndex = this.#settledIndex;
     this.#newCalls.push(call);
     return undefined;
   }
@@ -160,20 +193,26 @@ export class ReplayGate {
   #checkKey(asked: Call): Mismatch | undefined {
     const replaced = this.#keyChanges?.replacedBy(asked) ?? [];
     const [stored] = replaced;
-    if (stored === undefined) return undefined;
+    if (stored === undefined) return this.#checkItem(asked);
     if (this.#skipByForce(replaced.filter((one) => !one.isSkipped))) return undefined;
     return changedKey(this.#run.env.label, { stored: stored.step, asked: asked.step });
+  }
+
+  /** Returns a mismatch if a new step comes before those that a retry has kept for its item. */
+  #checkItem(asked: Call): Mismatch | undefined {
+    const overtaken = this.#keyChanges?.overtakenBy(asked) ?? [];
+    const [stored] = overtaken;
+    if (stored === undefined || this.#skipByForce(overtaken)) return undefined;
+    return leftUnasked(this.#run.env.label, stored, asked.step);
   }
 
   /**
    * Handles an entry that the workflow asks for as another kind than was recorded. A forced retry
    * forgets the entry, so that it begins anew as the new kind. Otherwise a closed gate returns a
-   * mismatch. If neither happens, as in a workflow without a `version`, `Replay.checkRecorded`
-   * fails the run.
+   * mismatch. If neither happens, `Replay.checkRecorded` fails the run.
    */
   #onOtherKind(entry: Entry, kind: Entry["kind"]): Mismatch | undefined {
-    const { env: { definition, label }, journal, attempts } = this.#run;
-    if (definition.version === undefined) return undefined;
+    const { env: { label }, journal, attempts } = this.#run;
     const mayForget = this.#isForced || (this.#followsForcedRetry && this.#isOpen);
     if (!mayForget || attempts.has(entry.step)) {
       return this.#isOpen ? undefined : otherKind(label, entry, kind);
@@ -183,15 +222,14 @@ export class ReplayGate {
   }
 
   /** Returns a mismatch if `firstMissed` finds a recorded entry for which the run has to pause. */
-  #findMissed(outcome: Outcome | undefined): Mismatch | undefined {
-    const { env: { definition, label }, journal: { history } } = this.#run;
+  #findMissed(unasked: readonly Entry[], outcome: Outcome | undefined): Mismatch | undefined {
+    const { env: { label }, journal: { history } } = this.#run;
     const failure = outcome !== undefined && "error" in outcome ? outcome : undefined;
     const missed = firstMissed({
-      hasVersion: definition.version !== undefined,
       failure,
-      unasked: this.#bindingUnasked(),
+      unasked,
       justAsked: this.#justAsked.filter((entry) => isBinding(entry, history)),
-      settledIndex: this.#lastSettled?.end?.index ?? 0,
+      settledIndex: this.#settledIndex,
     });
     if (missed === undefined) return undefined;
     if (failure !== undefined) return threwEarly(label, missed, failure.error);
@@ -204,8 +242,11 @@ export class ReplayGate {
    * The recorded entries that the workflow has not asked for, although unchanged code would.
    * `replay_rules.ts` calls those binding.
    */
-  #bindingUnasked(): Entry[] {
-    return this.#replay.unasked().filter((entry) => isBinding(entry, this.#run.journal.history));
+  #bindingUnasked(outcome: Outcome | undefined): Entry[] {
+    const { retry, retryIndex, cancelled } = this.#run.journal.history;
+    // A cancel excuses entries only once the function has ended. Until then, its clean-up is compared.
+    const facts = { retry, retryIndex, cancelled: outcome && cancelled };
+    return this.#replay.unasked().filter((entry) => isBinding(entry, facts));
   }
 
   /**

@@ -4,15 +4,13 @@
  * on them.
  *
  * {@link firstMissed} says whether that pauses the run. If not, {@link decideUnasked} says what
- * becomes of each such entry. Usually a change of the code has dropped the entry, and it is
- * skipped. After a retry, the entry may be a step that only the failed execution has reached, such
- * as a refund in a `catch`. The run then fails again unless the retry is forced, since it must not
- * ship an order that it has refunded.
+ * becomes of each such entry. After a retry, it may be a step that only the failed execution has
+ * reached, such as a refund in a `catch`. The run then fails again unless the retry is forced, since
+ * it must not ship an order that it has refunded.
  *
  * @module
  */
 
-import { isPulsingError } from "../../../base/errors.ts";
 import { type Entry, hasEffects, type History } from "../journal/history.ts";
 
 /** What a workflow has asked for, at a moment when the journal has no result left to give it. */
@@ -25,9 +23,9 @@ export interface ReplayProgress {
 
 /**
  * The moment at which a replay is compared with the journal: when the workflow goes beyond what the
- * journal has recorded, when it returns before that, or when the run fails.
+ * journal has recorded, or when it returns before that.
  */
-export type ReplayMoment = "past-records" | "return" | "failure";
+export type ReplayMoment = "past-records" | "return";
 
 /**
  * The circumstances in which a recorded entry was not asked for. `retry` is set from a retry of the
@@ -45,8 +43,6 @@ export interface UnaskedFacts extends Pick<History, "retry" | "cancel"> {
  * needs something that is not recorded. The lists have only entries that pass {@link isBinding}.
  */
 export interface ReplayStop<Recorded> {
-  /** Whether the workflow declares the option `version`. */
-  readonly hasVersion: boolean;
   /** The workflow's error; `undefined` if the workflow has returned or needs something new. */
   readonly failure: { readonly error: unknown } | undefined;
   /** The recorded entries that the workflow has not asked for. */
@@ -60,35 +56,47 @@ export interface ReplayStop<Recorded> {
 /**
  * Whether unchanged code is certain to ask for an entry in each replay.
  *
- * That is not so for an entry from before the last retry: a retry undoes a failure, and the
- * workflow may then go another way. Nor is it so for an entry from after a cancel, when branches
- * can begin entries although the workflow's function has ended. Nor for one that an earlier replay
- * has left out (`isSkipped`). The indexes are positions in the journal, and `begunIndex` is where
- * the entry began.
+ * That is not so for an entry that an earlier replay has left out (`isSkipped`), nor for one from
+ * after a cancel, when branches can begin entries although the workflow's function has ended.
+ *
+ * A retry undoes a failure, and the workflow may then go another way. So {@link decideUnasked}
+ * judges the entries from before the last retry. Once new work has begun, the steps and children
+ * that it has accepted bind again, except those that the workflow may reach later (`isAhead`).
+ *
+ * The indexes are positions in the journal, and `begunIndex` is where the entry began.
  */
 export function isBinding(
-  { isSkipped, begunIndex }: Pick<Entry, "isSkipped" | "begunIndex">,
-  { retryIndex, cancelled }: Pick<History, "retryIndex" | "cancelled">,
+  entry: Pick<Entry, "kind" | "isSkipped" | "isAhead" | "begunIndex">,
+  { retry, retryIndex, cancelled }: Pick<History, "retry" | "retryIndex" | "cancelled">,
 ): boolean {
-  return !isSkipped && begunIndex > retryIndex && begunIndex < (cancelled?.index ?? Infinity);
+  if (entry.isSkipped || entry.begunIndex >= (cancelled?.index ?? Infinity)) return false;
+  if (entry.begunIndex > retryIndex) return true;
+  return retry === undefined && hasEffects(entry) && !entry.isAhead;
 }
 
 /**
- * Returns the entry for which a run pauses; `undefined` if the replay may go on or end.
+ * Whether an entry that the workflow has left out may be one that the run has gone on without
+ * before. Releases up to 0.7.0 have allowed that in a run without a version, and have not recorded
+ * it for an entry that had ended. Nothing runs again unless a new entry comes in its place.
  *
- * A workflow with a `version` pauses for any entry that it has left out. Any workflow pauses if it
- * throws at a place where the journal shows that it once went on, except that a workflow without a
- * `version` may fail there with an error of the kind `"business"`, which user code throws on
- * purpose.
+ * @param firstNewIndex The index of the last result before the workflow asked for a new entry.
+ */
+export function isLeftover(
+  { end, begunIndex }: Pick<Entry, "end" | "begunIndex">,
+  { start }: { readonly start: { readonly version?: number } | undefined },
+  firstNewIndex: number,
+): boolean {
+  return start?.version === undefined && end !== undefined && begunIndex < firstNewIndex;
+}
+
+/**
+ * Returns the entry for which a run pauses; `undefined` if the replay may go on or end. It pauses
+ * for any entry that it has left out, and if it throws where the journal shows that it went on.
  */
 export function firstMissed<Recorded extends Pick<Entry, "begunIndex">>(
-  { hasVersion, failure, unasked, justAsked, settledIndex }: ReplayStop<Recorded>,
+  { failure, unasked, justAsked, settledIndex }: ReplayStop<Recorded>,
 ): Recorded | undefined {
-  if (hasVersion && unasked.length > 0) return unasked[0];
-  if (failure === undefined) return undefined;
-  if (!hasVersion && isPulsingError(failure.error, "business")) return undefined;
-  // An entry that began before the last result may be a step that an earlier deploy has removed.
-  return [...unasked, ...justAsked].find(({ begunIndex }) => begunIndex > settledIndex);
+  return unasked[0] ?? (failure && justAsked.find(({ begunIndex }) => begunIndex > settledIndex));
 }
 
 /**
@@ -121,11 +129,7 @@ export function decideUnasked(
   if (entry.isSkipped || entry.isAhead) return "keep";
   // A running attempt is left to finish, since the workflow may still come to its step.
   if (entry.end === undefined) return moment === "past-records" && !hasAttempt ? "skip" : "keep";
-  if (!hasEffects(entry)) return "keep";
-  // From here on, the entry is a step or child that has ended. Without a retry, it is taken for one
-  // that new code has dropped. Skipping it at a failure keeps the next retry from refusing it.
-  if (moment === "failure") return retry === undefined ? "skip" : "keep";
-  if (retry === undefined || cancel !== undefined) return "keep";
+  if (!hasEffects(entry) || retry === undefined || cancel !== undefined) return "keep";
   if (retry !== "forced") return "refuse";
   // A forced retry has already forgotten the steps that began after the failure. The other steps
   // keep their results, since new code may still ask for them. But a step that has saved a draft

@@ -25,8 +25,8 @@ const IDS_PER_RECORD = 128;
 /** The values with which a new round starts. The rest is copied from the round before. */
 export interface RoundStart {
   readonly args: Uint8Array;
-  /** The workflow's option `version` as this node has declared it, if any. The run adopts it. */
-  readonly version: number | undefined;
+  /** The workflow's option `version` as this node has declared it. The run adopts it. */
+  readonly version: number;
   readonly outputLength: number;
   readonly now: number;
 }
@@ -40,7 +40,7 @@ export function firstRecordsOfRound(history: History, next: RoundStart): Journal
   const round = { number: history.round + 1, outputLength, ...(tokens && { tokens }) };
   const events = [...history.inbox.values()].flat().sort((one, other) => one.index - other.index);
   const ids = keptIds(history.eventIds, new Set(events.map(({ id }) => id)));
-  const records: JournalRecord[] = [{ ...start, args, round, ...(version && { version }) }];
+  const records: JournalRecord[] = [{ ...start, args, round, version }];
   for (let from = 0; from < ids.length; from += IDS_PER_RECORD) {
     records.push({ kind: "eventIds", ids: ids.slice(from, from + IDS_PER_RECORD), at });
   }

@@ -1,5 +1,5 @@
 /**
- * A workflow without `version` that charges customers in drawn loops, and the child that it may use
+ * A workflow that charges customers in drawn loops, and the child that it may use
  * for a charge.
  *
  * @module
@@ -29,8 +29,6 @@ export interface Loop {
 /** The code of one deploy. */
 export interface Release {
   hasKeys(run: string, loop: Loop): boolean;
-  /** Whether a new step precedes the loops. */
-  readonly hasAudit: boolean;
 }
 
 /** What a node gives to its runs. */
@@ -66,7 +64,6 @@ export async function batch(
   host: Host,
   loops: readonly Loop[],
 ): Promise<void> {
-  if (host.hasAudit) await run.step("audit", () => {}, PATIENT);
   for (const loop of loops) {
     await chargeAll(run, host, { ...loop, hasKeys: host.hasKeys(`${run.id}`, loop) });
     await run.sleep("rest", { afterMs: loop.restMs });

@@ -21,7 +21,7 @@ const codec = new RecordCodec({ attach() {}, detach: () => undefined });
 export async function underRepairs(trial: Trial): Promise<string[]> {
   const ledger = new Ledger();
   const hosts = new Hosts(trial, ledger);
-  await hosts.start({ hasKeys: (_, loop) => loop.hasKeys, hasAudit: false });
+  await hosts.start({ hasKeys: (_, loop) => loop.hasKeys });
   const repairers = Array.from({ length: RUNS }, (_, index) => {
     const loops = drawLoops(trial, `r${index}`);
     const items = loops.flatMap((loop) => loop.items);
@@ -32,13 +32,12 @@ export async function underRepairs(trial: Trial): Promise<string[]> {
   const finished = Promise.all(repairers.map((one) => one.finish())).finally(() => {
     isOver = true;
   });
-  const hasAudit = trial.int(1, 3) === 1;
   for (let deploys = trial.int(0, 2); deploys > 0; deploys--) {
     const changed = trial.some(["loop0", "loop1", "loop2"], trial.int(0, 2));
     const hasKeys = (_: string, loop: Loop) => loop.hasKeys !== changed.includes(loop.name);
-    await hosts.deploy({ hasKeys, hasAudit });
+    await hosts.deploy({ hasKeys });
   }
-  await hosts.deploy({ hasKeys: (run, loop) => hosts.hasStoredKeys(run, loop), hasAudit });
+  await hosts.deploy({ hasKeys: (run, loop) => hosts.hasStoredKeys(run, loop) });
   await trial.wait(1_000);
   for (const repairer of repairers) repairer.isCalm = true;
   while (!isOver) await trial.wait(1_000);
