@@ -17,6 +17,9 @@ import type { DatabaseSync, SQLInputValue, StatementSync } from "node:sqlite";
  */
 export const ERASE_DELETED = "PRAGMA secure_delete = ON";
 
+/** Lets a file give free pages back to a full disk. It must be the first write to a new file. */
+export const ALLOW_SHRINKING = "PRAGMA auto_vacuum = INCREMENTAL";
+
 /** A rebuild stops the event loop and all other writers, at this size for some 100 ms. */
 const MAX_REBUILT_BYTES = 16 * 1_048_576;
 
@@ -104,7 +107,7 @@ export function rebuildIfSmall(database: DatabaseSync, maxBytes: number = MAX_RE
     "FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
   if (Number(database.prepare(query).get()?.["bytes"]) > maxBytes) return;
   try {
-    database.exec("PRAGMA temp_store = MEMORY; VACUUM");
+    database.exec(`PRAGMA temp_store = MEMORY; ${ALLOW_SHRINKING}; VACUUM`);
   } catch (error) {
     // `VACUUM` attaches a database, which Deno allows only with `--allow-all`.
     if (!String(error).includes("too many attached databases")) throw error;

@@ -91,6 +91,11 @@ export function fileGone(): Error {
   return new Error("Cannot use the database: the file was deleted or replaced");
 }
 
+/** The error for a write that `disk_reserve.ts` refuses. It has the words of SQLite. */
+export function diskFull(): Error {
+  return new Error("Cannot write into the reserve: database or disk is full");
+}
+
 /** The error for a log that could not be synced. It has the words of SQLite for such a failure. */
 export function syncFailed(cause: unknown): Error {
   return new Error("Cannot sync the log: disk I/O error", { cause });

@@ -18,6 +18,9 @@ import type { JobStore } from "./job_store.ts";
 
 const PAGE_LETTERS = 256;
 
+/** A page that removes letters ends at this size, since erasing them needs as much free disk. */
+const REMOVED_BYTES = 262_144;
+
 /** How many rows are scanned for one page of the newest letters. Only the newest are sent. */
 const SCANNED_LETTERS = 2_048;
 
@@ -53,16 +56,20 @@ export async function deadPage(
   }
   // A step collects changes to the group's job states, and `finish` stores them with one write.
   const step = await states.begin();
+  let removedBytes = 0;
+  let count = 0;
   for (const [key, { offset, jobId, putAt }] of page) {
+    if (removedBytes >= REMOVED_BYTES) break;
+    count++;
     rows.dead.delete(step.changes, key);
     step.progress.dead--;
     if (request.action === "remove") {
-      rows.removeCopy(step, offset);
+      removedBytes += rows.removeCopy(step, offset);
       store.labels.free(step.changes, jobId, offset);
     } else {
       rows.addPending(step, { offset, attempt: 0, dueAt: store.now(), copy: { jobId, putAt } });
     }
   }
   if (page.length > 0) await states.finish(step);
-  return { letters: [], count: page.length, next };
+  return { letters: [], count, next: page[count]?.[0] ?? next };
 }

@@ -187,9 +187,15 @@ export class GroupRows {
     return this.#copies.get(`${numberKey(offset)}/${numberKey(0)}`) !== undefined;
   }
 
-  removeCopy(step: Step, offset: number): void {
-    for (const [key] of this.#partsOf(offset)) this.#copies.delete(step.changes, key);
+  /** Returns the size of the rows that go. */
+  removeCopy(step: Step, offset: number): number {
+    let bytes = 0;
+    for (const [key, part] of this.#partsOf(offset)) {
+      this.#copies.delete(step.changes, key);
+      bytes += part.length;
+    }
     step.isErasing = true;
+    return bytes;
   }
 
   #partsOf(offset: number): (readonly [string, string])[] {

@@ -11,7 +11,8 @@
  * @module
  */
 
-import { isPulsingError } from "../../../base/errors.ts";
+import { asError, isPulsingError } from "../../../base/errors.ts";
+import { isFull } from "../../../databases/sqlite/errors.ts";
 import { splitRecords } from "../../hosting/encoded_records.ts";
 import { HEADER_BYTES, headerOf } from "../batch_header.ts";
 import type { BatchLabel } from "../job_messages.ts";
@@ -141,7 +142,8 @@ async function appendInTurn(store: JobStore, batch: RecordBatch, changes: Change
   try {
     await storage.append(batch);
   } catch (error) {
-    const mayArrive = log.volatile === undefined && !isPulsingError(error, "limit-exceeded");
+    const isRefused = isPulsingError(error, "limit-exceeded") || isFull(asError(error).cause);
+    const mayArrive = log.volatile === undefined && !isRefused;
     if (mayArrive) log.abandon();
     else await undoUnfinishedPut(store);
     throw error;

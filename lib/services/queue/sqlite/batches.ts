@@ -24,8 +24,8 @@ interface BatchRow extends StoredBatch {
   readonly checksum: number;
 }
 
-/** How many batches are deleted at a time, the oldest first. */
-const MAX_DELETED = 16;
+/** The most batches that one transaction deletes. */
+const MAX_DELETED = 1_024;
 
 /** Roughly what a row costs beside the bytes of its batch. */
 const ROW_BYTES = 24;
@@ -68,9 +68,12 @@ export class SqliteBatches {
     this.#selectNext = database.prepare("SELECT min(offset) AS next FROM batches WHERE offset > ?");
     this.#delete = database.prepare("DELETE FROM batches WHERE offset = ?");
     this.#selectDone = database.prepare(
-      `SELECT max(offset + count) AS start FROM (
-        SELECT offset, count FROM batches WHERE offset + count <= ? ORDER BY offset LIMIT ${MAX_DELETED}
-      )`,
+      `SELECT max(behind) AS start FROM (
+        SELECT behind, sum(size) OVER (ROWS UNBOUNDED PRECEDING) - size AS before FROM (
+          SELECT offset + count AS behind, length(bytes) AS size FROM batches WHERE offset < ?
+          ORDER BY offset LIMIT ?
+        )
+      ) WHERE behind <= ? AND before < ?`,
     );
     this.#deleteBefore = database.prepare(
       "DELETE FROM batches WHERE offset < ? AND (SELECT epoch FROM bucket) = ?",
@@ -111,17 +114,13 @@ export class SqliteBatches {
     return this.#start;
   }
 
-  /** Deletes the oldest batches that end at an offset or before it; `false` if there are none. */
-  deleteDone(done: number): boolean {
-    return this.#startAt(startOf(this.#selectDone.get(done)));
-  }
-
-  /** Deletes all batches that end at an offset or before it. */
-  trim(offset: number): void {
-    const last = this.find(offset);
-    if (last === undefined) return;
-    const end = last.offset + last.count;
-    this.#startAt(end <= offset ? end : last.offset);
+  /**
+   * Deletes the oldest batches that end at an offset or before it; `false` if there are none.
+   *
+   * @param maxBytes It stops at the batch that reaches this size.
+   */
+  deleteDone(done: number, maxBytes: number, maxBatches: number = MAX_DELETED): boolean {
+    return this.#startAt(startOf(this.#selectDone.get(done, maxBatches, done, maxBytes)));
   }
 
   #bytesBefore(offset: number): number {

@@ -13,6 +13,7 @@
  */
 
 import { type Clock, machineOf, sleep } from "../../../base/platform/clock.ts";
+import { TimeSlice } from "../../../base/platform/time_slice.ts";
 import { isPulsingError } from "../../../base/errors.ts";
 import { committedByAll, type GroupOffsets } from "../group_offsets.ts";
 import type { CommittingTable } from "../committing_table.ts";
@@ -24,12 +25,14 @@ import type {
   RecordBatch,
   StorageUpkeep,
   StoredBatch,
+  TableChanges,
 } from "../storage.ts";
 import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
 import { isIntact, type SqliteBatches } from "./batches.ts";
 import { type ClaimedBucket, reclaimBucket } from "./claim.ts";
 import { type Connection, statementsOf } from "../../../databases/sqlite/connection.ts";
-import { isBusy, isFull, sqliteFailure } from "../../../databases/sqlite/errors.ts";
+import { DiskReserve } from "../../../databases/sqlite/disk_reserve.ts";
+import { diskFull, isBusy, isFull, sqliteFailure } from "../../../databases/sqlite/errors.ts";
 import { statOf } from "../../../databases/sqlite/files.ts";
 import { StrayCopies } from "../../../databases/sqlite/stray_copies.ts";
 import { type BucketFiles, SqliteFiles } from "./files.ts";
@@ -45,6 +48,12 @@ const RETRY_MS = 10;
  * before each durable write made that write 40 % slower.
  */
 const TRUST_MS = 20;
+
+/** How many batches a full bucket deletes before it tries again. */
+const EVICTED_BATCHES = 16;
+
+/** Leases, retries and ids fit into this. The copy of a record in a dead letter may not. */
+const SMALL_ROW_BYTES = 512;
 
 /** The size limit of a file that SQLite has by default. */
 const MAX_PAGES = 4_294_967_294;
@@ -64,11 +73,7 @@ export class SqliteStorage implements LockedStorage {
       this.#closedCommits ??
         this.#read("list the groups of", () => this.#groups.all()),
     forget: (name) => this.#delete("remove a group of", () => this.#groups.forget(name)),
-    trim: (offset) =>
-      this.#delete("trim", () => {
-        this.#batches.trim(offset);
-        this.#eraseAfter("delete");
-      }),
+    trim: (offset) => this.#trim(offset),
     destroy: () =>
       this.#delete("remove", () => {
         this.#isClosed = true;
@@ -94,6 +99,7 @@ export class SqliteStorage implements LockedStorage {
   /** The size limit of the file, if it has one. */
   readonly #maxPages: number | undefined;
   readonly #epoch: number;
+  readonly #reserve: DiskReserve;
   #files: BucketFiles;
   #sql: Connection["sql"];
   #batches: SqliteBatches;
@@ -130,6 +136,7 @@ export class SqliteStorage implements LockedStorage {
     this.#groups = new SqliteGroups(files.database, epoch);
     this.#epoch = epoch;
     this.#end = end;
+    this.#reserve = new DiskReserve(files.path, opening.clock, () => this.#files.database);
     this.#configure(files);
     this.#markDurable();
     this.#markLoneOwner(opening.nodeId);
@@ -197,18 +204,17 @@ export class SqliteStorage implements LockedStorage {
       this.#files.database.exec(`PRAGMA max_page_count = ${MAX_PAGES}`);
       table();
     }).catch((error) => Promise.reject(this.#explained(verb, error)));
+    const write = (changes: TableChanges, writeMore?: () => void) =>
+      this.#change(verb, () => {
+        if (!this.#hasRoomForRows(changes)) throw diskFull();
+        if (!table().write(changes, writeMore)) throw this.#notOwner(verb);
+      });
     return {
       get: (key) => this.#read(verb, () => table().get(key)),
       range: (from, to, limit) => this.#read(verb, () => table().range(from, to, limit)),
-      write: (changes) =>
-        this.#change(verb, () => {
-          if (!table().write(changes)) throw this.#notOwner(verb);
-        }),
+      write: (changes) => write(changes),
       writeAndCommit: (changes, { group, offset }) =>
-        this.#change(verb, () => {
-          const commit = () => this.#groups.commit(group, offset);
-          if (!table().write(changes, commit)) throw this.#notOwner(verb);
-        }),
+        write(changes, () => this.#groups.commit(group, offset)),
       eraseDeleted: () => this.#eraseAfter("delete"),
     };
   }
@@ -266,19 +272,46 @@ export class SqliteStorage implements LockedStorage {
     do {
       if (limit !== undefined && this.#batches.bytes + batch.bytes.length > limit) continue;
       try {
+        if (!this.#hasRoomFor(batch)) throw diskFull();
         return this.#batches.add(this.#end, batch);
       } catch (error) {
         if (maxBytes === undefined || !isFull(error)) throw error;
       }
-    } while (this.#deleteDone());
+    } while (this.#deleteDone(committedByAll(this.#groups.all()), EVICTED_BATCHES));
     const failure = noRoom(`"${this.#files.path}", or its disk,`, {
       canFit: batch.bytes.length < Number(maxBytes),
     });
     throw storageError("append to", this.#opening, failure);
   }
 
-  #deleteDone(): boolean {
-    const hasDeleted = this.#batches.deleteDone(committedByAll(this.#groups.all()));
+  #hasRoomFor({ bytes: { length: bytes } }: RecordBatch): boolean {
+    const reserve = this.#reserve;
+    const describe = () => ({ kind: reserve.isFileSmall ? "progress" : "backlog", bytes } as const);
+    return reserve.admits(bytes, describe);
+  }
+
+  /** Only large rows count, so that dead letters cannot take the room that their removal needs. */
+  #hasRoomForRows(changes: TableChanges): boolean {
+    let bytes = 0;
+    for (const value of changes.values()) {
+      if (value !== undefined && value.length > SMALL_ROW_BYTES) bytes += value.length;
+    }
+    return this.#reserve.admits(bytes, () => ({ kind: "note", bytes }));
+  }
+
+  /** Deletes in steps, so that it needs little room on the disk, and other work goes on. */
+  async #trim(offset: number): Promise<void> {
+    const slice = new TimeSlice(this.#opening.clock);
+    for (;;) {
+      const { start } = this.#batches;
+      await this.#delete("trim", () => void this.#deleteDone(offset));
+      if (this.#batches.start === start || this.#batches.start >= offset) return;
+      await slice.pause();
+    }
+  }
+
+  #deleteDone(done: number, maxBatches?: number): boolean {
+    const hasDeleted = this.#batches.deleteDone(done, this.#reserve.stepBytes, maxBatches);
     if (hasDeleted) this.#eraseAfter("delete");
     return hasDeleted;
   }
@@ -340,7 +373,7 @@ export class SqliteStorage implements LockedStorage {
 
   #change(verb: string, commit: () => void): void | Promise<void> {
     return this.#write(verb, () => {
-      commit();
+      this.#reserve.commit(commit);
       this.#isDirty = !this.#isClosed;
     });
   }

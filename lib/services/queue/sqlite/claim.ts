@@ -26,7 +26,7 @@ import { GROUPS_SCHEMA } from "./groups.ts";
 import type { BucketName } from "../bucket_name.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
-import { ERASE_DELETED } from "../../../databases/sqlite/connection.ts";
+import { ALLOW_SHRINKING, ERASE_DELETED } from "../../../databases/sqlite/connection.ts";
 import { inTransaction } from "../../../databases/sqlite/transaction.ts";
 
 /** "Puls" in ASCII. Every SQLite application can mark its files with such a number. */
@@ -77,7 +77,7 @@ export interface ClaimedBucket {
  */
 export function claimBucket(files: BucketFiles, opening: BucketOpening): ClaimedBucket {
   const { database } = files;
-  checkFormat(files, opening);
+  if (checkFormat(files, opening) === "new") database.exec(ALLOW_SHRINKING);
   database.exec(SETTINGS);
   return inTransaction(database, () => {
     database.exec(SCHEMA);

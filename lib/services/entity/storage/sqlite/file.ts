@@ -14,6 +14,7 @@ import { DatabaseSync } from "node:sqlite";
 import { PulsingRuntimeError } from "../../../../base/errors.ts";
 import { fileGone } from "../../../../databases/sqlite/errors.ts";
 import {
+  ALLOW_SHRINKING,
   type Connection,
   emptyLog,
   ERASE_DELETED,
@@ -94,6 +95,7 @@ export function openFile(opening: InternalOpening): { file: Connection; id: stri
   const setUp = (database: Database) => {
     const found = idOf(database, opening); // first, so that a file of something else is not changed
     if (id !== "" && found !== id) throw fileGone();
+    if (found === undefined) database.exec(ALLOW_SHRINKING);
     database.exec("PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON");
     database.exec(ERASE_DELETED);
     const isCurrent = found !== undefined && versionOf(database) === VERSION;

@@ -8,6 +8,7 @@
  */
 
 import { type Connection, tuplesOf } from "../../../../databases/sqlite/connection.ts";
+import type { DiskReserve } from "../../../../databases/sqlite/disk_reserve.ts";
 import type { ItemChange, ItemQuery, StoredItem } from "../entity_storage.ts";
 
 /** The most items in one page. */
@@ -24,6 +25,8 @@ const SWEPT_ITEMS = 4_096;
 const LAST = Uint8Array.of(0xff);
 const NUMBER = "(SELECT number FROM collections WHERE entity = ? AND id = ?)";
 const RANGE = `FROM items WHERE collection = ${NUMBER} AND key >= ? AND key < ? ORDER BY key`;
+const GARBAGE = "FROM garbage JOIN items USING (collection) " +
+  "WHERE garbage.rowid = ? AND key >= low AND key < high ORDER BY key LIMIT ?";
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -64,6 +67,7 @@ export function readPage(
   // The sizes come first, because SQLite knows them without reading the items.
   const count = most <= 1 ? most : countToFit(
     tuplesOf(file.sql(`SELECT length(bytes) ${RANGE} LIMIT ?`), ...where, most),
+    PAGE_BYTES,
   ) ?? most;
   const select = file.sql(`SELECT key, bytes ${RANGE} LIMIT ?`);
   const items = tuplesOf<[Key, Uint8Array]>(select, ...where, count).map(([key, bytes]) => (
@@ -109,16 +113,20 @@ export function hasGarbage(file: Connection): boolean {
 }
 
 /** Removes some of the items that were trimmed or dropped. Returns whether more are left. */
-export function sweep(file: Connection): boolean {
-  for (let left = SWEPT_ITEMS; left > 0; left--) {
+export function sweep(file: Connection, reserve: DiskReserve): boolean {
+  const maxBytes = reserve.stepBytes;
+  for (let left = SWEPT_ITEMS, bytes = 0; left > 0 && bytes < maxBytes; left--) {
     const id = file.sql("SELECT max(rowid) AS id FROM garbage").get()?.["id"] ?? null;
     if (id === null) return false;
-    const { changes } = file.sql(
-      "DELETE FROM items WHERE rowid IN (SELECT items.rowid FROM garbage JOIN items " +
-        "USING (collection) WHERE garbage.rowid = ? AND key >= low AND key < high LIMIT ?)",
-    ).run(id, left);
-    left -= Number(changes);
-    if (left > 0) file.sql("DELETE FROM garbage WHERE rowid = ?").run(id);
+    const sizes = tuplesOf<[number]>(file.sql(`SELECT length(bytes) ${GARBAGE}`), id, left);
+    const limit = countToFit(sizes, maxBytes - bytes) ?? left;
+    file.sql(`DELETE FROM items WHERE rowid IN (SELECT items.rowid ${GARBAGE})`).run(id, limit);
+    const deleted = sizes.slice(0, limit).reduce((sum, [size]) => sum + size, 0);
+    reserve.noteDeleted(deleted);
+    if (sizes.length >= limit) return true;
+    file.sql("DELETE FROM garbage WHERE rowid = ?").run(id);
+    left -= sizes.length;
+    bytes += deleted;
   }
   return true;
 }
@@ -131,12 +139,12 @@ function numberOf(file: Connection, entity: string, id: string): number {
   );
 }
 
-/** Counts the rows that fill a page; `undefined` if all of them together do not fill it. */
-function countToFit(rows: readonly [size: number][]): number | undefined {
+/** Counts the rows that reach a size; `undefined` if all of them together do not reach it. */
+function countToFit(rows: readonly [size: number][], maxBytes: number): number | undefined {
   let bytes = 0;
   for (const [index, [size]] of rows.entries()) {
     bytes += size;
-    if (bytes >= PAGE_BYTES) return index + 1;
+    if (bytes >= maxBytes) return index + 1;
   }
   return undefined;
 }

@@ -17,7 +17,8 @@ import {
   emptyLog,
   rebuildIfSmall,
 } from "../../../../databases/sqlite/connection.ts";
-import { isBusy, sqliteFailure } from "../../../../databases/sqlite/errors.ts";
+import { DiskReserve } from "../../../../databases/sqlite/disk_reserve.ts";
+import { diskFull, isBusy, sqliteFailure } from "../../../../databases/sqlite/errors.ts";
 import { inTransaction } from "../../../../databases/sqlite/transaction.ts";
 import { machineOf, sleep, type Timer } from "../../../../base/platform/clock.ts";
 import { RateLimitedWarnings } from "../../../../base/platform/rate_limited_warnings.ts";
@@ -50,6 +51,7 @@ interface Write {
 
 /** Owns the connection from its construction on. */
 export class Session {
+  readonly reserve: DiskReserve;
   readonly #opening: EntityOpening;
   readonly #file: Connection;
   /** Whether the file is left untidied: it is only read, or belongs to a simulated node. */
@@ -71,6 +73,7 @@ export class Session {
   constructor(opening: InternalOpening, file: Connection) {
     this.#opening = opening;
     this.#file = file;
+    this.reserve = new DiskReserve(pathOf(opening), opening.clock, () => file.database);
     this.#warnings = new RateLimitedWarnings(opening.clock, opening.logger);
     this.#isPassive = machineOf(opening.clock) !== undefined || opening.isReadOnly === true;
     this.#strays = this.#isPassive ? undefined : new StrayCopies(opening.clock, {
@@ -104,10 +107,15 @@ export class Session {
     }
   }
 
-  /** Resolves when the write is durable. */
-  write<R>(write: () => R): Promise<R> {
+  /**
+   * Resolves when the write is durable.
+   *
+   * @param hasRoom Is asked right before the write. With `false`, only this write fails.
+   */
+  write<R>(write: () => R, hasRoom?: () => boolean): Promise<R> {
     const { promise, resolve, reject } = Promise.withResolvers<R>();
     const run = () => {
+      if (hasRoom?.() === false) return () => reject(explained("store", this.#opening, diskFull()));
       const result = write();
       return () => resolve(result);
     };
@@ -161,13 +169,13 @@ export class Session {
   /** Commits the waiting writes. Those that arrive while another process has the lock join them. */
   async #flush(): Promise<void> {
     const writes = this.#writes;
-    const writeAll = () => writes.map(({ run }) => run());
+    const commit = () => inTransaction(this.#file.database, () => this.#runFirst(writes));
     try {
       await retryWhileLocked("store", this.#opening, () => {
         this.#check();
-        const answers = inTransaction(this.#file.database, writeAll);
+        const answers = this.reserve.commit(commit);
         this.#file.confirm();
-        this.#writes = [];
+        this.#writes = writes.splice(answers.length);
         return this.#answerWhenDurable(answers);
       });
     } catch (error) {
@@ -178,6 +186,16 @@ export class Session {
     this.#flushSoon();
     this.#strays?.after("change");
     this.#planEmptying(LOG_MS);
+  }
+
+  /** Runs the first writes, and returns their answers. On a roomy disk, those are all. */
+  #runFirst(writes: readonly Write[]): (() => void)[] {
+    const answers: (() => void)[] = [];
+    for (const { run } of writes) {
+      answers.push(run());
+      if (this.reserve.isCommitFull) break;
+    }
+    return answers;
   }
 
   async #answerWhenDurable(answers: readonly (() => void)[]): Promise<void> {

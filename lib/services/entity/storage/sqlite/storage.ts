@@ -43,9 +43,13 @@ const MAX_ITEM_BYTES = 999_000_000;
 const DELETE_MS = 1_000;
 /** How long closing waits for the same. */
 const CLOSE_MS = 3_000;
+/** A write that adds no more than this may take more of the disk's reserve than others. */
+const NOTE_BYTES = 256;
 const DUE =
   "SELECT key, due_at AS dueAt FROM entities WHERE due_at <= ? AND (due_at, key) > (?, ?) " +
   `ORDER BY due_at, key LIMIT ${PAGE}`;
+const DELETE =
+  "DELETE FROM entities WHERE key = ? AND revision = ? RETURNING length(record) AS bytes";
 const UPDATE =
   "UPDATE entities SET revision = revision + 1, record = ?, due_at = ? WHERE key = ? AND revision = ?";
 const UPDATE_RECORD = "UPDATE entities SET revision = revision + 1, record = ? " +
@@ -78,6 +82,7 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
   /** The last write. The next write checks that it is still in the file. */
   #written: { readonly key: string; readonly revision: number } | undefined = undefined;
   #sweeping: Promise<void> | undefined = undefined;
+  #hasSweepFailed = false;
 
   constructor(opening: InternalOpening, file: Connection, id: string) {
     this.id = id;
@@ -113,19 +118,22 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
   }
 
   store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
-    return this.#write(key, () => this.#store(key, record, expected));
+    return this.commit(key, { ...record, changes: [] }, expected);
   }
 
-  commit(
+  async commit(
     key: string,
     record: EntityRecord & { readonly changes: readonly ItemChange[] },
     expected: number,
   ): Promise<number | undefined> {
-    return this.#write(key, () => {
+    if (this.#hasSweepFailed) this.#sweepSoon();
+    const revision = await this.#session.write(() => {
       const revision = this.#store(key, record, expected);
       if (revision !== undefined) this.#change(key, record.changes);
       return revision;
-    });
+    }, () => this.#hasRoom(key, record.bytes.length, record.changes));
+    if (revision !== undefined) this.#written = { key, revision };
+    return revision;
   }
 
   /**
@@ -140,7 +148,7 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
         key,
         Math.floor(this.#clock.wallTime()),
       );
-    });
+    }, () => this.#hasRoom(key, 0, changes));
   }
 
   async *stagedKeys(before: number): AsyncGenerator<string> {
@@ -169,15 +177,13 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
   async delete(key: string, expected: number): Promise<boolean> {
     const file = this.#file;
     const isDeleted = await this.#session.write(() => {
-      const row = file.sql("DELETE FROM entities WHERE key = ? AND revision = ?").run(
-        key,
-        expected,
-      );
-      if (Number(row.changes) === 0) return false;
+      const row = file.sql(DELETE).get(key, expected);
+      if (row === undefined) return false;
+      this.#session.reserve.noteDeleted(Number(row["bytes"]));
       file.sql("UPDATE storage SET floor = max(floor, ?)").run(expected);
       file.sql("DELETE FROM staged WHERE entity = ?").run(key);
       drop(file, "entity", key);
-      if (sweep(file)) this.#sweepSoon();
+      if (this.#sweep()) this.#sweepSoon();
       return true;
     });
     if (!isDeleted) return false;
@@ -241,10 +247,24 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
     return Number(this.#file.sql(query).get(...values)?.["n"] ?? 0);
   }
 
-  async #write(key: string, write: () => number | undefined): Promise<number | undefined> {
-    const revision = await this.#session.write(write);
-    if (revision !== undefined) this.#written = { key, revision };
-    return revision;
+  /** Whether the reserve of the disk allows a write; see `disk_reserve.ts`. */
+  #hasRoom(key: string, recordBytes: number, changes: readonly ItemChange[]): boolean {
+    const itemBytes = changes.reduce(
+      (sum, one) => sum + ("bytes" in one ? one.bytes.length : 0),
+      0,
+    );
+    return this.#session.reserve.admits(recordBytes + itemBytes, () => {
+      const stored = this.#number("SELECT length(record) AS n FROM entities WHERE key = ?", key);
+      const bytes = recordBytes - stored + itemBytes;
+      if (stored === 0) return { kind: "key", bytes };
+      const removesItems = changes.some(({ kind }) => kind !== "put");
+      if (bytes > NOTE_BYTES) return { kind: removesItems ? "note" : "progress", bytes };
+      return { kind: "note", bytes: removesItems ? 0 : bytes };
+    });
+  }
+
+  #sweep(): boolean {
+    return sweep(this.#file, this.#session.reserve);
   }
 
   /**
@@ -297,16 +317,18 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
     if (changes.length === 0) return;
     change(this.#file, key, changes);
     const makesGarbage = changes.some(({ kind }) => kind === "trim" || kind === "drop");
-    if (makesGarbage && sweep(this.#file)) this.#sweepSoon();
+    if (makesGarbage && this.#sweep()) this.#sweepSoon();
   }
 
-  /** Removes garbage in the background. After a failure, the next delete or opening continues. */
+  /** Removes garbage in the background. After a failure, the next write or opening continues. */
   #sweepSoon(): void {
     const sweepAll = async () => {
       await undefined; // outside of the running transaction
-      let hasMore = true;
-      while (hasMore) {
-        hasMore = await this.#session.write(() => sweep(this.#file)).catch(() => false);
+      this.#hasSweepFailed = false;
+      try {
+        while (await this.#session.write(() => this.#sweep()));
+      } catch {
+        this.#hasSweepFailed = true;
       }
       this.#sweeping = undefined;
       await this.#session.erase();

@@ -1,0 +1,55 @@
+/** An app on SQLite goes on after it has filled its disk. Each test has a real one of its own. */
+
+import assert from "node:assert/strict";
+import { spawnSync } from "node:child_process";
+import process from "node:process";
+import {
+  ChildProcess,
+  ownRuntime,
+  runtimeCommand,
+} from "../../lib/testing/processes/child_process.ts";
+import { skip, test } from "../harness.ts";
+import { collectInto } from "../tools/other_runtime.ts";
+import { temporaryFolder } from "../tools/temporary_folder.ts";
+
+const SCENES = new URL("./full_disk_scenes.ts", import.meta.url);
+
+const RULES = {
+  "backlog": "a backlog that has filled the disk is worked off by jobs that write and put",
+  "records": "retention deletes more records than the disk has room left",
+  "dead letters": "more dead letters are removed than the disk has room left",
+  "failing backlog": "dead letters leave room on the disk to remove them",
+  "entities": "the entities that have filled the disk can all be deleted at once",
+  "trimmed items": "a list that has filled the disk can be trimmed",
+  "deleted items": "deleting the entity that has filled the disk makes room for a queue",
+  "one refusal": "a full disk refuses a new entity, but not the writes that share its commit",
+  "expiry": "finished runs expire on a disk that another program has filled",
+  "runs": "the runs that have filled the disk finish and expire",
+};
+
+/** The arguments of `unshare` that mount a disk on a folder, for the command that follows only. */
+function withDisk(folder: string): string[] {
+  const mount = 'mount -t tmpfs -o size=32m tmpfs "$0" && exec "$@"';
+  return [process.getuid?.() === 0 ? "-m" : "-rm", "sh", "-c", mount, folder];
+}
+
+const canMount = process.platform === "linux" &&
+  spawnSync("unshare", [...withDisk("/tmp"), "true"]).status === 0;
+
+async function play(scene: string): Promise<void> {
+  await using folder = await temporaryFolder();
+  const { command, args } = await runtimeCommand(ownRuntime);
+  const lines: string[] = [];
+  await using child = new ChildProcess({
+    command: { command: "unshare", args: [...withDisk(folder.path), command, ...args] },
+    script: SCENES,
+    args: [scene, folder.path],
+    onLine: collectInto(lines),
+  });
+  assert.match(await child.ended, /code 0$/, lines.join("\n"));
+}
+
+for (const [scene, rule] of Object.entries(RULES)) {
+  if (canMount) test(rule, () => play(scene), { tier: "slow" });
+  else skip(rule, "this process may not mount a disk in a namespace", { tier: "slow" });
+}
