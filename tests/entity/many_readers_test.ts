@@ -169,6 +169,25 @@ test("entity sqlite: open streams cause no read while nobody else writes", async
   assert.equal(await countStatements(() => site.clock.advance(3_000), "SELECT revision"), 0);
 });
 
+test("entity sqlite: a reader of changes causes no read until somebody else writes", async () => {
+  await using folder = await temporaryFolder();
+  await using site = await startDoors(folder.path);
+  await site.doors.at("a").knock();
+  const changes = site.doors.at("a").$changes();
+  await changes.next();
+  const next = changes.next();
+  await site.clock.advance(11_000);
+  assert.equal(
+    await countStatements(() => site.clock.advance(20_000), "FROM entities WHERE key"),
+    0,
+  );
+  await using other = await startDoors(folder.path);
+  await other.doors.at("a").knock();
+  await site.clock.advance(7_000);
+  assert.deepEqual((await next).value, { knocks: 2 });
+  await changes.return?.();
+});
+
 const WRITERS: Record<string, (folder: string) => Promise<AsyncDisposable | void> | void> = {
   "another connection"(folder) {
     using database = new DatabaseSync(`${folder}/Door.sqlite`);
@@ -191,7 +210,7 @@ for (const [who, write] of Object.entries(WRITERS)) {
       await using folder = await temporaryFolder();
       await using site = await startDoors(folder.path, staleReadMs);
       const { ended } = await site.hold("a");
-      await site.clock.advance(3_000);
+      await site.clock.advance(13_000); // until the host has stopped checking
       await using _writer = await write(folder.path) ?? undefined;
       await site.clock.advance(1_000 + staleReadMs);
       assert.equal(await ended, "not-owner");

@@ -23,7 +23,7 @@ import type { EntityRecord, ItemChange, StoredEntity } from "./storage/entity_st
 export const PROBE = "$probe";
 
 /** The longest time for which `watch` waits for a change. */
-export const WATCH_MS = 5_000;
+export const WATCH_MS = 60_000;
 
 /** The revision that a reader of `watch` has seen before its first state. */
 export const NEW_READER = -1;
@@ -35,8 +35,6 @@ export const MOVED_READER = -2;
  * call, and as the last argument of `watch`.
  */
 export const QUIET = "quiet";
-/** The longest time for which `watch` waits for a change, for a reader marked {@link QUIET}. */
-export const QUIET_WATCH_MS = 60_000;
 
 /** The answer to `watch`, the long poll behind an entity's `$changes` stream. */
 export interface Watched {

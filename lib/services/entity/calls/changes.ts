@@ -22,14 +22,7 @@ import { sleep } from "../../../base/platform/clock.ts";
 import type { EntityCall } from "../entity_target.ts";
 import { labelOf } from "../errors.ts";
 import { type KnownHosts, searchPauses } from "../ownership/known_hosts.ts";
-import {
-  MOVED_READER,
-  NEW_READER,
-  QUIET,
-  QUIET_WATCH_MS,
-  WATCH_MS,
-  type Watched,
-} from "../protocol.ts";
+import { MOVED_READER, NEW_READER, QUIET, WATCH_MS, type Watched } from "../protocol.ts";
 import type { RecordCodec } from "../storage/record_codec.ts";
 import type { ActorTarget } from "../../../actors/actor/actor_ref.ts";
 
@@ -38,6 +31,8 @@ type Step = IteratorResult<unknown, undefined>;
 const DONE: Step = { done: true, value: undefined };
 /** How often an open stream asks for changes while its host has no room for another long poll. */
 const POLL_MS = 1_000;
+/** The time for the answer of a long poll that has seen no change. */
+const ANSWER_MS = 5_000;
 
 /** Resolves with the stream when it has the current state. The deadline applies until then. */
 export function openChanges(
@@ -98,8 +93,7 @@ class Changes implements StreamSource<unknown> {
     this.#isQuiet = payload === QUIET;
     this.#sender.sentDuring(currentEnvelope());
     const signal = AbortSignal.any([this.#cancelled.signal, owners.services.draining]);
-    const timeoutMs = WATCH_MS + (this.#isQuiet ? QUIET_WATCH_MS : WATCH_MS);
-    this.#options = { ...options, timeoutMs, signal };
+    this.#options = { ...options, timeoutMs: WATCH_MS + ANSWER_MS, signal };
   }
 
   async open(deadline: number): Promise<void> {

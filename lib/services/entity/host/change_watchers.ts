@@ -6,7 +6,7 @@
  * The node also polls the storage for these readers, to see the writes of other nodes: a former
  * owner of the key, the other side of a partition, or another cluster on the same storage. A
  * _quiet_ reader has asked to do without that polling, and the node skips it as long as it knows of
- * no other writer.
+ * no other writer. It also skips it while the storage can tell that nobody else has written.
  *
  * The number of waiting readers is limited. Beyond it, a new reader is refused. One whose stream is
  * open already gets a change if there is one, and otherwise has to ask again.
@@ -19,7 +19,8 @@ import { READ_ATTRIBUTE } from "../../../actors/actor/classes/methods.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { notHere } from "../errors.ts";
 import { mayLackFields } from "../instance/new_fields.ts";
-import { NEW_READER, QUIET_WATCH_MS, WATCH_MS, type Watched } from "../protocol.ts";
+import { NEW_READER, WATCH_MS, type Watched } from "../protocol.ts";
+import type { MarkingStorage } from "../storage/entity_storage.ts";
 import { InitialStateCall, load, loadRevision } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 
@@ -28,6 +29,8 @@ import type { EntityHost } from "./entity_host.ts";
  * the storage is polled for quiet readers too.
  */
 const AFTER_MOVE_MS = 15_000;
+/** How often the storage is polled for a key. */
+const POLL_MS = 5_000;
 
 const TOO_MANY_READERS = "too many readers of changes or pages of a chat, so new ones are " +
   'refused: add nodes, or raise the limit "runningCalls"';
@@ -48,7 +51,7 @@ export interface Watch {
 }
 
 /**
- * The readers of one key. They share one read of the storage for each {@link WATCH_MS}. Quiet ones
+ * The readers of one key. They share one read of the storage for each {@link POLL_MS}. Quiet ones
  * need reads only after the hosts have changed, or after a write has failed.
  */
 interface WatchedKey {
@@ -63,6 +66,8 @@ interface WatchedKey {
    * How often `latest` was invalidated. A read that an invalidation overtakes does not renew it.
    */
   resets: number;
+  /** The storage's `writeMark` from before the last read. */
+  mark?: string | undefined;
   /** The read of the storage that is in progress. */
   reading: Promise<Watched> | undefined;
 }
@@ -80,16 +85,15 @@ export class ChangeWatchers {
   readonly #host: EntityHost;
   readonly #keys = new Map<string, WatchedKey>();
   #count = 0;
+  /** The storage's `writeMark` at the last sweep. */
+  #mark: string | undefined = undefined;
   #othersWriteUntil = -Infinity;
 
   constructor(host: EntityHost) {
     this.#host = host;
   }
 
-  /**
-   * Resolves when the revision of a key differs from `seen`, or else after `WATCH_MS` (for a quiet
-   * reader, `QUIET_WATCH_MS`).
-   */
+  /** Resolves when the revision of a key differs from `seen`, or else after `WATCH_MS`. */
   async watch(key: string, watch: Watch): Promise<Watched> {
     const { services: { node }, definition: { name }, handover } = this.#host;
     // Each reader counts as a running call of the host. Half the limit is left for other calls.
@@ -136,6 +140,8 @@ export class ChangeWatchers {
 
   /** Releases the readers of keys that have moved, and forgets keys without readers. */
   sweep(): void {
+    const storage: MarkingStorage = this.#host.storage;
+    this.#mark = this.#keys.size > 0 ? storage.writeMark?.() : undefined;
     const mustPoll = !this.#isOnlyWriter;
     for (const [key, { readers }] of this.#keys) {
       const isKept = readers.size > 0 && this.#host.owners.isOwn(key);
@@ -189,8 +195,15 @@ export class ChangeWatchers {
       },
       release: () => resolve({ revision: seen }),
     };
-    const waitMs = isQuiet ? QUIET_WATCH_MS : WATCH_MS;
-    const timer = this.#host.services.clock.setTimer(reader.release, waitMs);
+    const { clock } = this.#host.services;
+    const pauseMs = isQuiet ? WATCH_MS : POLL_MS;
+    const until = clock.now() + WATCH_MS;
+    const poll = () => {
+      if (clock.now() + pauseMs > until) return reader.release();
+      if (this.#mark === undefined || this.#mark !== entry.mark) reader.check();
+      timer = clock.setTimer(poll, pauseMs);
+    };
+    let timer = clock.setTimer(poll, pauseMs);
     this.#keys.set(key, entry);
     entry.readers.add(reader);
     signal.addEventListener("abort", reader.release);
@@ -229,8 +242,12 @@ export class ChangeWatchers {
   async #refresh(key: string, entry: WatchedKey): Promise<Watched> {
     const { latest: before, resets } = entry;
     const now = this.#host.services.clock.now();
+    const mark = this.#mark;
     const read = await this.#read(key, entry);
-    if (entry.resets === resets) entry.freshUntil = now + WATCH_MS;
+    if (entry.resets === resets) {
+      entry.freshUntil = now + 0.9 * POLL_MS; // so that the next poll is not just too early
+      entry.mark = mark;
+    }
     const { latest = read } = entry;
     const isReadOutdated = latest !== before && latest.revision > read.revision;
     entry.latest = isReadOutdated ? latest : read;
@@ -267,6 +284,7 @@ export class ChangeWatchers {
 function makeVoid(entry: WatchedKey): void {
   entry.resets++;
   entry.freshUntil = -Infinity;
+  entry.mark = undefined;
 }
 
 function tooManyReaders(name: string): PulsingRuntimeError {
