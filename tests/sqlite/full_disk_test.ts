@@ -8,24 +8,11 @@ import {
   ownRuntime,
   runtimeCommand,
 } from "../../lib/testing/processes/child_process.ts";
-import { skip, test } from "../harness.ts";
+import { skip, test as register } from "../harness.ts";
 import { collectInto } from "../tools/other_runtime.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const SCENES = new URL("./full_disk_scenes.ts", import.meta.url);
-
-const RULES = {
-  "backlog": "a backlog that has filled the disk is worked off by jobs that write and put",
-  "records": "retention deletes more records than the disk has room left",
-  "dead letters": "more dead letters are removed than the disk has room left",
-  "failing backlog": "dead letters leave room on the disk to remove them",
-  "entities": "the entities that have filled the disk can all be deleted at once",
-  "trimmed items": "a list that has filled the disk can be trimmed",
-  "deleted items": "deleting the entity that has filled the disk makes room for a queue",
-  "one refusal": "a full disk refuses a new entity, but not the writes that share its commit",
-  "expiry": "finished runs expire on a disk that another program has filled",
-  "runs": "the runs that have filled the disk finish and expire",
-};
 
 /** The arguments of `unshare` that mount a disk on a folder, for the command that follows only. */
 function withDisk(folder: string): string[] {
@@ -49,7 +36,47 @@ async function play(scene: string): Promise<void> {
   assert.match(await child.ended, /code 0$/, lines.join("\n"));
 }
 
-for (const [scene, rule] of Object.entries(RULES)) {
-  if (canMount) test(rule, () => play(scene), { tier: "slow" });
-  else skip(rule, "this process may not mount a disk in a namespace", { tier: "slow" });
+function test(name: string, body: () => Promise<void>): void {
+  if (canMount) register(name, body, { tier: "slow" });
+  else skip(name, "this process may not mount a disk in a namespace", { tier: "slow" });
 }
+
+test("a backlog that has filled the disk is worked off by jobs that write and put", async () => {
+  await play("backlog");
+});
+
+test("retention deletes more records than the disk has room left", async () => {
+  await play("records");
+});
+
+test("more dead letters are removed than the disk has room left", async () => {
+  await play("dead letters");
+});
+
+test("dead letters leave room on the disk to remove them", async () => {
+  await play("failing backlog");
+});
+
+test("the entities that have filled the disk can all be deleted at once", async () => {
+  await play("entities");
+});
+
+test("a list that has filled the disk can be trimmed", async () => {
+  await play("trimmed items");
+});
+
+test("deleting the entity that has filled the disk makes room for a queue", async () => {
+  await play("deleted items");
+});
+
+test("a full disk refuses a new entity, but not the writes that share its commit", async () => {
+  await play("one refusal");
+});
+
+test("finished runs expire on a disk that another program has filled", async () => {
+  await play("expiry");
+});
+
+test("the runs that have filled the disk finish and expire", async () => {
+  await play("runs");
+});

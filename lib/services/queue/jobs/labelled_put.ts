@@ -11,8 +11,7 @@
  * @module
  */
 
-import { asError, isPulsingError } from "../../../base/errors.ts";
-import { isFull } from "../../../databases/sqlite/errors.ts";
+import { isPulsingError } from "../../../base/errors.ts";
 import { splitRecords } from "../../hosting/encoded_records.ts";
 import { HEADER_BYTES, headerOf } from "../batch_header.ts";
 import type { BatchLabel } from "../job_messages.ts";
@@ -142,7 +141,9 @@ async function appendInTurn(store: JobStore, batch: RecordBatch, changes: Change
   try {
     await storage.append(batch);
   } catch (error) {
-    const isRefused = isPulsingError(error, "limit-exceeded") || isFull(asError(error).cause);
+    // A file, unlike a server, has certainly not taken a batch whose write has failed.
+    const isRefused = isPulsingError(error, "limit-exceeded") ||
+      (isPulsingError(error, "storage-failed") && storage.files !== undefined);
     const mayArrive = log.volatile === undefined && !isRefused;
     if (mayArrive) log.abandon();
     else await undoUnfinishedPut(store);
