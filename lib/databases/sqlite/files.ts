@@ -8,6 +8,7 @@
 
 import {
   closeSync,
+  fsyncSync,
   lstatSync,
   mkdirSync,
   openSync,
@@ -16,7 +17,7 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { basename, dirname, join } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { DatabaseSync } from "node:sqlite";
 import { pathToFileURL } from "node:url";
@@ -24,7 +25,7 @@ import { DEFAULT_FOLDERS } from "../../base/contracts/storage_options.ts";
 import { asError } from "../../base/errors.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { Logger } from "../../base/platform/logger.ts";
-import { checkPermission } from "../../base/platform/runtime.ts";
+import { checkPermission, isGranted } from "../../base/platform/runtime.ts";
 import { isBefore } from "../../base/version.ts";
 
 /** Windows takes these names for devices, in any folder and with any extension. */
@@ -57,8 +58,26 @@ export function openDatabase(path: string): DatabaseSync {
 function makeFolder(path: string): void {
   const outermost = mkdirSync(path, { recursive: true, mode: 0o700 });
   if (outermost === undefined) return;
+  // SQLite syncs only the folder of its own files.
+  for (let one = resolve(path); one.length >= resolve(outermost).length; one = dirname(one)) {
+    syncFolder(dirname(one));
+  }
   if (!Object.values<string>(DEFAULT_FOLDERS).includes(basename(outermost))) return;
   writeFileSync(join(outermost, ".gitignore"), "*\n", { mode: OWNER_ONLY });
+}
+
+/** Makes the names in a folder survive a power failure, where the system and the permissions allow. */
+export function syncFolder(path: string): void {
+  if (!isGranted({ name: "read", path })) return;
+  let folder: number | undefined;
+  try {
+    folder = openSync(path, "r");
+    fsyncSync(folder);
+  } catch {
+    // Windows and some file systems sync no folder. SQLite ignores that too.
+  } finally {
+    if (folder !== undefined) closeSync(folder);
+  }
 }
 
 /**

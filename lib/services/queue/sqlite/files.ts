@@ -41,6 +41,7 @@ import {
   openDatabase,
   OWNER_ONLY,
   statOf,
+  syncFolder,
   warnOfWalReset,
 } from "../../../databases/sqlite/files.ts";
 import { canSyncLog, LogSync, markerPathOf } from "../../../databases/sqlite/log_sync.ts";
@@ -278,6 +279,7 @@ export class SqliteFiles implements Disposable {
       for (const path of [`${this.path}-wal`, `${this.path}-shm`, markerPathOf(this.path)]) {
         rmSync(path, { force: true });
       }
+      syncFolder(dirname(this.path));
     } finally {
       this.#lock?.close(); // not earlier, or another process could write to files that then vanish
     }
