@@ -44,3 +44,19 @@ for (const [atOnce, nodes] of [[1, 1], [2_000, 1], [2_000, 2]] as const) {
     { needs: ["sh"], tier: "slow", timeoutMs: 900_000 },
   );
 }
+
+const BACKUP = "../backup/many_queues_program.ts";
+
+test("a backup of more queues than descriptors is of one moment, and restores", async () => {
+  await run(160, BACKUP, ["-A"], "40");
+}, { needs: ["sh", "/proc"], tier: "slow" });
+
+test("a backup of more queues than descriptors needs only the permissions of SQLite", async () => {
+  await run(1_024, BACKUP, ["--allow-read", "--allow-write", "--allow-env=PULSING_*"], "90");
+}, { needs: ["sh"], tier: "slow" });
+
+longTest(
+  "a process with 1 024 descriptors backs up and restores 2 000 queues",
+  async () => void await run(1_024, BACKUP, ["-A"], "2000"),
+  { needs: ["sh"], tier: "slow", timeoutMs: 900_000 },
+);

@@ -6,9 +6,13 @@
  * connection, and gives the locks back. So all files are read as of one moment, and writers wait
  * for about a millisecond. Each file keeps its write-ahead log until it has been read.
  *
+ * If the process cannot open that many files, it first copies most buckets (`bucket_copies.ts`), and
+ * then locks only those that have changed since.
+ *
  * @module
  */
 
+import { statSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { HOLDS_CLASS } from "../../services/entity/key.ts";
@@ -29,8 +33,10 @@ import { isBusy, sqliteFailure } from "../../databases/sqlite/errors.ts";
 import { lacksSharedMemory, openToRead, statOf } from "../../databases/sqlite/files.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { type Clock, machineOf, sleep } from "../../base/platform/clock.ts";
+import { isOutOfFiles, openFileLimit, whyNotOpened } from "../../base/platform/runtime.ts";
 import { TimeSlice } from "../../base/platform/time_slice.ts";
 import { type ListedFile, listFiles } from "../storage_readers/sqlite_reader.ts";
+import { BucketCopies, type BucketSource } from "./bucket_copies.ts";
 import { bucketPages, lostBatch } from "./bucket_pages.ts";
 import { frozenPages } from "./entity_pages.ts";
 import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
@@ -42,6 +48,9 @@ const RETRY_MS = 50;
 /** How long the snapshot keeps trying to lock all files. */
 const BUSY_MS = 30_000;
 
+/** The two connections to a file take five descriptors, and some are left for the app. */
+const DESCRIPTORS_PER_FILE = 8;
+
 /** A file with an open read transaction. */
 interface Frozen extends ListedFile, Pick<Connection, "database" | "sql"> {
   /**
@@ -49,6 +58,21 @@ interface Frozen extends ListedFile, Pick<Connection, "database" | "sql"> {
    * fails if that time differs after the file was read.
    */
   readonly changedAt: number | undefined;
+}
+
+/** All files as of one moment. */
+interface Moment {
+  readonly files: readonly Frozen[];
+  readonly copied: readonly BucketSource[];
+}
+
+/** What one attempt at a moment works with. */
+interface Attempt {
+  readonly maxOpen: number;
+  readonly copies: BucketCopies;
+  /** Gets the connections that stay open. */
+  readonly readers: DisposableStack;
+  readonly clock: Clock;
 }
 
 /** Takes the snapshot. Files of other programs in the folder are ignored. */
@@ -63,29 +87,98 @@ export async function takeSnapshot(
     throw new PulsingRuntimeError(message, { kind: "unsupported" });
   }
   const folder = folderOf("queues", storage);
-  const deadline = clock.now() + BUSY_MS;
-  for (;;) {
-    using readers = new DisposableStack();
-    const files = await freeze(storage, readers, clock)
-      .catch((error) => Promise.reject(explained(folder, error)));
-    if (files !== undefined) return snapshotOf(files, readers, codec);
-    if (clock.now() >= deadline) throw explained(folder, "locked");
-    await sleep(clock, RETRY_MS, ended);
+  using owned = new DisposableStack();
+  const copies = owned.use(new BucketCopies(folder, host));
+  let deadline: number | undefined;
+  try {
+    const maxOpen = maxOpenFiles(folder, listFiles(storage).length);
+    for (;;) {
+      using readers = new DisposableStack();
+      await copyExcess(listFiles(storage), maxOpen, copies, host);
+      const moment = await freezeAll(storage, { maxOpen, copies, readers, clock });
+      if (typeof moment !== "string") {
+        owned.use(readers.move());
+        return snapshotOf(moment, owned, codec);
+      }
+      deadline ??= clock.now() + BUSY_MS;
+      if (clock.now() >= deadline) throw moment === "locked" ? moment : tooBusy();
+      await sleep(clock, RETRY_MS, ended);
+    }
+  } catch (error) {
+    throw explained(folder, error);
   }
 }
 
-/**
- * Tries once to begin a read transaction on all files at one moment; `undefined` if a writer was in
- * the way, or a file has come or gone.
- */
-async function freeze(
+/** How many files the process can keep open beside its others; `Infinity` if all. */
+function maxOpenFiles(folder: string, count: number): number {
+  const limit = openFileLimit();
+  // A node leaves half of the limit to others.
+  if (limit !== undefined && count * DESCRIPTORS_PER_FILE < limit / 4) return Infinity;
+  const lacks = (files: number) => {
+    const error = whyNotOpened(folder, files * DESCRIPTORS_PER_FILE);
+    return error !== undefined && isOutOfFiles(error, folder);
+  };
+  let files = Math.min(count, Math.floor((limit ?? Infinity) / DESCRIPTORS_PER_FILE / 2));
+  while (files > 1 && lacks(files)) files = Math.floor(files / 2);
+  return files === count ? Infinity : files;
+}
+
+/** Copies the buckets that lack a current copy, except the largest, which are left to be opened. */
+async function copyExcess(
+  listed: readonly ListedFile[],
+  maxOpen: number,
+  copies: BucketCopies,
+  { clock, ended }: ServiceHost,
+): Promise<void> {
+  if (listed.length <= maxOpen) return;
+  const slice = new TimeSlice(clock);
+  const buckets = listed.filter(({ bucket }) => bucket !== undefined)
+    .map((file) => ({ file, size: statSync(file.path, { throwIfNoEntry: false })?.size ?? 0 }))
+    .sort((one, other) => other.size - one.size);
+  const spared = Math.max(0, maxOpen - (listed.length - buckets.length)) / 4;
+  for (const { file } of buckets.slice(spared)) {
+    await slice.pause();
+    ended.throwIfAborted();
+    const stamp = copies.of(file.path) === undefined ? copies.stampOf(file.path) : undefined;
+    if (!stamp) continue;
+    using readers = new DisposableStack();
+    const [frozen] = await freeze([file], { readers, clock }).catch((error) => {
+      if (statOf(file.path) !== undefined) throw error;
+    }) ?? [];
+    if (frozen !== undefined) await copies.add(sourceOf(frozen, slice), stamp);
+  }
+}
+
+/** Tries once to get all files as of one moment. A text says what was in the way. */
+async function freezeAll(
   storage: StorageOptions,
-  readers: DisposableStack,
-  clock: Clock,
-): Promise<Frozen[] | undefined> {
+  { maxOpen, copies, readers, clock }: Attempt,
+): Promise<Moment | "locked" | "changing"> {
   const listed = listFiles(storage);
   const isSame = () => JSON.stringify(listFiles(storage)) === JSON.stringify(listed);
-  const slice = new TimeSlice(clock);
+  const copied = new Map(listed.map(({ path }) => [path, copies.of(path)]));
+  const rest = listed.filter(({ path }) => copied.get(path) === undefined);
+  if (rest.length > maxOpen) return "changing";
+  // In a pause, this thread would write to buckets that have copies.
+  const slice = rest.length === listed.length ? new TimeSlice(clock) : undefined;
+  const files = await freeze(rest, { readers, clock, slice }).catch((error) => {
+    if (isSame()) throw error;
+  });
+  if (files === undefined || !isSame()) return "locked";
+  const sources = [...copied.values()].filter((copy) => copy !== undefined);
+  if (sources.some(({ path }) => copies.of(path) === undefined)) return "changing";
+  return { files, copied: sources };
+}
+
+/**
+ * Begins a read transaction on some files at one moment; `undefined` if a writer was in the way.
+ *
+ * @param slice Paces the opening of the files.
+ */
+async function freeze(
+  listed: readonly ListedFile[],
+  { readers, clock, slice }: Pick<Attempt, "readers" | "clock"> & { slice?: TimeSlice | undefined },
+): Promise<Frozen[] | undefined> {
   const files: Frozen[] = [];
   const lockerOf = new Map<string, DatabaseSync>();
   const skipped: string[] = [];
@@ -109,7 +202,7 @@ async function freeze(
         one?.exec("SELECT count(*) FROM sqlite_schema");
       }
       files.push({ ...file, database, sql: statementsOf(database), changedAt });
-      await slice.pause();
+      if (slice !== undefined) await slice.pause();
     }
     // Nothing waits from here on, so no transaction of this thread is open or can begin.
     using locks = new DisposableStack();
@@ -121,9 +214,9 @@ async function freeze(
       locks.defer(() => locker.exec("ROLLBACK"));
     }
     for (const { database } of files) database.exec("BEGIN; SELECT count(*) FROM sqlite_schema");
-    return isSame() && skipped.every(isForeign) ? files : undefined;
+    return skipped.every(isForeign) ? files : undefined;
   } catch (error) {
-    if (isBusy(error) || !isSame()) return undefined;
+    if (isBusy(error)) return undefined;
     throw explained(path, error);
   }
 }
@@ -132,28 +225,32 @@ async function freeze(
  * Sorts the frozen files into classes and buckets, and closes those that are neither. The file of
  * an operator's holds (`HOLDS_CLASS`) is no data of the app.
  */
-function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCodec): Snapshot {
+function snapshotOf(
+  { files, copied }: Moment,
+  readers: DisposableStack,
+  codec: RecordCodec,
+): Snapshot {
   const classes = new Map<string, Frozen & { readonly id: string }>();
-  const buckets = new Map<string, Frozen & { readonly name: BucketName }>();
+  const buckets = new Map<string, BucketSource & { readonly name: BucketName }>();
   const unnamedQueues: string[] = [];
-  for (const [folder, group] of Map.groupBy(files, ({ bucket }) => bucket?.folder)) {
-    if (folder === undefined) {
-      for (const file of group) {
-        const { name = HOLDS_CLASS, id = "" } = classIn(file.database, file.path) ?? {};
-        // A copy such as "Cart_old.sqlite" has the name and the id of its original inside.
-        const isCopy = file.className !== name;
-        if (name !== HOLDS_CLASS && !isCopy) classes.set(name, { ...file, id });
-      }
+  for (const file of files.filter(({ bucket }) => bucket === undefined)) {
+    const { name = HOLDS_CLASS, id = "" } = classIn(file.database, file.path) ?? {};
+    // A copy such as "Cart_old.sqlite" has the name and the id of its original inside.
+    const isCopy = file.className !== name;
+    if (name !== HOLDS_CLASS && !isCopy) classes.set(name, { ...file, id });
+  }
+  const open = files.filter(({ bucket }) => bucket !== undefined).map((file) => sourceOf(file));
+  const sources = [...open, ...copied].filter(({ commits }) => commits.length > 0)
+    .sort((one, other) => one.path < other.path ? -1 : 1);
+  for (const [folder, used] of Map.groupBy(sources, ({ bucket }) => bucket?.folder ?? "")) {
+    const queue = queueNameOf(folder, used.flatMap(({ commits }) => commits));
+    if (queue === undefined) {
+      unnamedQueues.push(folder);
       continue;
     }
-    const used = group.map((file) => ({ file, commits: commitsIn(file) }))
-      .filter(({ commits }) => commits.length > 0);
-    const queue = queueNameOf(folder, used.flatMap(({ commits }) => commits));
-    if (queue === undefined && used.length > 0) unnamedQueues.push(folder);
-    if (queue === undefined) continue;
-    for (const { file } of used) {
-      const name = { queue, bucketId: file.bucket?.bucketId ?? 0 };
-      buckets.set(bucketKey(name), { ...file, name });
+    for (const source of used) {
+      const name = { queue, bucketId: source.bucket?.bucketId ?? 0 };
+      buckets.set(bucketKey(name), { ...source, name });
     }
   }
   const needed = new Set([...classes.values(), ...buckets.values()].map(({ path }) => path));
@@ -167,11 +264,28 @@ function snapshotOf(files: Frozen[], readers: DisposableStack, codec: RecordCode
     unnamedQueues,
     storageId: (name) => classes.get(name)?.id,
     bytesOf: (name) =>
-      bytesIn(typeof name === "string" ? classes.get(name) : buckets.get(bucketKey(name))),
+      typeof name === "string"
+        ? bytesIn(classes.get(name))
+        : buckets.get(bucketKey(name))?.bytes ?? 0,
     entities: (name) => readOnce(classes.get(name), (file) => entitiesIn(file, name, codec)),
-    bucket: (name) => readOnce(buckets.get(bucketKey(name)), (file) => bucketIn(file, name)),
+    async *bucket(name) {
+      yield* buckets.get(bucketKey(name))?.parts(name.queue) ?? [];
+    },
     [Symbol.asyncDispose]: () => Promise.resolve(owned.dispose()),
   };
+}
+
+/** @param slice Paces the reading. */
+function sourceOf(file: Frozen, slice?: TimeSlice): BucketSource {
+  const { path, bucket = { folder: "", bucketId: 0 } } = file;
+  async function* parts(queue: string) {
+    const name = { queue, bucketId: bucket.bucketId };
+    for await (const part of readOnce(file, () => bucketIn(file, name))) {
+      yield part;
+      await slice?.pause();
+    }
+  }
+  return { path, bucket, commits: commitsIn(file), bytes: bytesIn(file), parts };
 }
 
 /** The size of a database, including what is still in its write-ahead log. */
@@ -278,6 +392,14 @@ function changeTimeOf(path: string): number | undefined {
 
 function close(database: DatabaseSync): void {
   if (database.isOpen) database.close();
+}
+
+function tooBusy(): Error {
+  return new PulsingRuntimeError(
+    "Cannot read the storage: more queues are being written than the process can open, raise its " +
+      'limit ("ulimit -n") or try again later',
+    { kind: "storage-in-use", retryable: true },
+  );
 }
 
 function explained(path: string, cause: unknown): Error {
