@@ -79,7 +79,10 @@ async function storages(durability: Durability): Promise<Row> {
     async run() {
       const before = totalOf(buckets);
       for (let round = 0; round < ROUNDS; round++) {
-        for (const bucket of buckets) await bucket.append({ count: BATCH, bytes });
+        for (const bucket of buckets) {
+          await bucket.append({ count: BATCH, bytes });
+          if (durability === "always") await bucket.flush();
+        }
       }
       for (const bucket of buckets) await bucket.flush();
       expectCount(totalOf(buckets) - before, ROUNDS * BATCH * BUCKETS);

@@ -38,7 +38,7 @@ await obey({
 /** Buckets are placed by a hash of the queue's name and of random node ids. */
 async function evenName(): Promise<string> {
   for (let index = 0; index < 1_000; index++) {
-    await using probe = await system.queue.write(`jobs${index}`);
+    await using probe = await system.queue.write(`jobs${index}`, { backend: "memory" });
     const buckets = Object.values((await probe.stats()).buckets);
     await system.queue.remove(probe.queue);
     if (buckets.filter(({ nodeId }) => nodeId === system.nodeId).length === 2) return probe.queue;

@@ -23,7 +23,7 @@ import { requestedRuntimes } from "../runtimes.ts";
 import { install } from "../workflows/packages.ts";
 import { type Ask, Stage } from "../workflows/stage.ts";
 import { FOLDER, NODE, VERSIONS } from "./packages.ts";
-import { CONCURRENCY, LIST } from "./workload.ts";
+import { CONCURRENCY, IN_FLIGHT, LIST } from "./workload.ts";
 
 const HELP =
   `deno task bench drain [--backend NAME] [--fsync on|off] [--runtime deno|bun] [--rounds N]
@@ -45,7 +45,9 @@ const OPTIONS = {
   help: { type: "boolean", short: "h" },
 } as const;
 
-const [BACKLOG, SINGLE_PUTS] = [20_000, 500];
+const BACKLOG = 20_000;
+const SINGLE_PUTS = 500;
+const CONCURRENT_PUTS = 2_000;
 const TMPFS = 0x0102_1994;
 const PEER = `graphile-worker ${VERSIONS["graphile-worker"]}`;
 const HAS_NODE = process.platform === "linux" && process.arch === "x64";
@@ -59,10 +61,8 @@ interface Place {
 
 /** The options of our backends; `undefined` leaves one out. */
 const BACKENDS: Record<string, (place: Place) => QueueStorageOptions | undefined> = {
-  sqlite: ({ folder, isSynced }) => ({
-    storagePath: folder,
-    durability: isSynced ? "always" : "flush",
-  }),
+  sqlite: ({ folder, isSynced }) =>
+    isSynced ? { storagePath: folder } : { storagePath: folder, durability: "flush" },
   postgres: ({ folder, url }) =>
     url === undefined
       ? undefined
@@ -74,8 +74,10 @@ type Pair = readonly [producer: Ask, worker: Ask];
 /** What a round measures, in this order. */
 const ROWS: Record<string, (pair: Pair) => Promise<number>> = {
   "put one at a time": ([producer]) => producer("putEach", SINGLE_PUTS),
+  [`put with ${IN_FLIGHT} in flight`]: ([producer]) => producer("putAtOnce", CONCURRENT_PUTS),
   [`put in lists of ${LIST}`]: ([producer]) => producer("putLists", BACKLOG),
-  [`drain, concurrency ${CONCURRENCY}`]: ([, worker]) => worker("drain", SINGLE_PUTS + BACKLOG),
+  [`drain, concurrency ${CONCURRENCY}`]: ([, worker]) =>
+    worker("drain", SINGLE_PUTS + CONCURRENT_PUTS + BACKLOG),
 };
 
 await runTool(async (args) => {

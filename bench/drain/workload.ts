@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 
 export const LIST = 1_000;
+export const IN_FLIGHT = 64;
 export const CONCURRENCY = 50;
 const TEXT = "x".repeat(180);
 
@@ -22,7 +23,7 @@ export interface Contestant {
 }
 
 /**
- * The commands. The first three take a number of jobs, and return jobs a second. With the others, a
+ * The commands. The first four take a number of jobs, and return jobs a second. With the others, a
  * bench times several workers itself.
  */
 export function workload(
@@ -36,6 +37,13 @@ export function workload(
     putEach: (jobs) =>
       rate(jobs, async () => {
         for (let done = 0; done < jobs; done++) await queue().put(task());
+      }),
+    putAtOnce: (jobs) =>
+      rate(jobs, async () => {
+        const last = ids + jobs;
+        await Promise.all(Array.from({ length: IN_FLIGHT }, async () => {
+          while (ids < last) await queue().put(task());
+        }));
       }),
     putLists: (jobs) =>
       rate(jobs, async () => {
