@@ -18,7 +18,7 @@ import {
   required,
   withDefault,
 } from "../../base/options.ts";
-import { faultOfAwsCron } from "../entity/workflow_support.ts";
+import { faultOfAwsCron } from "../entity/cron.ts";
 import type { WorkflowSchedule } from "./workflow_types.ts";
 
 /** One field of a cron expression. */
