@@ -21,7 +21,7 @@ export interface QueueStorageOptions {
    * A full bucket drops the oldest records that all its groups have committed; if that is not
    * enough, `put` waits. Without a group nothing is dropped. A group counts from its first reader
    * on, until it is removed. In memory a bucket is full at `maxBytes`, 256 MiB by default.
-   * Without that option it keeps at most 32 MiB of what all groups have committed.
+   * Without that option a queue keeps at most 64 MiB of what all groups have committed.
    * Files and PostgreSQL drop records only if `maxBytes` is set, and a NATS server drops none.
    *
    * @default what the queue has already, else "sqlite" with a `storagePath`, else the `storage` of

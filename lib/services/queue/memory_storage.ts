@@ -32,11 +32,10 @@ const BATCH_BYTES = 128;
 const MAX_NAMED = 5;
 
 /**
- * How much a bucket keeps of what all groups have committed, for readers and groups that come
- * later. If a queue has more buckets than {@link KEEPING_BUCKETS}, each keeps less.
+ * How much a queue keeps of what all groups have committed, for readers and groups that come later.
+ * Each bucket has an equal share.
  */
-const FINISHED_BYTES = 32 * 2 ** 20;
-const KEEPING_BUCKETS = 4;
+const FINISHED_BYTES = 64 * 2 ** 20;
 
 const OPTIONS = { maxBytes: integer(1) };
 
@@ -154,8 +153,7 @@ class MemoryStorage implements VolatileStorage {
 
   /** Deletes the oldest batches that all groups have committed, if there are too many of them. */
   #dropFinished(): void {
-    const shares = Math.max(1, this.committed(NUM_BUCKETS) / KEEPING_BUCKETS);
-    const keptBytes = FINISHED_BYTES / shares;
+    const keptBytes = FINISHED_BYTES / (this.committed(NUM_BUCKETS) || 1);
     if (this.#bytes <= keptBytes) return;
     const done = committedByAll(this.groups);
     const finished = this.#finished;

@@ -25,11 +25,12 @@ test("memory: a small batch does not keep the buffer that it was a part of", asy
   assert.equal(batch!.bytes.buffer.byteLength, 20);
 });
 
-/** A bucket with 48 batches of about 1 MiB, and the groups "a" and "b". */
+/** One of two buckets, with 48 batches of about 1 MiB, and the groups "a" and "b". */
 async function filled(backendOptions: BucketOpening["backendOptions"] = {}) {
   const opening = { queue: "q", bucketId: 0, backendOptions } as BucketOpening;
   const storage = await openMemoryBucket(opening);
   const bytes = new Uint8Array(2 ** 20 - 128);
+  await storage.commit("$numBuckets", 2);
   for (const group of ["a", "b"]) await storage.commit(group, 0);
   for (let count = 0; count < 48; count++) await storage.append({ count: 1, bytes });
   const startAfter = async (name: string, offset: number) => {
@@ -39,7 +40,7 @@ async function filled(backendOptions: BucketOpening["backendOptions"] = {}) {
   return { storage, startAfter };
 }
 
-test("memory: a bucket keeps the last 32 MiB of what all groups have committed", async () => {
+test("memory: a queue keeps the last 64 MiB of what all groups have committed", async () => {
   const { storage, startAfter } = await filled();
   assert.equal(await startAfter("a", 48), 0);
   assert.equal(await startAfter("b", 32), 0);
@@ -49,11 +50,11 @@ test("memory: a bucket keeps the last 32 MiB of what all groups have committed",
   assert.equal(await startAfter("late", 48), 16);
 });
 
-test("memory: a queue with many buckets keeps 128 MiB of finished records", async () => {
+test("memory: more buckets do not keep more finished records", async () => {
   const { storage, startAfter } = await filled();
   await storage.commit("$numBuckets", 32);
   await storage.commit("a", 48);
-  assert.equal(await startAfter("b", 48), 44);
+  assert.equal(await startAfter("b", 48), 46);
 });
 
 test("memory: with maxBytes, finished records stay until the bucket is full", async () => {
