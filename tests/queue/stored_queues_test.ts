@@ -5,6 +5,8 @@ import { bucketOpening } from "../../lib/operations/backup/openings.ts";
 import { hostOf } from "../../lib/actors/system/services/service_host.ts";
 import { type LogEntry, loggerOf } from "../../lib/base/platform/logger.ts";
 import { readerOf, storedNames } from "../../lib/operations/storage_readers/storage_reader.ts";
+import { actorOn } from "../../lib/services/hosting/key_owners.ts";
+import { bucketActor } from "../../lib/services/queue/bucket/bucket.ts";
 import { ClosedBuckets } from "../../lib/services/queue/bucket/closed_buckets.ts";
 import * as pul from "../../mod.ts";
 import { eventually, skip, test as anyTest } from "../harness.ts";
@@ -151,3 +153,24 @@ test(
     assert.deepEqual(await (await system.queue.read("q")).get(), [{ id: 1 }]);
   },
 );
+
+test("without the first bucket, a stored bucket opens and a new one waits", async (place) => {
+  const before = await place.start();
+  await fill(before, "q");
+  await before.shutdown();
+  await (await place.start()).queue.write("q"); // another program, which opens only bucket 0
+  const host = hostOf(await place.start());
+  const attach = async (bucketId: number, numBuckets: number) => {
+    const actor = await actorOn(host, host.nodeId, bucketActor({ queue: "q", bucketId }));
+    return await actor.attach({
+      ...place.storage,
+      numBuckets,
+      bucketColumn: "id",
+      isWritten: true,
+    });
+  };
+  assert.ok((await attach(1, 2)).end > 0);
+  for (const _ of ["first", "again"]) {
+    await assert.rejects(attach(3, 4), { kind: "storage-in-use", retryable: true });
+  }
+});
