@@ -6,7 +6,7 @@
  */
 
 /** Why such a number is refused, and what to write. */
-export const ROUNDED = "JavaScript would round it, cast it to text as in " +
+export const ROUNDED: string = "JavaScript would round it, cast it to text as in " +
   "jsonb_build_object('id', id::text), or to float8 if it may be rounded";
 
 /** A string without escapes, or a long number. Up to 15 digits always survive. */

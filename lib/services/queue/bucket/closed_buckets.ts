@@ -57,7 +57,9 @@ export class ClosedBuckets {
     const isUsed = buckets.has(name) || this.#running.has(key);
     if (isUsed || holds.holds(name) || host.draining.aborted) return "in-use";
     const outcome = runInBackground(() => this.#openAndSweep(name, storage, goal));
-    const ended = outcome.catch(() => {}).then(() => void this.#running.delete(key));
+    const ended = outcome.catch(() => {}).then(() => {
+      this.#running.delete(key);
+    });
     this.#running.set(key, ended);
     buckets.addClosing(ended);
     try {
