@@ -49,6 +49,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
       const options = {
         transport: pul.memory(new pul.MemoryNetwork(pul.systemClock)),
         logger: pul.silentLogger,
+        storage: "memory",
       };
       await using home = await pul.actorSystem({ ...options, addr: "home:1" });
       await using other = await pul.actorSystem({ ...options, addr: "other:1", seeds: ["home:1"] });

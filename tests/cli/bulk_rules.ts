@@ -12,7 +12,7 @@ export function summary(figures: Record<string, number>): unknown[] {
 }
 
 export function listeningNode(): Promise<pul.ActorSystem> {
-  return pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  return pul.actorSystem({ storage: "memory", addr: "127.0.0.1:0", logger: pul.silentLogger });
 }
 
 /** Changes runs while the command waits for its confirmation. */

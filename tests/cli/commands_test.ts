@@ -14,7 +14,7 @@ import { Desk } from "./desk.ts";
 import { PIPE_CHECKS } from "./pipe_checks.ts";
 import { inThisProcess } from "./running_command.ts";
 
-const NODE = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+const NODE = { storage: "memory", addr: "127.0.0.1:0", logger: pul.silentLogger };
 
 for (const [name, check] of Object.entries(PIPE_CHECKS)) {
   test(`pulsing ${name}`, async () => {
@@ -110,7 +110,7 @@ test("pulsing calls and lists an entity by its key", async () => {
     },
     { name: "Tally", backend: "memory" },
   );
-  await using system = await pul.actorSystem({ storage: "memory", ...NODE });
+  await using system = await pul.actorSystem(NODE);
   await Tally.at(["eu", "7"], { system }).add(1);
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   assert.deepEqual(await pulsing('call Tally add 2 --key ["eu","7"]').values(), [3]);
@@ -125,7 +125,7 @@ test("pulsing calls and lists an entity by its key", async () => {
 }, { tier: "timed" });
 
 test("pulsing says what is wrong with its arguments, and never repeats a passphrase", async () => {
-  await using system = await pul.actorSystem({ storage: "memory", ...NODE });
+  await using system = await pul.actorSystem(NODE);
   const cases = {
     "stats --expect 3": /the commands are status/,
     "status more": /expected no arguments/,
@@ -177,7 +177,7 @@ test("pulsing --help has examples for each command, whose flags exist", async ()
 });
 
 test("pulsing run spawns each exported class once, unless it needs arguments", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const Needy = pul.remote(
     class Needy {
       constructor(amount: number) {

@@ -76,8 +76,9 @@ async function startCluster(
 ) {
   const folder = stack.use(await temporaryFolder());
   const node = "run tests/cli/desk.ts --addr 127.0.0.1:0 --timeout 1m";
-  const one = stack.use((await asProcess("deno", { PULSING_PASSPHRASE, PULSING_SEEDS: "" }))(node));
-  const env = { PULSING_PASSPHRASE, PULSING_SEEDS: (await one.value()).addr };
+  const shared = { PULSING_PASSPHRASE, PULSING_STORAGE: "memory" };
+  const one = stack.use((await asProcess("deno", { ...shared, PULSING_SEEDS: "" }))(node));
+  const env = { ...shared, PULSING_SEEDS: (await one.value()).addr };
   const two = stack.use((await asProcess("bun", env))(node));
   const addrs = [env.PULSING_SEEDS, (await two.value()).addr];
   const pulsing = await asProcess(runtime, env);

@@ -5,6 +5,7 @@ import { readdirSync } from "node:fs";
 import * as pul from "../../mod.ts";
 import { tcp } from "../../transports/tcp.ts";
 import { eventually, test } from "../harness.ts";
+import { startIn } from "../system/start_in.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { freeAddress } from "../transports/loopback.ts";
 import { Mortal } from "../link/mortal_transport.ts";
@@ -157,6 +158,7 @@ test("entities and runs stay on the members, although the visitor declares them"
 test("a queue that a visitor creates gets the storage of the members, else its own", async () => {
   await using ofMember = await temporaryFolder();
   await using ofVisitor = await temporaryFolder();
+  await using home = await temporaryFolder();
   const own = { storage: `sqlite:${ofVisitor.path}` };
   const cases = [
     { member: { storage: `sqlite:${ofMember.path}` }, visitor: {}, counts: [1, 0] },
@@ -165,14 +167,8 @@ test("a queue that a visitor creates gets the storage of the members, else its o
     { member: {}, visitor: own, counts: [2, 1] },
   ];
   for (const [index, options] of cases.entries()) {
-    await using member = await pul.actorSystem({
-      storage: "memory",
-      addr,
-      logger,
-      ...options.member,
-    });
+    await using member = await startIn(home.path, { addr, ...options.member });
     await using system = await pul.actorSystem({
-      storage: "memory",
       seeds: [member.addr!],
       logger,
       ...options.visitor,

@@ -73,7 +73,11 @@ test("an agent's run reads as a conversation, and its approval has buttons", asy
 });
 
 test("pulsing workflow answers an approval only with a decision", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const run = declareSupport(system).at("r");
   await run.start("Where is it?");
   await eventually(async () => (await run.status()).waitingFor.length > 0);
@@ -91,7 +95,11 @@ test("pulsing workflow answers an approval only with a decision", async () => {
 });
 
 test("pulsing workflow shows the conversation, and the metrics have its tokens", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   const scrape = async () => await (await fetch(`http://${system.addr}/metrics`)).text();
   await scrape();
   const first = declareSupport(system);

@@ -61,7 +61,7 @@ test("dashboard on its own port works through a tunnel, refuses other origins, a
 
 test("dashboard shows nothing without a user, wherever it is mounted", async () => {
   assert.throws(() => dashboard({} as never), /without "identify"/);
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   await Desk.spawn({ name: "desk", system });
   const app = new Hono().route("/ops", dashboard({ system, identify }));
   assert.doesNotMatch(await (await app.request("/ops")).text(), /desk/);
@@ -75,7 +75,7 @@ test("dashboard shows nothing without a user, wherever it is mounted", async () 
 });
 
 test("dashboard calls only what is allowed, as its user, and cancels when the viewer leaves", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const desk = await Desk.spawn({ name: "desk", system });
   const asked: DashboardCall[] = [];
   const app = dashboard({
@@ -105,7 +105,7 @@ test("dashboard calls only what is allowed, as its user, and cancels when the vi
 
 test("dashboard ends a stream that was forgotten in a tab", async () => {
   const clock = new ManualClock();
-  await using system = await pul.actorSystem({ clock });
+  await using system = await pul.actorSystem({ storage: "memory", clock });
   await Desk.spawn({ name: "desk", system });
   const app = dashboard({ system, identify, allow: () => true });
   const text = (await app.request("/", post("desk", "ticks"))).text();
@@ -114,7 +114,7 @@ test("dashboard ends a stream that was forgotten in a tab", async () => {
 });
 
 test("dashboard keeps the text of a URL as text in every view", async () => {
-  await using system = await pul.actorSystem();
+  await using system = await pul.actorSystem({ storage: "memory" });
   const app = dashboard({ system, identify, allow: () => true });
   const text = '"><img/>';
   for (const view of [...TABS, "actor", "constructor"]) {

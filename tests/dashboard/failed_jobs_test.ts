@@ -116,7 +116,7 @@ test("a page with buttons sends a run the event that it waits for, and no other"
 });
 
 test("a late or missing count of failed jobs neither hides the buttons nor contradicts the list", async () => {
-  await using system = await pul.actorSystem({ logger: pul.silentLogger });
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
   const shown = async (key: string, groups: readonly object[]) => {
     const snapshot = { queues: [{ name: "q", groups }] };
@@ -130,7 +130,11 @@ test("a late or missing count of failed jobs neither hides the buttons nor contr
 });
 
 test("with --allow-calls, only the holder of the token can call actors", async () => {
-  await using system = await pul.actorSystem({ addr: "127.0.0.1:0", logger: pul.silentLogger });
+  await using system = await pul.actorSystem({
+    storage: "memory",
+    addr: "127.0.0.1:0",
+    logger: pul.silentLogger,
+  });
   await (await Desk.spawn({ name: "desk", system })).fill("q", "bounced");
   const pulsing = inThisProcess({ PULSING_SEEDS: system.addr! });
   await using open = pulsing("dashboard -p 0 --allow-calls");

@@ -122,7 +122,7 @@ async function longestEcho(work: Work, begin: () => void): Promise<number> {
 for (const [name, chain] of Object.entries(CHAINS)) {
   test(`sockets are read during ${name}`, async () => {
     await using folder = await temporaryFolder();
-    await using system = await pul.actorSystem({ logger: pul.silentLogger });
+    await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
     const work = new Work();
     let ended: Promise<unknown> | undefined;
     const longest = await longestEcho(work, () => ended = chain(work, system, folder.path));

@@ -3,12 +3,12 @@
 import assert from "node:assert/strict";
 import { mkdir, readdir } from "node:fs/promises";
 import { join } from "node:path";
-import process from "node:process";
 import { systemClock } from "../../lib/base/platform/clock.ts";
 import * as pul from "../../mod.ts";
 import { eventually, skip, test } from "../harness.ts";
 import { NatsProcess, whyNoNats } from "../nats/nats_server.ts";
 import { PostgresProcess, whyNoPostgres } from "../postgres/server.ts";
+import { startIn } from "../system/start_in.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { NamedNodes } from "../cluster/named_nodes.ts";
 import { readAll } from "./read_all.ts";
@@ -117,21 +117,15 @@ else {
 
 test("nodes that run in different folders store a queue in the same files", async () => {
   await using folder = await temporaryFolder();
-  const home = process.cwd();
   const homes = ["one", "two"].map((name) => join(folder.path, name));
-  for (const one of homes) await mkdir(one);
-  await using system = await pul.actorSystem({ storage: "memory" });
-  try {
-    process.chdir(homes[0]!);
-    const named = await system.queue.write("named", { backend: "sqlite", storagePath: "files" });
-    const plain = await system.queue.write("plain", { backend: "sqlite" });
-    process.chdir(homes[1]!);
-    for (const writer of [named, plain]) await writer.put(records);
-    await system.queue.write("plain", { backend: "sqlite" }); // any folder will do
-    assert.deepEqual(await readdir(homes[1]!), []);
-  } finally {
-    process.chdir(home);
-  }
+  for (const home of homes) await mkdir(home);
+  await using one = await startIn(homes[0]!, { addr: "127.0.0.1:0" });
+  await using two = await startIn(homes[1]!, { addr: "127.0.0.1:0", seeds: [one.addr!] });
+  await one.queue.write("named", { backend: "sqlite", storagePath: "files", numBuckets: 16 });
+  await one.queue.write("plain", { numBuckets: 16 });
+  await (await two.queue.write("named")).put(records);
+  await (await two.queue.write("plain", { backend: "sqlite" })).put(records); // any folder will do
+  assert.deepEqual(await readdir(homes[1]!), []);
 });
 
 test("a program that is refused a queue leaves none of its files locked", async () => {

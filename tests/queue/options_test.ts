@@ -59,7 +59,6 @@ test("options that Pulsing takes without effect, or as another queue, are refuse
   for (const [options, name, message] of read) {
     await assert.rejects(system.queue.read("q", options), { name, message });
   }
-  await assert.rejects(system.queue.write("q", { durability: "always" }), { name: "TypeError" });
   await assert.rejects(system.queue.write(""), { name: "TypeError" });
 });
 
@@ -128,7 +127,12 @@ test("a reader with other options than its queue is told what differs", async ()
     ["q", { numBuckets: 4 }, "RangeError", /with 4 buckets: it has 2/],
     ["q", { bucketColumn: "id" }, "TypeError", /column "id": its column is "user"/],
     ["q", { backend: "sqlite" }, "TypeError", /backend "sqlite": "memory" keeps its records/],
-    ["q", { durability: "always" }, "TypeError", /the records of "memory" end with their node/],
+    [
+      "q",
+      { backend: "memory", durability: "always" },
+      "TypeError",
+      /the records of "memory" end with their node/,
+    ],
     ["q", { batchSize: 0 }, "RangeError", /"batchSize" of queue "\w+" to 0/],
     ["files", { backend: "memory" }, "TypeError", /backend "memory": "sqlite" keeps its records/],
     ["files", { storagePath: "other" }, "TypeError", /"storagePath" ".*other": its files are in/],
@@ -139,11 +143,9 @@ test("a reader with other options than its queue is told what differs", async ()
       await assert.rejects(all.soon(opened), { name, message });
     }
   }
-  // Readers that come before the first writer are told when they read.
-  const early = await all.soon(all.at(1).queue.read("later", { bucketColumn: "id" }));
-  const next = early.get({ wait: true }).catch((error) => error);
-  await all.soon(all.at(0).queue.write("later", options));
-  assert.match((await all.soon(next)).message, /column "id": its column is "user"/);
+  // A reader that comes first creates the queue, so the writer is told.
+  await all.soon(all.at(1).queue.read("later", { bucketColumn: "id" }));
+  await assert.rejects(all.soon(all.at(0).queue.write("later", options)), /its column is "id"/);
 });
 
 test("a reader detects another bucket column in files that nobody has open", async () => {

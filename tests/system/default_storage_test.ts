@@ -12,22 +12,12 @@ import { inThisProcess } from "../cli/running_command.ts";
 import { eventually, test } from "../harness.ts";
 import { onSmallDisk } from "../tools/small_disk.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { startIn } from "./start_in.ts";
 import { backendOfQueue, QueueMaker, Tally } from "./storage_program.ts";
 
 const LISTENING = { addr: "127.0.0.1:0" };
 /** It listens on loopback, but tells others an address that a proxy would forward. */
 const OPEN = { ...LISTENING, advertise: "10.0.0.1:7700", passphrase: false } as const;
-
-/** Starts a system in a directory, and goes back at once. So every test also changes directory. */
-function startIn(directory: string, options: pul.InitOptions = {}): Promise<pul.ActorSystem> {
-  const before = process.cwd();
-  process.chdir(directory);
-  try {
-    return pul.actorSystem({ logger: pul.silentLogger, ...options });
-  } finally {
-    process.chdir(before);
-  }
-}
 
 const tallyIn = (system: pul.ActorSystem, options: pul.EntityOptions = {}) =>
   pul.entity(Tally, { ...options, name: "Tally", system }).at("a");
@@ -234,4 +224,11 @@ test("default storage: simulated nodes have entities and queues in memory, and r
     1,
     7,
   ]);
+});
+
+test("default storage: nodes that link only within a process need not choose one", async () => {
+  await using folder = await temporaryFolder();
+  const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
+  await using system = await startIn(folder.path, { transport, addr: "home:1" });
+  assert.equal(await tallyIn(system).add(), 1);
 });

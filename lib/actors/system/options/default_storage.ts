@@ -3,6 +3,7 @@
 import type { SystemStorage } from "../../../base/contracts/storage_options.ts";
 import { type Clock, machineOf } from "../../../base/platform/clock.ts";
 import { workingDirectory } from "../../../base/platform/runtime.ts";
+import { propertiesOf } from "../../../base/properties.ts";
 import { openAddressOf } from "./access_checks.ts";
 import type { InitOptions } from "./init_options.ts";
 
@@ -19,6 +20,7 @@ export function defaultStorageOf(options: InitOptions, clock: Clock): SystemStor
 
 function whyChoose(options: InitOptions, isSimulated: boolean): string | undefined {
   if (options.production) return "in production, a container's disk is lost at a deploy";
-  const open = isSimulated ? undefined : openAddressOf(options);
+  const isInProcess = isSimulated || propertiesOf(options.transport)["isInProcess"] === true;
+  const open = isInProcess ? undefined : openAddressOf(options);
   return open && `other machines can join at "${open}", and each would have its own folder`;
 }
