@@ -31,7 +31,9 @@ export class SharedSync {
   wait(): Promise<void> {
     if (this.#planned !== undefined) return this.#planned.promise;
     this.#planned = Promise.withResolvers();
-    const run = () => void this.#mutex.run(() => this.runPlanned());
+    const run = () => {
+      void this.#mutex.run(() => this.runPlanned());
+    };
     if (this.#isClockRunning) this.#clock.defer(run);
     else queueMicrotask(run);
     return this.#planned.promise;

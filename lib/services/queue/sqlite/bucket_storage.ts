@@ -304,7 +304,7 @@ export class SqliteStorage implements LockedStorage {
     const slice = new TimeSlice(this.#opening.clock);
     for (;;) {
       const { start } = this.#batches;
-      await this.#delete("trim", () => void this.#deleteDone(offset));
+      await this.#delete("trim", () => this.#deleteDone(offset));
       if (this.#batches.start === start || this.#batches.start >= offset) return;
       await slice.pause();
     }
