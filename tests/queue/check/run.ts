@@ -2,7 +2,7 @@
  * Checks a queue in real processes under faults.
  *
  * ```sh
- * deno task check queue --seconds 60 --seed 7 --durability always
+ * deno task check queue --seconds 60 --seed 7 --durability flush
  * ```
  *
  * Each writer and reader records the outcome of every put, flush, delivery and commit. At the end,
@@ -30,7 +30,7 @@ const HELP = `Checks a queue whose writers, readers and owners are real processe
   --failover       the one fault of postgres is a failover to a synchronous standby
   --storage-links  the processes have addr: "storage", so none is parted; needs postgres
   --calm           the servers do not fail
-  --durability D   flush or always, of sqlite; flush when absent
+  --durability D   flush or always, of sqlite; always when absent
   --close-files    buckets close their files whenever they may, and must have; needs sqlite
   -h, --help       this text
 
@@ -63,7 +63,7 @@ const OPTIONS = {
   failover: { type: "boolean", default: false },
   "storage-links": { type: "boolean", default: false },
   calm: { type: "boolean", default: false },
-  durability: { type: "string", default: "flush" },
+  durability: { type: "string", default: "always" },
   "close-files": { type: "boolean", default: false },
   help: { type: "boolean", short: "h" },
 } as const;
