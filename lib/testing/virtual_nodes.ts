@@ -9,6 +9,7 @@ import { PulsingRuntimeError } from "../base/errors.ts";
 import { ActorSystem } from "../actors/system/actor_system.ts";
 import { isVisitor as isVisitorByOptions } from "../actors/system/options/address_checks.ts";
 import type { InitOptions } from "../actors/system/options/init_options.ts";
+import { machineOf } from "../base/platform/clock.ts";
 import { silentLogger } from "../base/platform/logger.ts";
 import { type ClusterTime, WITHIN_MS } from "./cluster_time.ts";
 import { derivedRandom, PART } from "./derived_random.ts";
@@ -177,8 +178,11 @@ export class VirtualNodes {
       transport,
     }, node.index);
     node.isVisitor = isVisitorByOptions(options);
+    // A clock that `configure` has wrapped hides the simulated disk, so the default would be real.
+    const hasDisk = options.clock !== undefined && machineOf(options.clock) !== undefined;
     const traced = {
       ...options,
+      ...(!hasDisk && { storage: options.storage ?? "memory" }),
       ...(options.logger && { logger: machine.traced(options.logger) }),
     };
     const system = await ActorSystem.start(traced, () => transport, () => node.onShutdown());
