@@ -75,10 +75,10 @@ async function start() {
   const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
   const limits = { shutdownTimeoutMs: 1 };
   const options = { transport, limits, storage: "memory", logger: pul.silentLogger };
-  const host = stack.use(await pul.actorSystem({ storage: "memory", ...options, addr: "host:1" }));
+  const host = stack.use(await pul.actorSystem({ ...options, addr: "host:1" }));
   const near = await host.spawnClass(Speaker, { name: "speaker" });
   const system = stack.use(
-    await pul.actorSystem({ storage: "memory", ...options, addr: "b:1", seeds: ["host:1"] }),
+    await pul.actorSystem({ ...options, addr: "b:1", seeds: ["host:1"] }),
   );
   const speaker = (await system.resolve("speaker", { timeoutMs: 15_000 })).asType(Speaker);
   return Object.assign(stack.move(), { host, system, near, speaker });

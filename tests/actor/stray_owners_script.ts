@@ -477,7 +477,7 @@ const SCENES: Record<string, (other: pul.ActorSystem) => Promise<void>> = {
 async function main(): Promise<void> {
   const options = { addr: "127.0.0.1:0", storage: "memory", logger } as const;
   const { addr } = await pul.init(options);
-  const other = await pul.actorSystem({ storage: "memory", ...options, seeds: [`${addr}`] });
+  const other = await pul.actorSystem({ ...options, seeds: [`${addr}`] });
   for (const [name, scene] of Object.entries(SCENES)) {
     await scene(other);
     assert.deepEqual(logged, []);

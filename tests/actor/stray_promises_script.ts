@@ -315,7 +315,7 @@ async function main(): Promise<void> {
   const options = { addr: "127.0.0.1:0", storage: "memory", logger } as const;
   const system = await pul.init(options);
   const owners = ownersIn(system);
-  const other = await pul.actorSystem({ storage: "memory", ...options, seeds: [`${system.addr}`] });
+  const other = await pul.actorSystem({ ...options, seeds: [`${system.addr}`] });
   await Forgetful.spawn(); // so that the package's taker comes first
   onFatalRejection(() => blamed.push("nobody") > 0);
   for (const [promise, prepare] of Object.entries(CASES)) {

@@ -24,8 +24,8 @@ async function open(distance: string, limits: Partial<pul.Limits> = {}) {
     limits: { ...LIMITS, ...limits },
     logger: { ...pul.silentLogger, warn: note, error: note },
   } as const;
-  const there = await pul.actorSystem({ storage: "memory", ...options });
-  const here = await pul.actorSystem({ storage: "memory", ...options, seeds: [there.addr ?? ""] });
+  const there = await pul.actorSystem(options);
+  const here = await pul.actorSystem({ ...options, seeds: [there.addr ?? ""] });
   const system = distance.includes("node") ? there : here;
   const placement = distance.includes("worker") ? "worker" : "local";
   const sink = async (more: object = {}): Promise<Sink> => {

@@ -64,7 +64,7 @@ for (const isDeclared of [true, false]) {
     await using folder = await temporaryFolder();
     const storage = `sqlite:${folder.path}`;
     const options = { storage, addr: "127.0.0.1:0", logger: pul.silentLogger };
-    await using system = await pul.actorSystem({ storage: "memory", ...options });
+    await using system = await pul.actorSystem(options);
     const { Box, name, undeclare } = declareBox();
     await store(system, new Box(250));
     await eventually(async () => (await system.queue.stats("mails")).groups["workers"]?.dead === 1);

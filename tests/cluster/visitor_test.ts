@@ -185,11 +185,11 @@ test("a visitor finds the stored queue of members that have restarted", async ()
   await using folder = await temporaryFolder();
   const options = { addr, logger, storage: `sqlite:${folder.path}` };
   {
-    await using before = await pul.actorSystem({ storage: "memory", ...options });
+    await using before = await pul.actorSystem(options);
     await using writer = await before.queue.write("kept", { numBuckets: 1 });
     await writer.put({ id: 7 });
   }
-  await using member = await pul.actorSystem({ storage: "memory", ...options });
+  await using member = await pul.actorSystem(options);
   await using system = await pul.actorSystem({ storage: "memory", seeds: [member.addr!], logger });
   await using reader = await system.queue.read("kept");
   assert.deepEqual(await reader.get(), [{ id: 7 }]);

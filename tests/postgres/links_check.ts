@@ -93,14 +93,13 @@ test("links: visitors and the command reach the cluster, and nodes with a port s
   const storage = server.url;
   const visiting = { seeds: ["storage"], storage, logger: pul.silentLogger };
   await assert.rejects(
-    pul.actorSystem({ storage: "memory", ...visiting, joinTimeoutMs: 300 }),
+    pul.actorSystem({ ...visiting, joinTimeoutMs: 300 }),
     /lists none/,
   );
 
   const member = await nodes.start({ addr: "storage", storage });
   await pul.entity(Counter, { name: "Counter", system: member }).at("one").add();
   await using visitor = await pul.actorSystem({
-    storage: "memory",
     ...visiting,
     joinTimeoutMs: PATIENT.timeoutMs,
   });

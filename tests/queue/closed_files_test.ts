@@ -22,7 +22,7 @@ async function crampedNode(options?: pul.QueueWriteOptions, clock?: ManualClock)
   const { path } = stack.use(await temporaryFolder());
   const settings = { storage: `sqlite:${path}`, logger: pul.silentLogger };
   const system = stack.use(
-    await pul.actorSystem({ storage: "memory", ...settings, ...clock && { clock } }),
+    await pul.actorSystem({ ...settings, ...clock && { clock } }),
   );
   const host = hostOf(system);
   const files = host.service(OpenFiles);
@@ -213,7 +213,7 @@ test("a node notices what another program has put into its closed bucket", async
   assert.deepEqual(await reader.get(), [{ id: 0 }]);
   await at.close();
   {
-    await using other = await pul.actorSystem({ storage: "memory", ...at.settings });
+    await using other = await pul.actorSystem(at.settings);
     await (await other.queue.write("q")).put({ id: 1 });
   }
   assert.deepEqual(await reader.get(), [{ id: 1 }]);
@@ -223,7 +223,7 @@ test("a node notices what another program has put into its closed bucket", async
 test("a closed bucket is not taken back from a program that has it open", async () => {
   await using at = await crampedNode();
   await at.close();
-  await using other = await pul.actorSystem({ storage: "memory", ...at.settings });
+  await using other = await pul.actorSystem(at.settings);
   const writer = await other.queue.write("q");
   await assert.rejects(at.writer.put({ id: 1 }, { timeoutMs: 100 }));
   assert.equal((await writer.put({ id: 0 })).offset, 0);
@@ -250,7 +250,7 @@ test("a queue is not idle while another program uses its closed buckets", async 
   await at.writer.put(numbered(8));
   await clock.advance(10_000);
   await at.files.makeRoom();
-  await using other = await pul.actorSystem({ storage: "memory", ...at.settings });
+  await using other = await pul.actorSystem(at.settings);
   await other.queue.read("q");
   // The node gives bucket 0 up when it notices the other program.
   await eventually(async () => (await clock.advance(1_000), at.bucket() === undefined));
@@ -262,20 +262,20 @@ test("a closed queue that another program has created again is written as it is 
   await at.writer.put(numbered(8));
   await at.files.makeRoom();
   {
-    await using other = await pul.actorSystem({ storage: "memory", ...at.settings });
+    await using other = await pul.actorSystem(at.settings);
     await other.queue.remove("q");
     await other.queue.write("q", ONE);
   }
   await (await at.queue.write("q")).put(numbered(8));
   await at.system.shutdown();
-  await using next = await pul.actorSystem({ storage: "memory", ...at.settings });
+  await using next = await pul.actorSystem(at.settings);
   assert.deepEqual(await readAll(await next.queue.read("q")), numbered(8));
 });
 
 test("a closed bucket that another program has removed leaves no files behind", async () => {
   await using at = await crampedNode();
   await at.close();
-  await using other = await pul.actorSystem({ storage: "memory", ...at.settings });
+  await using other = await pul.actorSystem(at.settings);
   await other.queue.remove("q");
   await assert.rejects(at.bucket().log.openFiles(), { kind: "not-owner" });
   assert.equal(existsSync(`${at.path}/q`), false);

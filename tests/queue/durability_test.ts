@@ -17,7 +17,7 @@ async function startNode() {
   await using stack = new AsyncDisposableStack();
   const { path } = stack.use(await temporaryFolder());
   const options = { storage: `sqlite:${path}`, logger: pul.silentLogger };
-  const { queue } = stack.use(await pul.actorSystem({ storage: "memory", ...options }));
+  const { queue } = stack.use(await pul.actorSystem(options));
   return Object.assign(stack.move(), { queue });
 }
 

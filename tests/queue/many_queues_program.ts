@@ -22,10 +22,8 @@ const options = {
   ...nodes > 1 && { addr: "127.0.0.1:0" },
 };
 
-const first = await pul.actorSystem({ storage: "memory", ...options });
-const last = nodes > 1
-  ? await pul.actorSystem({ storage: "memory", ...options, seeds: [first.addr!] })
-  : first;
+const first = await pul.actorSystem(options);
+const last = nodes > 1 ? await pul.actorSystem({ ...options, seeds: [first.addr!] }) : first;
 
 await forEachQueue(async (name) => {
   await using writer = await first.queue.write(name);

@@ -55,7 +55,7 @@ async function startServer() {
     state.requests++;
     return responseOf(state.answer);
   }
-  const system = await pul.actorSystem({ storage: "memory", ...QUIET, addr: "127.0.0.1:0", http });
+  const system = await pul.actorSystem({ ...QUIET, addr: "127.0.0.1:0", http });
   const url = `http://${system.addr}/v1`;
   return Object.assign(state, {
     system,
@@ -178,7 +178,7 @@ test("a refusal is recognized behind the model router", async () => {
 });
 
 test("a model actor refuses a history with the code context_length_exceeded", async () => {
-  await using system = await pul.actorSystem({ storage: "memory", ...QUIET });
+  await using system = await pul.actorSystem(QUIET);
   class Small {
     // deno-lint-ignore require-yield -- it refuses before its first word
     async *chat(): AsyncGenerator<string> {

@@ -54,7 +54,7 @@ async function startAnnsSite() {
 }
 
 test("the dashboard on its own port shows and changes nothing without its token", async () => {
-  await using system = await pul.actorSystem({ storage: "memory", ...QUIET, addr: "127.0.0.1:0" });
+  await using system = await pul.actorSystem({ ...QUIET, addr: "127.0.0.1:0" });
   await pul.entity(Note, { name: "Note", system }).at("ann").write("secret");
   await using plain = await serveDashboard({ system, port: 0 });
   await using steering = await serveDashboard({ system, port: 0, allowCalls: true });
@@ -177,7 +177,7 @@ test("only its own user resumes or cancels a stream, also if another has its id"
 });
 
 test("a chat needs a user, who reaches only their own chats", async () => {
-  await using system = await pul.actorSystem({ storage: "memory", ...QUIET });
+  await using system = await pul.actorSystem(QUIET);
   await using Support = chat("support", () => "a secret answer", { system });
   const send = (user: string | undefined, path: string, init: RequestInit = {}) => {
     const headers = { "content-type": "application/json" };
@@ -210,7 +210,7 @@ test("a chat needs a user, who reaches only their own chats", async () => {
 });
 
 test("the OpenAI routes serve the listed models, and give a user only their own items", async () => {
-  await using system = await pul.actorSystem({ storage: "memory", ...QUIET });
+  await using system = await pul.actorSystem(QUIET);
   await system.spawnClass(
     class {
       *chat() {

@@ -106,7 +106,7 @@ for (const [where, index] of [["the same node", 0], ["another node", 1]] as cons
   test(`the wait of a call and a job for an entity on ${where} is named plainly`, async () => {
     await using stage = await start(2);
     const options = { name: "till", backend: "memory" } as const;
-    pul.entity(Clerk, { name: "Clerk", ...options, system: stage.cluster.at(index).system });
+    pul.entity(Clerk, { ...options, system: stage.cluster.at(index).system });
     const till = pul.entity<typeof Clerk>("till").at("7", { system: stage.system });
     const front = await stage.system.spawn({ receive: () => till.wait() }, { name: "front" });
     await stage.cluster.advance(5_000);
