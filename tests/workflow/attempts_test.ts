@@ -179,7 +179,7 @@ test("a step whose run has moved is lost when its own node dies, and not when th
   assert.equal(counting.begun.length, IDS.length);
 });
 
-test("new code that adds a step leaves the running attempt of a later one alone", async () => {
+test("new code that adds a step pauses the run, and leaves the running attempt of a later one alone", async () => {
   const counting = new Counting(10);
   await using rig = await Rig.start(counting.body);
   const run = await rig.started();
@@ -188,6 +188,8 @@ test("new code that adds a step leaves the running attempt of a later one alone"
     await run.step("added", () => pause(500));
     return await counting.body(run);
   }, { system: rig.cluster.at(1).system });
+  await rig.cluster.until(async () => (await run.status()).paused !== undefined);
+  await run.retry({ force: true });
   assert.equal(await run.result(), "counted");
   assert.deepEqual(await rig.steps(), ["count#1 done 1", "added#1 done 1"]);
   assert.deepEqual(counting.aborted, []);

@@ -42,7 +42,7 @@ test("a replay sees steps, sleeps and events in the order of the first run", asy
             const winner = await Promise.race([
               run.step("shared", () => time().then(() => name)),
               run.sleep("nap", { afterMs: 2 }).then(() => "nap"),
-              run.waitFor("event"),
+              run.waitFor(`${name}${n}`),
             ]);
             for (let turn = 0; turn < depth; turn++) await undefined;
             order.push(`${name} ${winner}`);
@@ -56,7 +56,7 @@ test("a replay sees steps, sleeps and events in the order of the first run", asy
       { seed },
     );
     const run = await rig.started();
-    await Promise.all([1, 2, 3].map((n) => run.send("event", n)));
+    await Promise.all(["a0", "b1", "c2"].map((name) => run.send(name, name)));
     await rig.cluster.advance(1_000);
     await run.send("end");
     await run.result();

@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { eventually, test } from "../harness.ts";
 import { CountedStorage } from "./counted_storage.ts";
 import { type Body, fail, never, ONCE, pause, Rig } from "./rig.ts";
@@ -272,12 +271,16 @@ test("a finally around a returned continueWith runs with its steps, and a catch 
 });
 
 test("a continueWith whose result is ignored fails the run, and a retry goes on after the fix", async () => {
-  await using rig = await Rig.start((run) => {
-    for (const _ of upTo(2)) run.continueWith(true);
+  await using rig = await Rig.start(async (run) => {
+    run.continueWith(true);
+    while (run.id === "loop") {
+      await run.waitFor("go", { timeoutMs: 1 }).catch(() => void run.continueWith(true));
+    }
   });
+  await rig.at("loop").start();
+  await assert.rejects(rig.at("loop").result(), /write "return run.continueWith/);
   const run = await rig.started(false);
   await assert.rejects(run.result(), /write "return run.continueWith/);
-  assert.ok(rig.warnings.includes(WARNINGS.continueIgnored));
   await rig.deploy((run, isLater) => isLater || run.continueWith(true));
   await run.retry();
   assert.equal(await run.result(), true);

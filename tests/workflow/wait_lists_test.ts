@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
-import { WARNINGS } from "../../lib/services/workflow/warnings.ts";
 import { test } from "../harness.ts";
 import { DAY, Rig } from "./rig.ts";
 
@@ -101,14 +100,4 @@ test("a list that is empty, too long or has no names is refused", async () => {
   );
   const run = await rig.started();
   assert.deepEqual(await run.result(), ["TypeError", "TypeError", "TypeError", "RangeError"]);
-});
-
-test("a list behind a wait that has lost a race gets the warning about that wait", async () => {
-  await using rig = await Rig.start(async (run) => {
-    await Promise.race([run.waitFor("approve"), run.sleep("a day", { afterMs: 10 })]);
-    await run.waitFor(ANSWERS);
-  });
-  await rig.started();
-  await rig.cluster.advance(100);
-  assert.deepEqual(rig.warnings, [WARNINGS.rivalWait]);
 });

@@ -1,4 +1,4 @@
-/** Mistakes that a run survives are logged, and the correct code next to each of them is not. */
+/** Mistakes fail a run or are logged, and the correct code next to each of them does neither. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
@@ -27,8 +27,23 @@ async function check(warning: string, wrong: Body[], right: Body[]): Promise<voi
   for (const body of right) assert.deepEqual(await warningsOf(body), [], `${body}`);
 }
 
-test("warns when a wait that has lost a race would take the event of a later one", () =>
-  check(WARNINGS.rivalWait, [
+async function checkRefusal(message: RegExp, wrong: Body[], right: Body[]): Promise<void> {
+  for (const body of wrong) await assert.rejects(warningsOf(body), { message }, `${body}`);
+  await check("", [], right);
+}
+
+test("a wait fails the run if an earlier one would take its event", () =>
+  checkRefusal(/the earlier wait "go#1" is open/, [
+    async (run) => {
+      await Promise.race([run.waitFor("go"), nap(run)]);
+      await run.waitFor(["stop", "go"]).catch(() => {});
+    },
+    async (run) => {
+      const deadline = nap(run);
+      await work(run);
+      await Promise.race([run.waitFor("go"), deadline]);
+      await run.waitFor("go");
+    },
     async (run) => {
       await Promise.race([run.waitFor("go"), nap(run)]);
       await run.waitFor("go");
@@ -40,6 +55,8 @@ test("warns when a wait that has lost a race would take the event of a later one
     },
   ], [
     (run) => Promise.all([run.waitFor("go"), run.waitFor("go"), run.waitFor("go")]),
+    (run) =>
+      Promise.all([run.waitFor(["ann", "go"]), nap(run).then(() => run.waitFor(["bob", "go"]))]),
     async (run) => {
       const approval = run.waitFor("go");
       while (!await Promise.race([approval, nap(run)]));
@@ -69,8 +86,10 @@ test("warns of an await outside of steps, however short", () =>
     },
   ]));
 
-test("warns of a forgotten await of a step, a sleep or a wait", () =>
-  check(WARNINGS.notAwaited, [
+test("a forgotten await of a step, a sleep, a wait or a child fails the run", () =>
+  checkRefusal(/returned without awaiting/, [
+    (run, isChild) => isChild || void run.child("part", pul.workflow("w"), { args: [true] }),
+    (run, isLater) => isLater || (void work(run), run.continueWith(true)),
     (run) => (void run.step("mail", never), work(run)),
     (run) => (void run.sleep("cool off", { afterMs: DAY }), work(run)),
     (run) => Boolean(run.waitFor("approval")) && work(run),
@@ -85,32 +104,20 @@ test("warns of a forgotten await of a step, a sleep or a wait", () =>
     },
   ]));
 
-const vote = (run: pul.WorkflowContext) => run.waitFor("go");
+test("a retry runs the step whose forgotten await has been added", async () => {
+  let receipts = 0;
+  const receipt = (run: pul.WorkflowContext) => run.step("receipt", () => ++receipts);
+  await using rig = await Rig.start((run) => work(run).then(() => void receipt(run)));
+  const run = await rig.started();
+  await assert.rejects(run.result(), /"receipt#1"/);
+  await rig.deploy((run) => work(run).then(() => receipt(run)));
+  await run.retry();
+  assert.equal(await run.result(), 1);
+});
 
-test("branches that each wait for an event of one name get no warning", () =>
-  check(WARNINGS.rivalWait, [], [
-    (run) =>
-      Promise.all([10, 20, 30].map(async (ms) => {
-        await run.step("notify", () => pause(ms));
-        return await vote(run);
-      })),
-    (run) => {
-      let left = 3;
-      const serve = async () => {
-        while (left-- > 0) await vote(run).then(() => work(run));
-      };
-      return Promise.all([serve(), serve()]);
-    },
-    async (run) => {
-      const first = vote(run);
-      await work(run);
-      await Promise.all([first, vote(run)]);
-    },
-  ]));
-
-test("the loser of a race, and what was aborted or cancelled, get no warning", async () => {
+test("the loser of a race, and what was aborted or cancelled, count as awaited", async () => {
   const helper = async (run: pul.WorkflowContext) => void await work(run);
-  await check(WARNINGS.notAwaited, [], [
+  await check("", [], [
     ...[work, helper].map((loser): Body => async (run) => {
       const deadline = run.sleep("deadline", { afterMs: 50 }).then(() => "late");
       while (await Promise.race([deadline, loser(run)]) !== "late") await nap(run);

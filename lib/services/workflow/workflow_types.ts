@@ -200,8 +200,9 @@ export interface WorkflowContext {
   /**
    * Takes the oldest event of this name that `send` has stored, or waits for one.
    *
-   * It returns the event's value, if any. A wait that loses a `Promise.race` still takes the next
-   * event, so pass a list to wait for one of several events.
+   * It returns the event's value, if any. Waits for one name must begin together, as in a
+   * `Promise.all`: the run fails if one begins while an earlier one is open. A wait that loses a
+   * `Promise.race` stays open and takes the next event, so use `timeoutMs` or a list instead.
    *
    * @throws {PulsingTimeoutError} No event has come within `timeoutMs`.
    */

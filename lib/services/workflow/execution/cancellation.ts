@@ -16,8 +16,9 @@
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { runInEnvelope } from "../../../actors/actor/current_call.ts";
 import { cancelled, ended } from "../errors.ts";
-import type { Entry } from "../journal/history.ts";
+import { type Entry, nameOf } from "../journal/history.ts";
 import type { ReplayableRun } from "../owning_run.ts";
+import { WARNINGS } from "../warnings.ts";
 import type { OwnOutput } from "./own_output.ts";
 import type { PendingEntry } from "./pending_entries.ts";
 import type { Ending } from "./run_end.ts";
@@ -41,6 +42,8 @@ export class Cancellation {
   readonly #run: ReplayableRun;
   readonly #target: CancelTarget;
   readonly #controller = new AbortController();
+  /** The names of the entries that the cancel has ended, until `checkAsk` has warned of one. */
+  readonly #endedNames = new Set<string>();
   #heldEnding: Ending | undefined = undefined;
   #isAnnounced = false;
 
@@ -100,13 +103,25 @@ export class Cancellation {
   }
 
   /** Aborts `run.signal` if {@link abortsSignal} holds for the entry that is being settled. */
-  onSettled({ end }: Entry): void {
+  onSettled({ step, end }: Entry): void {
+    if (end?.kind === "cancelled") this.#endedNames.add(nameOf(step));
     const { journal, env } = this.#run;
     const { pending, envelope } = this.#target;
     const cancelIndex = journal.history.cancelled?.index;
     if (cancelIndex === undefined || end === undefined || this.signal.aborted) return;
     if (!abortsSignal(end, { cancelIndex, stillPending: pending.size })) return;
     runInEnvelope(envelope, () => this.#controller.abort(cancelled(env.label)));
+  }
+
+  /**
+   * Warns if the workflow asks again for a name that the cancel has ended, as a loop does that
+   * catches all errors. A replay finds the new entry in the journal, and does not warn again.
+   */
+  checkAsk(name: string, step: string): void {
+    if (!this.#endedNames.has(name)) return;
+    this.#endedNames.clear();
+    const { journal, env: { entity } } = this.#run;
+    if (!journal.history.entries.has(step)) entity.warn(WARNINGS.cancelIgnored, { step });
   }
 
   /**

@@ -15,7 +15,6 @@
 import { currentEnvelope } from "../../../actors/actor/current_call.ts";
 import { Attempt } from "../attempt/attempt.ts";
 import type { ReplayableRun } from "../owning_run.ts";
-import { WARNINGS } from "../warnings.ts";
 
 /**
  * The calls of `run.continueWith` in one execution, which is one call of the workflow's function. A
@@ -34,11 +33,11 @@ export class Continuation {
   }
 
   /**
-   * Implements `run.continueWith`. Throws if it is called inside a step or in a chat's run, or if
-   * its arguments cannot be stored.
+   * Implements `run.continueWith`. Throws if it is called inside a step or in a chat's run, if its
+   * arguments cannot be stored, or if the workflow has ignored the result of an earlier call.
    */
   readonly continueWith = (...args: unknown[]): never => {
-    const { readArgs, env: { values, label, entity } } = this.#run;
+    const { readArgs, env: { values, label } } = this.#run;
     refuseInsideStep();
     // A chat of `lib/ai` answers each question in a run. Only such a run has `readArgs`, which adds
     // the chat's files to the stored arguments.
@@ -46,7 +45,7 @@ export class Continuation {
       throw new TypeError(`Cannot call continueWith in ${label}: a chat's run gives one answer`);
     }
     const nextArgs = values.encode(args, `the arguments of ${label}`);
-    if (this.#isIgnored) entity.warn(WARNINGS.continueIgnored);
+    this.checkReturn();
     this.#isIgnored = true;
     const then = () => {
       this.#isIgnored = false;

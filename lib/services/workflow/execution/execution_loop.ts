@@ -23,7 +23,6 @@ import { type Entry, takenBy } from "../journal/history.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 import type { Blame } from "./blame.ts";
 import type { Cancellation } from "./cancellation.ts";
-import type { UsageWarnings } from "./usage_warnings.ts";
 import type { OwnOutput } from "./own_output.ts";
 import type { PendingEntries, PendingEntry } from "./pending_entries.ts";
 import type { Replay } from "./replay.ts";
@@ -44,7 +43,6 @@ export interface LoopParts {
   readonly gate: ReplayGate;
   /** Tracks which entry has made the workflow throw. */
   readonly blame: Blame;
-  readonly warnings: UsageWarnings;
   readonly cancellation: Cancellation;
   readonly output: OwnOutput;
   /** Whether the execution has recorded a child that the journal did not have. */
@@ -170,14 +168,13 @@ export class ExecutionLoop {
   /** Notifies the parts of the execution that an entry is settled, and settles its promise. */
   #settle(pending: PendingEntry): void {
     const { journal } = this.#run;
-    const { blame, gate, replay, warnings, output, cancellation } = this.#parts;
+    const { blame, gate, replay, output, cancellation } = this.#parts;
     const entry = journal.history.entries.get(pending.id) as Entry; // its end has made it ready
     blame.onSettled(entry);
     // A later execution counts this result as replayed; see `ExecutionControl.isReplaying`.
     journal.firstUnseen = Math.max(journal.firstUnseen, (entry.end?.index ?? 0) + 1);
     gate.onSettled(entry);
     replay.waits.onSettled(entry);
-    warnings.onSettled(pending, entry);
     output.onEnded(entry);
     cancellation.onSettled(entry);
     try {

@@ -32,8 +32,8 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
   readonly promise: StepPromise;
   /**
    * How many entries had been settled when the workflow asked for this one. (The execution's loop
-   * settles at most one in each iteration.) So the entries of one `Promise.race` have the same
-   * number, by which `UsageWarnings` recognizes them.
+   * settles at most one in each iteration.) So the entries of one `Promise.all` have the same
+   * number.
    */
   readonly iteration: number;
   step?: Step;
@@ -58,6 +58,8 @@ export class PendingEntries {
   #settledCount = 0;
   /** How many of the pending entries are steps. */
   #stepCount = 0;
+  /** Whether an entry has settled while another was pending, as the winner of a race does. */
+  #hasOverlapped = false;
 
   /** @param wake Schedules an iteration of the loop when an entry is added or rejected. */
   constructor(run: ReplayableRun, blame: Blame, wake: () => void) {
@@ -155,9 +157,22 @@ export class PendingEntries {
     if (pending === undefined) return undefined;
     this.#byId.delete(pending.id);
     this.#settledCount++;
+    this.#hasOverlapped ||= this.#byId.size > 0;
     if (pending.step !== undefined) this.#stepCount--;
     pending.unlisten?.();
     return pending;
+  }
+
+  /**
+   * Returns the id of an open entry that a workflow which returns now has forgotten to await. The
+   * loser of a race was awaited.
+   */
+  findUnawaited(): string | undefined {
+    const isOpen = ({ id }: PendingEntry | Step) => this.#entry(id)?.end === undefined;
+    const unused = this.#byId.values().find((one) => !one.promise.isUsed && isOpen(one));
+    // If there was no race, a step that has not even begun belongs to a function that nobody
+    // awaits, such as the callback of a `forEach`.
+    return (unused ?? (this.#hasOverlapped ? undefined : this.steps.fresh.find(isOpen)))?.id;
   }
 
   /**

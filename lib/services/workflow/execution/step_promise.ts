@@ -1,6 +1,6 @@
 /**
  * The promise that a workflow gets for a step, a sleep or a wait. It notices whether it is awaited,
- * so that `UsageWarnings` can warn of a forgotten `await`.
+ * so that a forgotten `await` can fail the run.
  *
  * @module
  */

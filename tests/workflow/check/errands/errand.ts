@@ -139,8 +139,10 @@ export class Errand {
   }
 
   /** Every other round leaves a step behind, which the end of the round aborts. */
-  #nextRound(plan: Plan): never {
-    if (this.#round % 2 === 0) this.think().catch(() => {});
+  async #nextRound(plan: Plan): Promise<never> {
+    if (this.#round % 2 === 0) {
+      await Promise.race([this.think().catch(() => {}), this.#run.sleep("hurry", { afterMs: 50 })]);
+    }
     const progress = { round: this.#round + 1, leg: this.#leg + 1, trail: [...this.#trail] };
     return this.#run.continueWith(plan, progress satisfies Progress);
   }
