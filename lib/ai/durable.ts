@@ -171,12 +171,8 @@ const OPTIONS = {
  * if a deploy has removed a tool that it has called.
  *
  * Wrap a model that `prepareStep` returns as `durable(run, { model, tools }).model`. Otherwise it
- * is not durable, and its call of a tool with an approval rule ends the run. The SDK's downloads
- * are not durable.
- *
- * A tool call may also come from such a model, or from an approval in `messages`. No stored step
- * has made that call, so it logs a warning. It ends the run if its tool has an approval rule, or
- * after a cancel.
+ * is not durable, and its call of a tool fails the run. So does an approval in `messages`. The SDK's
+ * downloads are not durable.
  *
  * @param run The first argument of the workflow.
  * @param options The model and the tools.

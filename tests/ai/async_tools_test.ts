@@ -211,7 +211,7 @@ test("a chat that is stopped in an async tool answers its next question", async 
   assert.equal(release.script.requests.length, 3);
 });
 
-test('a tool with replay: "never" runs again after a crash, and gets a warning', async () => {
+test('a tool with replay: "never" does not run again after a crash', async () => {
   for (const replay of ["never", "safe", undefined] as const) {
     const release = new Release([["pay"]]);
     const execute = () => release.ran.push("pay") === 1 ? never() : Promise.resolve("paid");
@@ -219,8 +219,26 @@ test('a tool with replay: "never" runs again after a crash, and gets a warning',
     await using rig = await Rig.start(release.body("generateText"));
     await rig.started();
     await rig.cluster.advance(1_000);
-    assert.equal(rig.warnings.length, replay === "never" ? 1 : 0);
     await rig.crash();
-    assert.equal(await replayed(rig), "paid");
+    assert.match(String(await replayed(rig)), replay === "never" ? /was interrupted/ : /^paid$/);
+    assert.equal(release.ran.length, replay === "never" ? 1 : 2);
   }
+});
+
+test('a tool with replay: "never" is neither retried nor run as workflow code', async () => {
+  const execute = (): Promise<string> => Promise.reject(new Error(`failure ${++calls}`));
+  const tools = { pay: ai.tool({ inputSchema, replay: "never", execute }) };
+  const { model } = scripted(() => [["pay"]]);
+  let calls = 0;
+  await using rig = await Rig.start(async (run) => {
+    const options = run.id === "r"
+      ? { steps: { pay: { attempts: 3 } } }
+      : { inWorkflow: ["pay" as const] };
+    await ai.generateText({ ...durable(run, { model, tools, ...options }), prompt: "Pay" });
+  });
+  await (await rig.started()).result();
+  assert.deepEqual((await rig.steps()).slice(1, 2), ["pay#1 failed 1"]);
+  await rig.at("other").start();
+  await assert.rejects(rig.at("other").result(), /"inWorkflow"/);
+  assert.equal(calls, 1);
 });

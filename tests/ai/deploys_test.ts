@@ -467,29 +467,15 @@ const UNSTORED: Record<string, (shop: Shop) => object> = {
 
 for (const [what, plan] of Object.entries(UNSTORED)) {
   test(
-    `durable: a call that no stored step has made ends the run if its tool has a rule: ${what}`,
+    `durable: a call that no stored step has made ends the run: ${what}`,
     inShops(async (shop) => {
-      const agent = shop.agent({ ...POLICY, sdk: plan(shop) });
+      const agent = shop.agent({ sdk: plan(shop) });
       await shop.start((run) => agent(run).catch(() => "caught"));
       await assert.rejects(shop.finish(), { kind: "not-deterministic", message: /prepareStep/ });
       assert.ok(!shop.paid.includes(1));
     }),
   );
 }
-
-test(
-  "durable: such a call of a tool without a rule warns, and ends a cancelled run",
-  inShops(async (shop) => {
-    const { model, requests } = scripted(() => [payment(1)]);
-    const tools = shop.tools({ execute: never });
-    await shop.start(shop.agent({ tools, sdk: { prepareStep: () => ({ model }) } }));
-    assert.match(shop.rig.warnings.join(), /wrap the model of prepareStep/);
-    assert.deepEqual(await shop.rig.steps(), ["pay#1 running 1"]);
-    await shop.rig.at().cancel();
-    await assert.rejects(shop.finish(), { kind: "cancelled" });
-    assert.equal(requests.length, 2);
-  }),
-);
 
 /** Agents that pay the orders 1 and 2, each once. */
 const UNCHANGED: Record<string, (shop: Shop) => Body> = {

@@ -95,10 +95,6 @@ interface CallView {
   readonly before: readonly UIMessageChunk[];
 }
 
-const WRAP_MODEL = "wrap the model of prepareStep as durable(run, { model, tools }).model";
-const MAY_RUN_AGAIN =
-  'a tool can run again despite replay: "never", so use its stepId as an idempotency key';
-
 /**
  * Tells a sub-agent which agent it runs in. While a tool in `inWorkflow` runs, this has the step
  * runner of the nearest agent around it that emits. If none emits, it has that of the tool's own
@@ -119,8 +115,13 @@ export function durableTool(declared: Tool, plan: ToolPlan): Tool {
   // This schema accepts and refuses a stored call's input as its verdict says.
   const inputSchema = plan.verdicts.schemaOf(plan.name);
   if (execute === undefined) return { ...tool, inputSchema };
-  const { replay } = propertiesOf(tool); // older versions of the SDK lack this field
-  if (replay === "never") controlOf(run).warnOnce(MAY_RUN_AGAIN, { tool: plan.name });
+  const isOnce = propertiesOf(tool)["replay"] === "never"; // older versions of the SDK lack it
+  if (isOnce && plan.isInWorkflow) {
+    throw new TypeError(
+      `Cannot run the tool "${plan.name}" in the workflow: each replay calls it again, so remove ` +
+        'its replay: "never", or take it out of "inWorkflow"',
+    );
+  }
   const call = plan.isInWorkflow ? callInWorkflow : callInStep;
   return {
     ...tool,
@@ -128,7 +129,12 @@ export function durableTool(declared: Tool, plan: ToolPlan): Tool {
     toModelOutput: (result) => modelOutputOf(tool, result),
     async execute(given: unknown, options: DurableToolOptions) {
       const { input, view } = await admit(given, options, plan);
-      return await call((own) => execute.call(tool, input, own), options, { ...plan, view, input })
+      return await call((own) => execute.call(tool, input, own), options, {
+        ...plan,
+        view,
+        input,
+        isOnce,
+      })
         .catch((error) => emitError(error, options, { ...plan, view }));
     },
   };
@@ -148,7 +154,7 @@ async function admit(
   const fields = { toolCallId, ...(providerMetadata && { providerMetadata }) };
   const view = { steps, fields, before: [] };
   if (stored === undefined) {
-    await onUnstoredCall(plan);
+    await controlOf(steps.run).fail(unstoredCall(name));
     return { input: given, view };
   }
   const relay = relayOf(steps);
@@ -210,37 +216,41 @@ async function emitError(
 }
 
 /**
- * Handles a tool call that no stored model step has made. That happens if the model was not wrapped
- * by `durable`. A replay then asks that model again, and might get a different call.
- *
- * That is only a warning, except in two cases, which fail the run. An approval could be applied to
- * another call in a replay. And after a cancel, the SDK would hand the tool's error to the model
- * and go on. A model that `durable` has wrapped refuses all calls after a cancel, but any other
- * model would keep the loop running.
+ * The error that fails a run for a tool call that no stored model step has made, as when `durable`
+ * has not wrapped the model. A replay would ask that model again, and another call could then get
+ * the stored result or approval of this one.
  */
-async function onUnstoredCall({ name, steps: { run }, approvals }: ToolPlan): Promise<void> {
-  const control = controlOf(run);
-  if (!approvals.hasRule(name) && !run.signal.aborted) {
-    return control.warn(`no stored model step has made a tool call: ${WRAP_MODEL}`, { tool: name });
-  }
-  const error = new PulsingRuntimeError(
-    `Cannot call the tool "${name}": no stored model step has made the call, ${WRAP_MODEL}, ` +
-      'and send approvals as events instead of in "messages"',
+function unstoredCall(name: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot call the tool "${name}": no stored model step has made the call, wrap the model of ` +
+      "prepareStep as durable(run, { model, tools }).model, and send approvals as events instead " +
+      'of in "messages"',
     { kind: "not-deterministic" },
   );
-  await control.fail(error);
 }
 
+/** The error that the model gets in place of a second run of a tool with `replay: "never"`. */
+function interrupted(name: string): Error {
+  return new PulsingRuntimeError(
+    `Cannot finish the call of the tool "${name}": it was interrupted, and may have had its effect`,
+    { kind: "call-interrupted" },
+  );
+}
+
+/** @param plan Its `isOnce` says that the tool has `replay: "never"`, so it gets no second attempt. */
 function callInStep(
   execute: Execute,
   options: DurableToolOptions,
-  { name, view, options: given = {}, input }: ToolPlan & { view: CallView; input: unknown },
+  plan: ToolPlan & { view: CallView; input: unknown; isOnce: boolean },
 ): Promise<unknown> {
-  const isRetried = (given.attempts ?? given.retryForMs ?? given.retryAfter) !== undefined;
+  const { name, view, options: given = {}, input, isOnce } = plan;
+  const isRetried = !isOnce &&
+    (given.attempts ?? given.retryForMs ?? given.retryAfter) !== undefined;
   // Unlike `attempts: 1`, this still repeats an attempt that has died with its process.
   const retryAfter: StepOptions["retryAfter"] = (error, step) =>
     isRetried ? given.retryAfter?.(fromStepError(error), step) : "never";
   const attempt = async (step: StepContext, emitChunk: EmitChunk) => {
+    if (isOnce && step.isRepeat) throw interrupted(name);
     for (const chunk of view.before) await emitChunk(chunk);
     const own = { ...options, ...step, abortSignal: step.signal };
     const output = plainData(

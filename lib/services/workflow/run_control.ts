@@ -152,8 +152,8 @@ export interface RunControl {
    * step with the best fit is blamed, or the last of those.
    */
   suspectResult(fitOf: (error: unknown) => number): void;
-  /** Ends the run with an error. Never resolves. */
-  fail(error: Error): Promise<never>;
+  /** Ends the run with an error. Resolves only for a context without a run, which has no replay. */
+  fail(error: Error): Promise<void>;
   /**
    * Returns the ended steps whose output `takeOutput` has not returned yet. In a replay, a step
    * counts only once this execution has come to its end, although the journal has that end from the
@@ -197,7 +197,7 @@ export interface RunControl {
 const WITHOUT_RUN: RunControl = {
   refuseResult: () => Promise.resolve(),
   suspectResult: () => {},
-  fail: (error) => Promise.reject(error),
+  fail: () => Promise.resolve(),
   stepsWithOutput: () => [],
   takeOutput: () => Promise.resolve([]),
   isAbortReason: () => false,
