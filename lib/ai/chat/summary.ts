@@ -13,6 +13,7 @@ import type { WorkflowContext } from "../../services/workflow/workflow_types.ts"
 import { agentOf } from "../agent_state.ts";
 import { sizeOf } from "../history/json.ts";
 import { toModelMessages } from "../history/model_outputs.ts";
+import { isRefusedForGood } from "../model/model_errors.ts";
 import { refusalOf, REPLAYED_REFUSALS } from "../model/refusals.ts";
 import type { ChatOptions } from "./chat_types.ts";
 import type { RunInput } from "./run_input.ts";
@@ -46,7 +47,9 @@ export function portionFor(historyCharacters: number): number {
  * Returns the summary that includes the cut messages, which `summarize` gets in portions.
  *
  * If the model finds a portion too long, the portions are halved. A portion that is only one turn
- * cannot be halved, and is skipped. After any other failure, this returns the summary so far.
+ * cannot be halved, and is skipped. After any other failure, this returns the summary so far, and
+ * `isPostponed` unless the provider has refused the messages for good. The next answer then has to
+ * summarize them, or they would be lost.
  *
  * @throws The cancel of the run.
  */
@@ -54,7 +57,7 @@ export async function nextSummary(
   run: WorkflowContext,
   { summary: earlier, cutMessages = [], portionCharacters }: RunInput,
   summarize: Summarize,
-): Promise<string | undefined> {
+): Promise<{ summary: string | undefined; isPostponed?: boolean }> {
   const control = controlOf(run);
   const turns = turnsOf(cutMessages);
   let summary = earlier;
@@ -76,12 +79,12 @@ export async function nextSummary(
       }
       const isNew = !control.isReplaying();
       if (isNew) control.warn("summarize has failed, so the earlier summary stays", { error });
-      if (!mayGoOn) break;
+      if (!mayGoOn) return { summary, isPostponed: !refusalOf(error) && !isRefusedForGood(error) };
     }
     run.signal.throwIfAborted();
     turns.splice(0, portion.length);
   }
-  return summary;
+  return { summary };
 }
 
 async function summarizeOnce(

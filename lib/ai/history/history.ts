@@ -9,19 +9,20 @@
  * bound of 50 messages, a history that has grown to 52 is cut to 24.
  *
  * If the model of an earlier answer had no room for a turn, that turn and all older ones are cut
- * too. Whatever else such a model has not got stays out as well (`kept_messages.ts`).
+ * too. Whatever else such a model has not got stays out as well (`kept_messages.ts`). Those changes are
+ * _guesses_, which a trial ignores. Only a turn whose own answer was refused stays out of that too.
  *
  * @module
  */
 
 import type { UIMessage } from "ai";
 import { fitForModel } from "../answer/answer_message.ts";
-import type { Omission } from "../model/history_fit.ts";
+import type { Omission, Trial } from "../model/history_fit.ts";
 import { fileBytesOf, hasFiles, withoutFiles } from "./file_parts.ts";
 import { countValues, sizeOf } from "./json.ts";
 import { remainsOfTurn, withShortResults } from "./kept_messages.ts";
 import { shortened } from "./shortened_message.ts";
-import { omissionsOf } from "./suspects.ts";
+import { omissionsOf, wasRefused } from "./suspects.ts";
 import { isAnswered, messagesOf, type PlacedTurn } from "./turn.ts";
 
 /** The share of the history's characters that a shortened message may take, so its turn fits. */
@@ -61,6 +62,8 @@ export interface History {
   readonly messages: UIMessage[];
   /** What to leave out if a provider refuses these messages or the cut ones; see `suspects.ts`. */
   readonly omissions: Omission[];
+  /** The turns whose guesses have changed this history, the newest first. */
+  readonly guesses: PlacedTurn[];
   /**
    * Present if turns were cut. `lastId` is the id of the answer in the newest cut turn, and `start`
    * the position after that turn. `messages` are the newest cut messages, for the summary.
@@ -82,6 +85,8 @@ interface KeptTurn {
   readonly isTooOld: boolean;
   /** Whether it is left out already, whole or after a provider's refusal. */
   readonly isOmitted: boolean;
+  /** Whether the turn has stored changes that hold for the earlier ones. */
+  readonly hasChanges: boolean;
 }
 
 interface MeasuredTurn extends KeptTurn {
@@ -101,13 +106,13 @@ interface MeasuredTurn extends KeptTurn {
 export async function historyOf(
   earlier: Turns,
   question: UIMessage,
-  bounds: HistoryBounds,
+  bounds: HistoryBounds & { readonly isTrial?: true },
 ): Promise<History> {
   const fileBytes = Math.max(0, bounds.fileBytes - fileBytesOf([question]));
   const room = { ...bounds, fileBytes, load: MAX_LOAD };
   const readable = { characters: room.characters + room.cutCharacters, load: 2 * MAX_LOAD };
   const turns: MeasuredTurn[] = [];
-  for await (const turn of measured(earlier, room.characters)) {
+  for await (const turn of measured(withChanges(earlier, bounds), room.characters)) {
     turns.push(turn);
     if (room.cutCharacters === 0 && (turn.isTooOld || exceeds(turn.total, room))) break;
     if (turn.total.characters > readable.characters || turn.total.load > readable.load) break;
@@ -120,14 +125,40 @@ export async function historyOf(
   const form = oldest?.whole === undefined ? "short" : "whole";
   const messages = [...kept.flatMap((turn) => turn[form] ?? []), question];
   const omissions = omissionsOf(turns.filter((one) => !one.isOmitted).map(({ turn }) => turn));
+  const guesses = guessesOf(turns);
   const last = turns[kept.length]?.turn;
-  if (last === undefined) return { messages, omissions };
+  if (last === undefined) return { messages, omissions, guesses };
 
   const end = (oldest?.total.characters ?? 0) + room.cutCharacters;
   const cut = turns.slice(kept.length).filter(({ total }) => total.characters <= end).reverse();
   const cutMessages = cut.flatMap(({ short }) => short).map(withoutFiles);
   const start = last.position + 1;
-  return { messages, omissions, cut: { lastId: last.answer.id, start, messages: cutMessages } };
+  return {
+    messages,
+    omissions,
+    guesses,
+    cut: { lastId: last.answer.id, start, messages: cutMessages },
+  };
+}
+
+/** Returns the turns that have cut or shortened others, or have left out one that was not refused. */
+function guessesOf(turns: readonly KeptTurn[]): PlacedTurn[] {
+  const harmless = turns.filter((one) => one.isOmitted && !wasRefused(one.turn));
+  return turns.filter((one) => one.hasChanges).map(({ turn }) => turn).filter((one) =>
+    (one.lastCutId ?? one.lastShortId) !== undefined ||
+    harmless.some(({ turn }) => one.omission?.ids.includes(turn.answer.id))
+  );
+}
+
+/** Describes what the history with the guesses lacks of the `whole` one; `undefined` if nothing. */
+export function trialOf(whole: History, { messages, guesses }: History): Trial | undefined {
+  const indexOf = (id?: string) => whole.messages.findIndex((one) => one.id === id);
+  const cutCount = indexOf(messages[0]?.id);
+  const shortCount = Math.max(0, ...guesses.map(({ lastShortId }) => indexOf(lastShortId) + 1));
+  const omissions = guesses.flatMap(({ omission }) => omission ?? []);
+  // The bounds can leave less of the whole history than the guesses have left.
+  if (cutCount < 0 || cutCount + shortCount + omissions.length === 0) return undefined;
+  return { cutCount, shortCount, omissions };
 }
 
 /**
@@ -148,11 +179,14 @@ function exceeds(size: Size, room: Size): boolean {
 }
 
 /** Yields the turns, the newest first, each with the running total of their sizes. */
-async function* measured(turns: Turns, maxCharacters: number): AsyncGenerator<MeasuredTurn> {
+async function* measured(
+  turns: AsyncIterable<KeptTurn>,
+  maxCharacters: number,
+): AsyncGenerator<MeasuredTurn> {
   const share = MESSAGE_SHARE * maxCharacters;
   let total: Size = { messages: 0, characters: 0, fileBytes: 0, load: 0 };
   let wholeCharacters = 0;
-  for await (const one of withChanges(turns)) {
+  for await (const one of turns) {
     // A turn that is left out still counts as a shortened one, since the bounds also limit how much
     // is read for each answer.
     const isRefused = one.kept.length === 0;
@@ -180,19 +214,32 @@ function loadOf(messages: readonly UIMessage[]): number {
 }
 
 /** Yields the turns, the newest first, with the changes that the answers after each have stored. */
-async function* withChanges(turns: Turns): AsyncGenerator<KeptTurn> {
+async function* withChanges(
+  turns: Turns,
+  { isTrial }: { readonly isTrial?: true },
+): AsyncGenerator<KeptTurn> {
   const later: PlacedTurn[] = [];
+  /** The later turns whose guesses hold. A trial that has passed refutes all before it. */
+  const trusted: PlacedTurn[] = [];
+  let isRefuted = isTrial === true;
   let isShort = false;
   for await (const { turn, messages: stored } of usable(turns)) {
     const isOwn = (id?: string) => id === turn.question.id || id === turn.answer.id;
-    const omission = later.find((one) => one.omission?.ids.some(isOwn))?.omission;
-    const isTooOld = later.some(({ lastCutId }) => isOwn(lastCutId));
-    isShort ||= later.some(({ lastShortId }) => isOwn(lastShortId));
+    const omission = (wasRefused(turn) ? later : trusted).find((one) =>
+      one.omission?.ids.some(isOwn)
+    )?.omission;
+    const isTooOld = trusted.some(({ lastCutId }) => isOwn(lastCutId));
+    isShort ||= trusted.some(({ lastShortId }) => isOwn(lastShortId));
     let kept = isShort ? withShortResults(stored) : stored;
     if (omission || turn.withheld === "question") kept = remainsOfTurn(stored, omission);
-    yield { turn, stored, kept, isTooOld, isOmitted: omission !== undefined || kept.length === 0 };
-    const hasChanges = turn.lastCutId ?? turn.lastShortId ?? turn.omission;
-    if (hasChanges && turn.withheld !== "question") later.push(turn);
+    isRefuted ||= turn.hasPassedTrial === true;
+    const isChanging = (turn.lastCutId ?? turn.lastShortId ?? turn.omission) !== undefined &&
+      turn.withheld !== "question";
+    const hasChanges = isChanging && !isRefuted;
+    const isOmitted = omission !== undefined || kept.length === 0;
+    yield { turn, stored, kept, isTooOld, isOmitted, hasChanges };
+    if (isChanging) later.push(turn);
+    if (hasChanges) trusted.push(turn);
   }
 }
 

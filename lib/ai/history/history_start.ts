@@ -7,12 +7,17 @@
  * has saved it. If the user stops the answer first, the following one cuts and summarizes the same
  * messages.
  *
+ * What a model's refusal has taken out of the history is only a guess (`history.ts`). So the next
+ * answer is a _trial_, which gets the history without the guesses. If that is refused too, the next
+ * trials come after 2, 4, 8 and more answers. A trial that passes undoes the guesses and their cuts.
+ *
  * @module
  */
 
 import type { UIMessage } from "ai";
+import type { Trial } from "../model/history_fit.ts";
 import { urlsOf, withUrlLengths } from "./file_parts.ts";
-import { type History, type HistoryBounds, historyOf } from "./history.ts";
+import { type History, type HistoryBounds, historyOf, trialOf } from "./history.ts";
 import { hasCalls } from "./kept_messages.ts";
 import type { Transcript, TranscriptFields } from "./transcript.ts";
 import type { PlacedTurn, Turn } from "./turn.ts";
@@ -30,6 +35,10 @@ export interface Cut {
   readonly answerId: string;
   readonly position: number;
   readonly summary: string | undefined;
+  /**
+   * Set if guesses have led to this cut: the cut that was in force before them, or `null` for none.
+   */
+  readonly beforeGuesses?: Cut | null | undefined;
   /** Release 0.5.0 has stored this when it removed a summarized turn. Such a cut is invalid. */
   readonly hasLostSummary?: true;
 }
@@ -40,6 +49,10 @@ export interface CutState {
   cut?: Cut | undefined;
   /** A newer cut, whose summary the run of an answer has yet to save. */
   pendingCut?: Cut | undefined;
+  /** The last trial, and how many answers later the next is due. It is absent without guesses. */
+  trial?:
+    | { readonly answerId: string; readonly position: number; readonly gap: number }
+    | undefined;
 }
 
 /** The history for the question at a position. */
@@ -47,6 +60,8 @@ export interface ReadHistory extends History {
   readonly position: number;
   /** Whether the stored cut is invalid, since a turn before it was edited or removed. */
   readonly isCutVoid: boolean;
+  /** Present if the `messages` are those of a trial. */
+  readonly trial?: Trial | undefined;
 }
 
 /** The messages and the summary with which the run of an answer is started. */
@@ -82,12 +97,20 @@ export class HistoryStart {
   }
 
   /** Makes an answer's input from a history that was just read, and records its cut, if any. */
-  plan(answerId: string, { messages, cut, position, isCutVoid }: ReadHistory): PlannedHistory {
+  plan(answerId: string, history: ReadHistory): PlannedHistory {
+    const { messages, cut, position, guesses, isCutVoid } = history;
     const { state } = this.#fields;
     if (isCutVoid) state.cut = undefined;
+    const beforeGuesses = guesses.length > 0 ? cutBefore(guesses, state.cut) : undefined;
+    if (state.cut && beforeGuesses === null) state.cut = { ...state.cut, beforeGuesses };
+    if (guesses.length === 0) state.trial = undefined;
+    else if (this.#isTrialDue(position)) {
+      state.trial = { answerId, position, gap: gapAfter(state.trial, position) };
+    }
     const { summary } = state.cut ?? {};
     const cutMessages = cut?.messages ?? [];
-    state.pendingCut = cut && { lastId: cut.lastId, start: cut.start, answerId, position, summary };
+    state.pendingCut = cut &&
+      { lastId: cut.lastId, start: cut.start, answerId, position, summary, beforeGuesses };
     // With nothing to summarize, the cut is final at once.
     if (cutMessages.length === 0) this.confirm(answerId, summary);
     return { messages, summary, cutMessages };
@@ -99,6 +122,13 @@ export class HistoryStart {
     if (state.pendingCut?.answerId !== answerId) return;
     state.cut = { ...state.pendingCut, summary };
     this.dropPending();
+  }
+
+  /** Undoes the cuts that guesses have led to, since the model has accepted an answer's trial. */
+  onTrialPassed(answerId: string): void {
+    const { state } = this.#fields;
+    if (state.trial?.answerId !== answerId || state.cut?.beforeGuesses === undefined) return;
+    state.cut = state.cut.beforeGuesses ?? undefined;
   }
 
   dropPending(): void {
@@ -142,7 +172,22 @@ export class HistoryStart {
       from(cut?.start ?? 0),
       cut === undefined || (!cut.hasLostSummary && positions.has(cut.lastId)),
     ]);
-    return { ...isCutValid ? recent : await from(0), position, isCutVoid: !isCutValid };
+    const history = { ...isCutValid ? recent : await from(0), position, isCutVoid: !isCutValid };
+    if (history.guesses.length === 0 || !this.#isTrialDue(position)) return history;
+    const start = cutBefore(history.guesses, isCutValid ? cut : undefined)?.start ?? 0;
+    const turns = this.#measuredTurns(start, position);
+    const whole = await historyOf(turns, question, { ...bounds, cutCharacters: 0, isTrial: true });
+    // What the bounds would cut anyway stays in the summary, which might not be rebuilt in full.
+    if (whole.cut !== undefined && cut?.summary !== undefined) return history;
+    const trial = trialOf(whole, history);
+    return trial === undefined ? history : { ...history, messages: whole.messages, trial };
+  }
+
+  /** An answer that replaces the last trial, as after an edit, is a trial again. */
+  #isTrialDue(position: number): boolean {
+    const { trial } = this.#fields.state;
+    return trial === undefined || position <= trial.position ||
+      position >= trial.position + trial.gap;
   }
 
   /** Returns the position of the history's first turn, and forgets a cut that is invalid. */
@@ -169,4 +214,17 @@ export class HistoryStart {
     if (!urlsOf(message).includes("")) return message;
     return withUrlLengths(await this.#transcript.withFiles(message));
   }
+}
+
+/**
+ * Returns the cut that was in force before some guesses, or `null` for none. Releases up to 0.7.0
+ * have not stored it, so a cut that is newer than a guess is then made anew.
+ */
+function cutBefore(guesses: readonly PlacedTurn[], cut: Cut | undefined): Cut | null {
+  if (cut?.beforeGuesses !== undefined) return cut.beforeGuesses;
+  return cut && guesses.every(({ position }) => position >= cut.position) ? cut : null;
+}
+
+function gapAfter(last: CutState["trial"], position: number): number {
+  return last && position > last.position ? 2 * last.gap : 2;
 }

@@ -62,7 +62,7 @@ function omissionOf(turns: readonly Turn[], calls?: "bare"): Omission {
 }
 
 /** Releases before 0.7.0 have only stored whether a retry of the answer would fail too. */
-function wasRefused(turn: Turn): boolean {
+export function wasRefused(turn: Turn): boolean {
   return turn.wasRefused ?? (turn.failure !== undefined && turn.withheld !== "nothing");
 }
 

@@ -18,6 +18,10 @@
  * step's result records the changes. Later model calls of the same answer begin with them, and the
  * chat stores them with the answer.
  *
+ * A request that works proves little: the refusal may have passed, or a small fallback model may
+ * have answered. So some later answers are _trials_ of the whole history (`history/history_start.ts`
+ * says which). If a trial is refused, the next request has the history that is known to work.
+ *
  * @module
  */
 
@@ -46,6 +50,14 @@ export interface Fitted {
   readonly shortCount?: number;
   /** How many of the history's omissions were tried. The last of them has worked. */
   readonly omissionCount?: number;
+  /** Set if the model has refused a trial, and has got less. */
+  readonly hasFallenBack?: true;
+}
+
+/** What earlier refusals have taken out of a history, and a trial has put back. */
+export interface Trial extends Required<Pick<Fitted, "shortCount">> {
+  readonly cutCount: number;
+  readonly omissions: readonly Omission[];
 }
 
 /**
@@ -58,6 +70,8 @@ export interface HistoryChanges {
   /** The id of the newest message that it has got without large results, like all before it. */
   readonly lastShortId?: string | undefined;
   readonly omission?: Omission | undefined;
+  /** Set if it has accepted a trial. Later histories then ignore what earlier answers have stored. */
+  readonly hasPassedTrial?: true;
 }
 
 /** The history of one answer. */
@@ -66,6 +80,8 @@ export interface FitPlan {
   readonly history: readonly UIMessage[];
   /** What to leave out after a refusal, in the order to try. The last is a last resort. */
   readonly omissions: readonly Omission[];
+  /** Present if the history is a trial. */
+  readonly trial?: Trial | undefined;
   /** Whether a history that is too long may be shortened. */
   readonly mayShorten: boolean;
   /** Returns what the model gets in place of a question and its answer that are left out. */
@@ -108,6 +124,8 @@ const EMPTY_TYPES: readonly string[] = ["start-step", "custom", "text-start", "t
 export class HistoryFit {
   /** Whether the last call of the answer's model was refused for good, or ended by a filter. */
   wasRefused = false;
+  /** Whether the answer's model has answered a call. */
+  wasAnswered = false;
   readonly #plan: FitPlan;
   #fitted = UNCHANGED;
 
@@ -117,7 +135,8 @@ export class HistoryFit {
 
   /** What the answer's model has not got. */
   get changes(): HistoryChanges {
-    return this.#describe(this.#fitted);
+    const isWhole = this.wasAnswered && !this.wasRefused && this.#fitted === UNCHANGED;
+    return isWhole && this.#plan.trial ? { hasPassedTrial: true } : this.#describe(this.#fitted);
   }
 
   /** Adopts the changes that a model's step has stored in its result, so a replay has them too. */
@@ -126,11 +145,13 @@ export class HistoryFit {
       const count = stored[name] ?? 0;
       if (count > (this.#fitted[name] ?? 0)) this.#fitted = { ...this.#fitted, [name]: count };
     }
+    if (stored.hasFallenBack) this.#fitted = { ...this.#fitted, hasFallenBack: true };
   }
 
   /** Undoes the changes after the answer's model has failed, since a fallback may need none. */
   onFailed(error: unknown): void {
     this.wasRefused = mayBeRefused(error);
+    this.wasAnswered = false;
     this.#fitted = UNCHANGED;
   }
 
@@ -144,8 +165,16 @@ export class HistoryFit {
     const emitted = new Set<string>();
     let found: SplitPrompt | undefined;
     const split = () => found ??= splitPrompt(this.#plan.history, prompt);
-    const first = isAnswer ? this.#fitted : UNCHANGED;
+    let first = isAnswer ? this.#fitted : UNCHANGED;
     let fitted = first;
+    /** Ends a trial, whatever has refused it. Returns whether there was one. */
+    const fallBack = () => {
+      const { trial } = this.#plan;
+      if (trial === undefined || first.hasFallenBack) return false;
+      first = { cutCount: trial.cutCount, shortCount: trial.shortCount, hasFallenBack: true };
+      fitted = first;
+      return true;
+    };
     let mustAlternate = false;
     let isKept = isAnswer;
     const uncut = () => split().earlier.filter((one) => one.inHistory >= (fitted.cutCount ?? 0));
@@ -156,6 +185,7 @@ export class HistoryFit {
         const result = await attempt.call(sent, asOneCall(attempt.emitChunk, emitted));
         // A filter may also end an answer within the input of a call, which the client has seen.
         const isBlocked = attempt.isBlocked(result) && !emitted.has("tool-input-start");
+        if (isBlocked && fallBack()) continue;
         const next = isBlocked ? this.#omitting(uncut(), fitted) : undefined;
         if (next !== undefined) {
           fitted = next;
@@ -167,15 +197,20 @@ export class HistoryFit {
         // to read that result now, but the next answer can do without it.
         const isForResult = fitted.cutCount !== first.cutCount && hasLargeResults(split().current);
         this.#plan.log({ ...this.#describe(fitted), isLasting: isKept && !isForResult });
-        return { ...result, ...isKept && fitted, ...isForResult && { cutCount: first.cutCount } };
+        return {
+          ...result,
+          ...isKept ? fitted : first,
+          ...isForResult && { cutCount: first.cutCount },
+        };
       } catch (error) {
         const hasContent = [...emitted].some((type) => !EMPTY_TYPES.includes(type));
         if (hasContent || (!attempt.mayProbe && !isFinal(error))) throw error;
+        if (refusalOf(error) !== "roles" && fallBack()) continue;
         // An unknown error may be an outage, whose end lets any request work, so no change lasts.
         isKept &&= refusalOf(error) !== undefined || isRefusedForGood(error);
         const next = this.#next(error, uncut(), fitted);
         if (refusalOf(error) === "roles" && !mustAlternate) mustAlternate = true;
-        else if (next !== undefined) fitted = next;
+        else if (next !== undefined) fitted = { ...first.hasFallenBack && first, ...next };
         else throw error;
       }
     }
@@ -220,10 +255,12 @@ export class HistoryFit {
 
   async #changed({ before, earlier, current }: SplitPrompt, fitted: Fitted): Promise<Prompt> {
     const { cutCount = 0, shortCount = 0 } = fitted;
-    const { omission } = this.#describe(fitted);
+    const known = fitted.hasFallenBack ? this.#plan.trial?.omissions ?? [] : [];
+    const omissions = [this.#describe(fitted).omission, ...known];
     const changed = earlier.map(async (turn) => {
       if (turn.inHistory < cutCount) return turn.sent.filter(({ role }) => role === "system");
-      if (omission !== undefined && isOmitted(turn, omission)) {
+      const omission = omissions.find((one) => isOmitted(turn, one));
+      if (omission !== undefined) {
         const own = turn.stored.filter(({ id }) => omission.ids.includes(id));
         return [...await this.#plan.remainsOf(own, omission), ...restOf(turn, omission.ids)];
       }

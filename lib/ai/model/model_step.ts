@@ -195,7 +195,15 @@ async function responseTo(request: ModelRequest, plan: StepPlan, ask: Ask): Prom
   fit?.follow(stored);
   // A call that does not write the answer says nothing of the turn, unless a filter has ended it.
   if (fit && (steps.isEmitting || isFiltered(stored))) fit.wasRefused = isFiltered(stored);
-  const { calls, cutCount: _cut, shortCount: _short, omissionCount: _omitted, ...answer } = stored;
+  if (fit && steps.isEmitting) fit.wasAnswered = true;
+  const {
+    calls,
+    cutCount: _cut,
+    shortCount: _short,
+    omissionCount: _omitted,
+    hasFallenBack: _fallen,
+    ...answer
+  } = stored;
   // The SDK parses a structured answer only after the step has succeeded. If it rejects the answer,
   // a retry of the run has to repeat this step; see `rejected_answers.ts`.
   if (request.responseFormat?.type === "json") blameIfRejected(control, contentOf(answer));

@@ -33,7 +33,8 @@ async function start({ lines, options, change = (all) => all, ...limits }: Setti
     P: [["pay"]],
     ...lines,
   });
-  const { model, refused } = limited(inner, { window: 24, ...limits });
+  const room = { window: 24, ...limits };
+  const { model, refused } = limited(inner, room);
   const summaries: (string | undefined)[] = [];
   const answer: ChatAnswer = (run, { messages, summary }) => {
     summaries.push(summary);
@@ -52,7 +53,7 @@ async function start({ lines, options, change = (all) => all, ...limits }: Setti
     }
     return promptOf(requests.at(-1)!).join();
   }
-  return Object.assign(site, { ask, calls, requests, refused, summaries });
+  return Object.assign(site, { ask, calls, requests, refused, summaries, room });
 }
 
 const summarize: ChatOptions["summarize"] = (_run, { summary = "", messages }) =>
@@ -68,7 +69,7 @@ test("a history that is too long for the model loses its older half, and stays c
     assert.equal(promptOf(site.requests.at(-1)!).join(), "d,re d,e,re e,f");
     await site.restart();
     assert.equal(await site.ask("gh"), "d,re d,e,re e,f,re f,g,re g,h");
-    assert.equal(site.refused.length, 1);
+    assert.equal(site.refused.length, 2); // the second is a trial of the whole history
     assert.deepEqual([(await site.lines()).length, (await site.lines())[11]], [16, "re f"]);
   }
 });
@@ -82,13 +83,59 @@ test("a history is halved until it fits", async () => {
   assert.equal(site.refused.length, 2);
 });
 
+test("the whole history is tried again at the next answer, and after 2, 4 and 8 more", async () => {
+  await using site = await start();
+  await site.ask("abcdef");
+  const trials = [];
+  for (const id of "ghijklmnopqrstu") {
+    const before = site.refused.length;
+    await site.ask(id);
+    if (site.refused.slice(before).some((one) => promptOf(one)[0] === "a")) trials.push(id);
+  }
+  assert.equal(trials.join(""), "gimu");
+});
+
+test("a model that has room again gets the whole history for good, without a summary", async () => {
+  for (const options of [{}, { summarize }]) {
+    await using site = await start({ options });
+    await site.ask("abcdefg");
+    site.room.window = Infinity;
+    assert.match(await site.ask("h"), /^d,/);
+    assert.match(await site.ask("i"), /^a,/);
+    await site.restart();
+    assert.match(await site.ask("j"), /^a,re a,b,.*,i,re i,j$/);
+    assert.equal(site.summaries.at(-1), undefined);
+  }
+});
+
+test("a trial that passes keeps the cut and the summary that the bounds have made", async () => {
+  await using site = await start({ window: Infinity, options: { summarize, maxHistory: 12 } });
+  await site.ask("abcdefghi");
+  assert.equal(site.summaries.at(-1), "abcd");
+  site.room.window = 14;
+  assert.match(await site.ask("j"), /^h,/);
+  site.room.window = Infinity;
+  assert.match(await site.ask("k"), /^e,/);
+  await site.ask("l");
+  assert.equal(site.summaries.at(-1), "abcdefgh");
+});
+
+test("a chat that has outgrown its bounds keeps its summary when the model has room again", async () => {
+  await using site = await start({ options: { summarize, maxHistory: 12 } });
+  await site.ask("abcdefghijkl");
+  const summary = site.summaries.at(-1);
+  site.room.window = Infinity;
+  await site.ask("mnopq");
+  for (const later of site.summaries.slice(-5)) assert.ok(later?.startsWith(summary!), later);
+});
+
 test("what the model had no room for is summarized before the next answer", async () => {
   await using site = await start({ options: { summarize } });
   await site.ask("abcdefghij");
   assert.deepEqual(site.summaries.slice(5), [undefined, "abc", "abc", "abc", "abcdef"]);
   await site.handle.remove("b");
   assert.equal(await site.ask("k"), "g,re g,h,re h,i,re i,j,re j,k");
-  assert.deepEqual([site.summaries.at(-1), site.refused.length], ["acdef", 2]);
+  assert.deepEqual([site.summaries.at(-1), site.refused.length], ["acdef", 4]);
 });
 
 test("a question that is too long by itself fails, cuts nothing, and reaches no model later", async () => {
@@ -134,7 +181,7 @@ test("the steps after an approval and a restart begin at the cut of the first st
   await site.handle.approve((await site.handle.approvals())[0]!.id, true);
   await site.cluster.until(() => site.requests.length === 7);
   assert.equal(await site.ask("g"), "d,re d,e,re e,P,tool-call,tool-result,ok,g");
-  assert.deepEqual([site.calls, site.refused.length], [["pay"], 1]);
+  assert.deepEqual([site.calls, site.refused.length], [["pay"], 2]);
 });
 
 test("a crash between a refusal and the end of its repeat loses nothing", async () => {
@@ -153,7 +200,7 @@ test("a regeneration keeps the cut of an earlier answer, and an edit before that
   const again = { trigger: "regenerate-message" };
   assert.equal(await site.ask("g", again), "d,re d,e,re e,f,re f,g");
   assert.equal(await site.ask("e", again), "a,re a,b,re b,c,re c,d,re d,e");
-  assert.equal(site.refused.length, 1);
+  assert.equal(site.refused.length, 3);
 });
 
 test("a cut keeps what the app puts before the history, and finds questions that it has extended", async () => {
@@ -193,7 +240,7 @@ test("a cut keeps the question if the app adds messages after it", async () => {
 test("equal questions are cut like any others", async () => {
   await using site = await start();
   for (const text of "aaaaaaa") await site.handle.send(text);
-  assert.deepEqual([promptOf(site.requests.at(-1)!).length, site.refused.length], [7, 1]);
+  assert.deepEqual([promptOf(site.requests.at(-1)!).length, site.refused.length], [7, 2]);
 });
 
 test("a question with a file and an empty text is cut like any other", async () => {

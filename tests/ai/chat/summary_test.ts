@@ -60,6 +60,14 @@ test("a chat goes on with the earlier summary if summarize fails", async () => {
   assert.equal(site.warnings.filter((one) => one.includes("summarize")).length, 1);
 });
 
+test("the messages of a summary that has met an outage are summarized for the next answer", async () => {
+  await using site = await start();
+  await site.ask("abcde");
+  site.faults.push(failing(401));
+  assert.equal(await site.ask("f"), "SUM ab");
+  assert.equal(await site.ask("g"), "SUM abcde");
+});
+
 test("the messages of a stopped summary are summarized for the next answer", async () => {
   await using site = await start();
   await site.ask("abc");

@@ -54,7 +54,7 @@ const CLAUDE_BLOCK = {
 const NOT_FOUND: Rule = () => refusal(404);
 /** Failures that say nothing of a request's content. */
 const OUTAGES: readonly Rule[] = [
-  ...[401, 402, 408, 429, 500, 503].map((status) => () => refusal(status)),
+  ...[401, 402, 408, 424, 429, 498, 499, 500, 503].map((status) => () => refusal(status)),
   () => refusal(400, "API key not valid. Please pass a valid API key."),
   () => refusal(400, "Your credit balance is too low to access the Anthropic API."),
   () => refusal(400, "You have reached your specified API usage limits."),
@@ -315,6 +315,18 @@ test("a chat goes on if any of its answered turns is refused later", async () =>
     shop.rules = [filter()];
     assert.equal(await site.ask("5", "6"), "X.");
     assert.equal(shop.lines.filter((line) => line !== "ok").join(""), kept);
+  }
+});
+
+test("refusals that pass cost no answered turn, whichever request then works", async () => {
+  for (const count of [2, 3, 4, 5]) {
+    const shop = new Shop();
+    await using site = await start(shop);
+    await site.ask("1", "2", "3", "4");
+    let left = count;
+    shop.rules.unshift(() => left-- > 0 ? refusal(403) : undefined);
+    assert.equal(await site.ask("5", "6", "7", "8"), "X...");
+    assert.deepEqual(shop.lines.filter((line) => /^[1-4]$/.test(line)), ["1", "2", "3", "4"]);
   }
 });
 
@@ -731,7 +743,7 @@ test("the older large results go before any turn is cut, and stay out", async ()
   await site.restart();
   await site.ask("5");
   assert.deepEqual([shop.lines[0], shop.lines[4], shop.lines[8]![0]], ["1", NO_OUTPUT, "x"]);
-  assert.deepEqual([shop.refused.length, site.logged()], [1, 1]);
+  assert.deepEqual([shop.refused.length, site.logged()], [2, 1]);
 });
 
 test("a result that nearly fills the context cuts the history only for its own answer", async () => {
