@@ -19,7 +19,7 @@ const LISTENING = { addr: "127.0.0.1:0" };
 /** It listens on loopback, but tells others an address that a proxy would forward. */
 const OPEN = { ...LISTENING, advertise: "10.0.0.1:7700", passphrase: false } as const;
 
-const tallyIn = (system: pul.ActorSystem, options: pul.EntityOptions = {}) =>
+const tallyIn = (system: pul.ActorSystem, options: pul.EntityOptions<Tally["state"]> = {}) =>
   pul.entity(Tally, { ...options, name: "Tally", system }).at("a");
 
 async function useActorsAndTopics(system: pul.ActorSystem): Promise<void> {

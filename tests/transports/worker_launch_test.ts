@@ -20,7 +20,7 @@ test("a channel to a thread that has just ended closes its port", async () => {
       zeroCopy: "auto",
       isVisitor: false,
       callTimeoutMs: undefined,
-      storage: undefined,
+      storage: { directory: ".", isDefault: true },
     }, () => ends++);
     thread.connection.start(IGNORING);
     return { id, thread };

@@ -12,7 +12,7 @@ class Cart {
   }
 }
 
-export const start = () => new Host();
+export const start = (): Host => new Host();
 
 export class Host {
   /**
@@ -21,7 +21,7 @@ export class Host {
    * @param ofCart The options of the class.
    * @param ofQueue The options of the queue.
    */
-  async shop(item: string, options: InitOptions, ofCart: object, ofQueue: object) {
+  async shop(item: string, options: InitOptions, ofCart: object, ofQueue: object): Promise<object> {
     await using system = await pul.actorSystem({ logger: pul.silentLogger, ...options });
     const carts = pul.entity(Cart, { system, ...ofCart as { name: string } });
     const orders = pul.workflow("order", (run) => run.step("buy", () => item), { system });
