@@ -39,7 +39,7 @@ const order = (change: Body = () => {}): Body => async (run) => {
   await run.waitFor("paid");
 };
 
-test("checkReplay lists the unfinished runs that a change would pause, even without a version", async () => {
+test("checkReplay lists the unfinished runs that a change would pause", async () => {
   const bytes = await exportOf(order(), ["done", "early", "late"]);
   const changes: [Body, RegExp][] = [
     [fail("bug"), /run "late" .* step "charge#1" \(Error: bug\)/],

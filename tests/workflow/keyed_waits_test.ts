@@ -56,7 +56,7 @@ test("a sleep or a wait throws for a key that is used twice, or is no text", asy
   assert.deepEqual(await (await rig.started()).result(), [true, true, true]);
 });
 
-test("adding or removing the key of a wait pauses a run without a version", async () => {
+test("adding or removing the key of a wait pauses a run", async () => {
   const bodyOf = (hasKeys: boolean): Body => async (run) => {
     const answers = [];
     for (const key of ["ann", "bob"]) {
