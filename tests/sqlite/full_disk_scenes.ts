@@ -127,6 +127,7 @@ const SCENES: Record<string, () => Promise<void>> = {
     await leaveFree(MIB);
     await pul.queue.write("mails", { retention: { maxBytes: 2 * MIB } });
     await until("the trim", async () => (await mails.stats()).buckets[0]!.start > 130);
+    await until("the pages", () => freeBytes() > 10 * MIB); // the file is too large for a rebuild
     await mails.put({ file: fileOf(MIB) });
   },
 

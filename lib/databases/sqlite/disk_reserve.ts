@@ -175,7 +175,8 @@ export class DiskReserve {
     const before = this.#pages("freelist_count");
     const step = Math.ceil(this.stepBytes / PAGE_BYTES);
     if (before < step / 4) return false;
-    this.#database().exec(`PRAGMA incremental_vacuum(${2 * step})`);
+    // It yields a row for each page, and on Deno `exec` stops at the first.
+    this.#database().prepare(`PRAGMA incremental_vacuum(${2 * step})`).all();
     return this.#pages("freelist_count") < before;
   }
 

@@ -98,7 +98,8 @@ test("a call that waits for its sync while the log closes is confirmed, and dura
   await using folder = await temporaryFolder();
   const [name, nodeId] = [{ queue: "q", bucketId: 0 }, "1".repeat(32)];
   const opening = {
-    ...{ ...name, nodeId, isGone: () => false, storagePath: folder.path, durability: "always" },
+    ...{ ...name, nodeId, isGone: () => false, storagePath: folder.path },
+    durability: "always",
     ...{ backendOptions: {}, clock: systemClock, logger: silentLogger },
   } as const;
   const storage = await openSqliteBucket(opening);
