@@ -4,6 +4,7 @@
  */
 
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import { LogSync } from "../../lib/databases/sqlite/log_sync.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
@@ -47,13 +48,21 @@ test("each kind of put takes one sync, without any option", async () => {
   assert.equal(await syncsOf(() => writer.flush()), 0);
 }, OFF_LOOP);
 
-test("concurrent puts share one sync, also those of different writers", async () => {
+test("concurrent puts share their sync, also those of different writers", async () => {
   await using node = await startNode();
   const writers = await Promise.all(Array.from({ length: 20 }, () => node.queue.write("q", ONE)));
   const putAll = () =>
     Promise.all(writers.map((writer, id) => writer.put({ id }, id % 2 ? { jobId: `${id}` } : {})));
-  assert.equal(await syncsOf(putAll), 1);
+  assert.ok([1, 2].includes(await syncsOf(putAll)));
   assert.equal((await writers[0]!.stats()).buckets[0]!.end, 20);
+}, OFF_LOOP);
+
+test("puts from separate callbacks of one turn share their syncs", async () => {
+  await using node = await startNode();
+  const writers = await Promise.all(Array.from({ length: 40 }, () => node.queue.write("q", ONE)));
+  for (let id = 0; id < 10; id++) await writers[0]!.put({ id });
+  const putAll = () => Promise.all(writers.map((one) => setImmediate().then(() => one.put({}))));
+  assert.ok(await syncsOf(putAll) <= 10);
 }, OFF_LOOP);
 
 test("each writer has its own durability, whichever has opened the queue first", async () => {

@@ -11,12 +11,20 @@
 import type { Clock } from "../../base/platform/clock.ts";
 import type { Mutex } from "../../base/platform/mutex.ts";
 
+/**
+ * While calls come one at a time, only one flush in so many waits for the end of the turn, to see
+ * whether more have come. On Deno that wait is a tenth of the CPU time of a lone put.
+ */
+const PROBED_EVERY = 8;
+
 /** Plans one flush at a time, for all who ask before it begins. */
 export class SharedSync {
   readonly #clock: Clock;
   readonly #mutex: Mutex;
   readonly #flush: () => void | Promise<void>;
   #planned: PromiseWithResolvers<void> | undefined = undefined;
+  /** How many flushes in a row have had one call each. */
+  #lone = 0;
   /** Nothing waits for a later turn on a clock that stands still, such as a simulated one. */
   #isClockRunning = false;
 
@@ -29,13 +37,17 @@ export class SharedSync {
 
   /** Resolves when all that was written so far is durable. Rejects if its flush fails. */
   wait(): Promise<void> {
-    if (this.#planned !== undefined) return this.#planned.promise;
+    if (this.#planned !== undefined) {
+      this.#lone = 0;
+      return this.#planned.promise;
+    }
     this.#planned = Promise.withResolvers();
     const run = () => {
       void this.#mutex.run(() => this.runPlanned());
     };
-    if (this.#isClockRunning) this.#clock.defer(run);
+    if (this.#isClockRunning && this.#lone % PROBED_EVERY === 0) this.#clock.defer(run);
     else queueMicrotask(run);
+    this.#lone++;
     return this.#planned.promise;
   }
 

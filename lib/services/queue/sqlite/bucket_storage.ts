@@ -381,8 +381,10 @@ export class SqliteStorage implements LockedStorage {
   async #sync(): Promise<void> {
     try {
       await this.#files.sync(this.#opening.clock);
-      // Do not overwrite the durable offset that a later owner has noted.
-      if (this.#end !== this.#markedEnd && this.#isOwner()) this.#markDurable();
+      // Do not overwrite the durable offset that a later owner has noted. With "always", the write
+      // has just shown that there is none, and asking again is a tenth of the CPU time of a put.
+      const isOwner = () => this.#opening.durability === "always" || this.#isOwner();
+      if (this.#end !== this.#markedEnd && isOwner()) this.#markDurable();
       this.#isDirty = false;
     } catch (error) {
       this.#hasSyncFailed = true;
