@@ -144,8 +144,10 @@ for (const [state, analyse] of Object.entries(STATISTICS).slice(isLong ? 0 : -1)
     await server.sql("SELECT 'ended'");
     await eventually(() => server.log.includes("'ended'"), PATIENT);
     const [, late = ""] = server.log.split("'filled'");
-    // This call has a new session, which reads the catalogue. Its insert has a plan of its own.
-    const plans = late.split("plan:\n").filter((plan) => !plan.includes("SELECT pulsing.put_job"));
+    // The call has a new session, which reads the catalogue. Its insert has a plan of its own.
+    // Retention lists all queues once an hour.
+    const exempt = /SELECT pulsing\.put_job|SELECT queue, commits FROM/;
+    const plans = late.split("plan:\n").filter((plan) => !exempt.test(plan));
     assert.ok(plans.length > 50, `${plans.length} plans`);
     assert.match(late, /entities_pkey on entities e +\(cost=0\.1/, "the plan is for a small table");
     const costly = plans.filter((plan) => pagesOf(plan) > MAX_PAGES || MANY_ROWS.test(plan));
