@@ -201,21 +201,19 @@ test("entity collections: each misuse says what to do", async () => {
   await assert.rejects(rig.run(book.stream((self) => self.notes.clear()).next()), /in a stream/);
 });
 
-test("entity collections: a late callback's change is stored, or refused if it is too late", async () => {
+test("entity collections: a late callback's change is stored, or reported if it is too late", async () => {
   const warnings: string[] = [];
   const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
   await using rig = await startBooks(1, { idleMs: 500 }, Book, { logger });
   const book = bookAt(rig, "a");
   const lengths: number[] = [];
   await rig.run(book.run(({ pages }) => {
-    for (const ms of [10, 1_000]) {
-      pause(ms).then(() => lengths.push(pages.push(ms), pages.length)).catch(() => lengths.push(0));
-    }
+    for (const ms of [10, 1_000]) pause(ms).then(() => lengths.push(pages.push(ms), pages.length));
   }));
   await rig.cluster.advance(2_000);
   assert.deepEqual(await rig.run(book.look(contents)), { ...EMPTY, pages: [10] });
-  assert.deepEqual(lengths, [1, 1, 0]);
-  assert.match(warnings.at(-1)!, /has tried to change it/);
+  assert.deepEqual(lengths.slice(0, 2), [1, 1]);
+  assert.match(warnings.at(-1)!, /is lost/);
 });
 
 test("entity collections: one that the class drops stays stored, and another kind is refused", async () => {

@@ -9,7 +9,7 @@ import { type Box, code, pause, Rig } from "./rig.ts";
 type Items = Record<string, unknown>[];
 
 const REFUSED = /in a stream or a read-only method: call a method/;
-const TRIED = "code that may only read the state has tried to change it";
+const TRIED = "a stream or a read-only method has tried to change the state";
 
 function item() {
   return { text: "a", list: [1], set: new Set([[1]]), map: new Map([[1, {}]]), at: new Date(0) };

@@ -1,7 +1,6 @@
 /** Changes that callbacks make to the state after their method has returned. */
 
 import assert from "node:assert/strict";
-import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { Box, code, pause, Rig } from "./rig.ts";
 
@@ -40,6 +39,7 @@ test("entity: a change by a late callback is stored, and no later call undoes it
 test("entity: a change by a late callback that cannot be stored is reported", async () => {
   const failing = code(() => pause(100).then(fail));
   const cases = [
+    [later(1_000, (self) => self.add(1)), undefined, /^the state was changed after .* lost/],
     [later(50, (self) => self.add(() => {})), undefined, /^a callback's change .* undone$/],
     [later(50, (self) => self.add(1)), failing, /^a failed call has undone what other code/],
     [later(1_000, (self) => self.items()), undefined, /^$/],
@@ -110,10 +110,11 @@ test("entity: a failing call logs no warning unless a callback has used the stat
   }
 });
 
-test("entity: what onStop changes after a delete is not reported as lost", async () => {
+test("entity: what onStop changes after a delete is not reported as lost, but a later change is", async () => {
   class Leaving extends Box {
     async onStop() {
       this.add("before"), await pause(10), this.add("after");
+      void pause(5_000).then(() => this.add("late"));
     }
   }
   await using rig = await Rig.start(1, {}, Leaving);
@@ -121,21 +122,20 @@ test("entity: what onStop changes after a delete is not reported as lost", async
   await rig.run(rig.at("a").$delete());
   await rig.cluster.advance(3_000);
   assert.deepEqual(rig.warnings, []);
+  await rig.cluster.advance(3_000);
+  assert.match(rig.warnings.join(), /^the state was changed after its instance had ended/);
 });
 
-test("entity: a change after the instance has ended throws, and a read does not", async () => {
-  const ended: Listing[] = [];
-  class Listing extends Box {
-    list = pul.storedList<number>();
-    onStop = () => void ended.push(this);
+test("entity: a callback that changes the state after the instance has ended does not end the process", async () => {
+  let hasReturned = false;
+  class Closing extends Box {
+    onStop() {
+      setTimeout(() => hasReturned = this.add("closed") > 0, 10);
+    }
   }
-  await using rig = await Rig.start(1, { idleMs: 100 }, Listing);
+  await using rig = await Rig.start(1, { idleMs: 100 }, Closing);
   await rig.run(rig.at("a").add(1));
-  await rig.cluster.advance(1_000);
-  const self = ended[0]!;
-  assert.throws(() => self.add(2), /after its instance has ended/);
-  assert.throws(() => self.list.push(2), /after its instance has ended/);
-  assert.throws(() => self.state = { items: [] }, /after its instance has ended/);
-  assert.throws(() => self.state.items = [], TypeError);
-  assert.deepEqual(self.items(), [1]);
+  await rig.cluster.advance(2_000);
+  assert.ok(hasReturned);
+  assert.match(rig.warnings.join(), /^the state was changed after its instance had ended/);
 });

@@ -3,8 +3,8 @@
  * attempt to change it.
  *
  * Such code runs beside the entity's calls and cannot store anything, so `working_state.ts` gives
- * it a frozen copy of the stored state. A callback that outlives its instance gets it too. The copy
- * has no proxies or accessors, so it can be cloned, compared and printed like any other value.
+ * it a frozen copy of the stored state. The copy has no proxies or accessors, so it can be cloned,
+ * compared and printed like any other value.
  *
  * @module
  */
@@ -96,12 +96,11 @@ export function explainFrozen(thrown: unknown, entity: EntityScope): unknown {
 
 function loggedRefusal(entity: EntityScope | undefined, options?: ErrorOptions): TypeError {
   const error = new TypeError(
-    "Cannot change the state after its instance has ended, or in a stream or a read-only " +
-      "method: call a method that does, " +
+    "Cannot change the state in a stream or a read-only method: call a method that does, " +
       'as in await pul.entity<typeof Chat>("Chat").at(pul.context().key).remember(answer)',
     options,
   );
-  entity?.warn("code that may only read the state has tried to change it", { error });
+  entity?.warn("a stream or a read-only method has tried to change the state", { error });
   return error;
 }
 

@@ -6,7 +6,10 @@
  * used `this.state`, and when the instance stops. A callback may also change the state through a
  * reference that it has saved. To store that, the state is compared before each transaction (a
  * call, timer or hook) too, unless it is large and has just been compared. No warning is logged if
- * such a change is lost. Once the instance has ended, a change of `this.state` throws.
+ * such a change is lost.
+ *
+ * A change after the instance has ended does not throw. No caller would get that error, and in the
+ * callback of a timer or a socket it would end the process, whenever an entity sleeps or moves.
  *
  * @module
  */
@@ -18,7 +21,7 @@ import type { Transactions } from "./transactions.ts";
 import type { WorkingState } from "./working_state.ts";
 
 const ADVICE = "await the callback in its method, or let it call a method of the entity";
-const TOO_LATE = "the state was changed while its instance could no longer store, as after a move";
+const AFTER_END = `the state was changed after its instance had ended, and is lost: ${ADVICE}`;
 const UNDONE = `a failed call has undone what other code had changed in the state: ${ADVICE}`;
 const MAYBE_UNDONE = "a failed call has undone changes that may not all be its own: that is fine " +
   `unless a late callback changes the state, and then ${ADVICE}`;
@@ -72,7 +75,7 @@ export class LateChanges {
     try {
       if (writer.isOpen) this.#state.commit();
       // What `onStop` changes after a delete is meant to be lost.
-      else if (this.#state.isChanged && !this.#state.isDeleting) entity.warn(TOO_LATE);
+      else if (this.#state.isChanged && !this.#state.isDeleting) entity.warn(AFTER_END);
     } catch (error) {
       this.#state.undo();
       entity.warn("a callback's change of the state cannot be stored, and was undone", { error });

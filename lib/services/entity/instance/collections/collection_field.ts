@@ -109,7 +109,7 @@ export class CollectionField {
   headToChange(): CollectionHead {
     const state = this.#state;
     const { host: { storage }, node: { random }, entity } = this.#cell;
-    if (entity.ownState === undefined && state.isReadOnly) refuseChange();
+    if (entity.ownState === undefined && state.isInStream) refuseChange();
     const head = this.#headIn(state.collections);
     assertMethods(storage, ["commit", "readItems"], "stored collections");
     return head ??
@@ -272,7 +272,7 @@ export class CollectionField {
   get #seesChanges(): boolean {
     const cell = this.#cell;
     if (cell.entity.ownState !== undefined) return true;
-    return currentEnvelope()?.cell === cell && cell.writer.isOpen && !this.#state.isReadOnly;
+    return currentEnvelope()?.cell === cell && cell.writer.isOpen && !this.#state.isInStream;
   }
 
   #view(
