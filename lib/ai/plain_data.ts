@@ -51,7 +51,7 @@ function plainLevel(value: unknown, convert: (inner: unknown) => unknown): unkno
   if (typeof value === "function" || typeof value === "symbol") return undefined;
   if (typeof value !== "object" || value === null) return value;
   if (Object.getPrototypeOf(value) === Date.prototype || ArrayBuffer.isView(value)) return value;
-  if (Array.isArray(value)) return value.map(convert);
+  if (Array.isArray(value)) return [...value].map(convert); // `map` keeps a subclass
   const shown = "toJSON" in value && typeof value.toJSON === "function" ? value.toJSON() : value;
   if (shown !== value) return convert(shown);
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, convert(one)]));

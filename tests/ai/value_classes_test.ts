@@ -79,6 +79,14 @@ test("durable: a subclass of Date in a tool's result is stored as JSON shows it"
   assert.deepEqual(seen.stored, ["1970-01-01T09:00:00+09:00", new Date(0)]);
 });
 
+test("durable: a subclass of Array in a tool's result is stored as a plain list", async () => {
+  class Rows extends Array<number> {
+    sum() {}
+  }
+  const seen = await runAndReplay(ai.tool({ inputSchema, execute: () => Rows.of(1, 2) }));
+  assert.deepEqual(seen.stored, [1, 2]);
+});
+
 test("chat: the model and the page get plain forms, in this answer and in later ones", async () => {
   const { Box } = declareBox();
   const tools = {

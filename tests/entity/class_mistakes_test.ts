@@ -1,22 +1,20 @@
-/** Classes whose data would not come back after a sleep get a warning, and others get none. */
+/** Classes whose data would not come back after a sleep are refused or get a warning. */
 
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { Box, code, Rig } from "./rig.ts";
+import { code, Rig } from "./rig.ts";
 
-test("entity: warns when the state has a subclass of Array, Map or Set", async () => {
+test("entity: a subclass of Array, Map or Set with a method of its own fails the call", async () => {
   await using rig = await Rig.start(1);
-  rig.declare(Box);
-  await rig.run(rig.at("a").run(code((self) => self.add([[], new Map(), new Set(), new Date(0)]))));
-  assert.deepEqual(rig.warnings, []);
   for (const base of [Array, Map, Set] as (new () => object)[]) {
-    await rig.run(rig.at(base.name).run(code((self) => self.add(new (class extends base {})()))));
-    await rig.cluster.advance(61_000);
-    await rig.run(rig.at(base.name).add(1));
-    assert.match(rig.warnings.splice(0).join("\n"), /^a subclass of Array, Map or Set.*$/);
-    rig.declare(class extends Box {});
+    class Sorted extends base {
+      first() {}
+    }
+    const adding = code((self) => self.add(new Sorted()));
+    await assert.rejects(rig.run(rig.at("a").run(adding)), /Sorted.* would lose its "first"/);
   }
+  assert.deepEqual([await rig.run(rig.at("a").items()), rig.warnings], [[], []]);
 });
 
 test("entity: warns when a collection is renamed", async () => {

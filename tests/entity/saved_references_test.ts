@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { Box, code, Rig } from "./rig.ts";
+import { Box, code, pause, Rig } from "./rig.ts";
 
 const REPLACED = /through a saved reference/;
 
@@ -111,4 +111,28 @@ test("entity: a constant and a new field of the initial state may change after a
   const change = code((self) => (constant.push(1), (self as Grown).state.added.push(1)));
   for (const length of [1, 2]) assert.equal(await rig.run(box.run(change)), length);
   assert.deepEqual([constant, rig.warnings], [[0, 1, 1], []]);
+});
+
+test("entity: an instance in the initial state whose data has a time stamp fails no call after a wake", async () => {
+  class Stamped extends Tally {}
+  pul.valueClass(Stamped, {
+    name: "Stamped",
+    toData: (tally) => ({ count: tally.count, savedAt: Date.now() }),
+    fromData: ({ count }) => new Stamped(count),
+  });
+  class Counting extends Box {
+    override state = { items: [new Stamped()] };
+  }
+  await using rig = await Rig.start(1, { idleMs: 100 }, Counting);
+  const raising = code(async (self) => {
+    const tally = self.state.items[0] as Tally;
+    await pause(5);
+    tally.raise();
+    return tally.count;
+  });
+  for (const count of [1, 2, 3, 4]) {
+    assert.equal(await rig.run(rig.at("a").run(raising)), count);
+    await rig.cluster.advance(count % 2 === 1 ? 1_000 : 10);
+  }
+  assert.deepEqual(rig.warnings, []);
 });

@@ -81,7 +81,7 @@ test("entity: a change inside an instance is stored, and is undone if its call f
   }
 });
 
-test("entity: a toData that encrypts makes no reading call a write, and hides no change", async () => {
+test("entity: any change in an instance whose toData encrypts is stored", async () => {
   const { Box } = declareBox();
   const Secret = declareSecret();
   await using rig = await Rig.start(1, IDLE);
@@ -91,24 +91,25 @@ test("entity: a toData that encrypts makes no reading call a write, and hides no
   const changes: ((items: Items) => unknown)[] = [
     ([secret]) => secret.text = "by a setter",
     ([secret]) => secret.label = "a public field",
-    ([secret]) => secret.label = new Error("an object in it"),
+    ([secret]) => secret.rotate(),
     ([, box]) => (box.read() as Items)[0].text = "within another class",
     ([, box]) => (box.read() as unknown[]).push("beside it"),
   ];
+  const shown = code(({ state }) => {
+    const [secret, box] = state.items as Items;
+    const inBox = box.read() as Items;
+    return [secret.text, secret.label, secret.version(), inBox[0].text, inBox.length];
+  });
   for (const change of changes) {
-    const { writes } = rig;
-    for (const pauseMs of [0, 10_000, 0]) {
-      await rig.cluster.advance(pauseMs);
-      await rig.run(rig.at("a").items());
-    }
-    assert.equal(rig.writes, writes);
     await rig.run(rig.at("a").run(code(({ state }) => change(state.items as Items))));
-    assert.equal(rig.writes, writes + 1);
+    const changed = await rig.run(rig.at("a").run(shown));
+    await rig.cluster.advance(10_000);
+    assert.deepEqual(await rig.run(rig.at("a").run(shown)), changed, `${change}`);
   }
-  assert.equal(rig.warnings.length, 1); // it asks for compareBy
+  assert.deepEqual(rig.warnings, []);
 });
 
-test("entity: with compareBy, any change in an encrypted instance is stored, without a warning", async () => {
+test("entity: with compareBy, only a change in an encrypted instance causes a write", async () => {
   const Secret = declareSecret({ hasCompareBy: true });
   await using rig = await Rig.start(1, IDLE);
   await rig.run(rig.at("a").add(new Secret("a")));

@@ -90,10 +90,12 @@ export function declareSecret(
   let nonce = 0;
   pul.valueClass(Secret, {
     name: `Secret${declared}`,
-    toData: ({ label, text }) => ({ cipher: JSON.stringify([nonce++, label, text]) }),
+    toData: (one) => ({ cipher: JSON.stringify([nonce++, one.label, one.text, one.version()]) }),
     fromData({ cipher }) {
-      const [, label, text] = JSON.parse(cipher);
-      return Object.assign(new Secret(text), { label });
+      const [, label, text, version] = JSON.parse(cipher);
+      const secret = Object.assign(new Secret(text), { label });
+      while (secret.version() < version) secret.rotate();
+      return secret;
     },
     ...options.hasCompareBy && { compareBy: (secret: Secret) => [secret.text, secret.version()] },
   });

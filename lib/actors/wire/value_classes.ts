@@ -35,7 +35,8 @@ export interface ValueClassOptions<T, D> {
   /**
    * Returns the data that an entity compares after each call, to notice a change in an instance. It
    * is never sent or stored. Set it if `toData` gives another result each time, as when it
-   * encrypts, or if it is slow. For a class whose instances never change, `() => 0` will do.
+   * encrypts, since every call causes writes otherwise. Set it too if `toData` is slow. For a class
+   * whose instances never change, `() => 0` will do.
    *
    * @default toData
    */

@@ -315,3 +315,14 @@ test("an undeclared instance that has nothing to lose arrives as plain data", ()
     [{ id: 1 }, { id: 1, name: "a" }, { id: 1 }, new Set(["a"]), { query: 1 }, { realm: 1 }],
   );
 });
+
+test("a subclass of Array is refused if it has a method, and else arrives as a list", () => {
+  class Rows extends Array<number> {}
+  class Sorted extends Rows {
+    insert() {}
+  }
+  assert.throws(() => encode({ rows: Sorted.of(1) }), /value.rows.*"insert": send a plain list$/);
+  for (const list of [Rows.of(1), runInNewContext("[1]"), Object.setPrototypeOf([1], null)]) {
+    assert.deepEqual(encode(list), encode([1]));
+  }
+});

@@ -47,7 +47,6 @@ export class Snapshot {
   readonly #others: Part[] = [];
   #instances: InstanceChecks | undefined = undefined;
   #size = 0;
-  #subclass: string | undefined = undefined;
   #nextAt = -Infinity;
 
   /** @param ignored Objects to leave out, with all that only they refer to. */
@@ -69,14 +68,9 @@ export class Snapshot {
     return this.#size;
   }
 
-  /** The name of a subclass of `Array`, `Map` or `Set` in it, which is stored as its base class. */
-  get subclass(): string | undefined {
-    return this.#subclass;
-  }
-
-  /** The name of a declared class in it in which a change may go unnoticed. */
-  get unsteadyClass(): string | undefined {
-    return this.#instances?.unsteadyClass;
+  /** Its instances of declared classes. */
+  get instances(): readonly Part[] {
+    return this.#instances?.parts ?? [];
   }
 
   /** False if anything differs, or was replaced by an equal copy. */
@@ -102,7 +96,7 @@ export class Snapshot {
     for (const [value, contents] of groupsOf(this.#objects)) yield objectPart(value, contents);
     for (const [value, contents] of groupsOf(this.#lists)) yield listPart(value, contents);
     yield* this.#others;
-    yield* this.#instances?.parts ?? [];
+    yield* this.instances;
   }
 
   /** Undoes all changes of `root` in place, and tells whether that was possible. */
@@ -148,7 +142,6 @@ export class Snapshot {
       this.#lists.push(item);
       if (isObject(item)) found.add(item);
     }
-    this.#subclass ??= subclassOf(list);
     this.#size += 1 + list.length;
   }
 
@@ -162,7 +155,6 @@ export class Snapshot {
     const contents = contentsOf(value);
     for (const item of contents) if (isObject(item)) found.add(item);
     this.#others.push(otherPart(value, contents));
-    this.#subclass ??= subclassOf(value);
     this.#size += 1 + (isBuffer(value) ? value.byteLength : contents.length);
   }
 
@@ -269,11 +261,6 @@ function refill(value: object, contents: readonly unknown[]): void {
 
 function areSame(now: readonly unknown[], before: readonly unknown[]): boolean {
   return now.length === before.length && before.every((item, at) => isSame(item, now[at]));
-}
-
-function subclassOf(value: object): string | undefined {
-  const base = [Array, Map, Set].find((base) => value instanceof base);
-  return base === undefined || value.constructor === base ? undefined : value.constructor.name;
 }
 
 function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {

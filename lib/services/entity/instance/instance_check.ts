@@ -7,8 +7,7 @@
  *
  * - An object that is the same both times belongs to the state, and the snapshot watches it.
  * - An object that is made for each call is compared by its contents.
- * - A part that differs, as encrypted bytes do, is left out, or each call would be a write. The
- *   public fields and the getters of the instance are then compared too.
+ * - A part that differs, as encrypted bytes do, always counts as changed.
  *
  * @module
  */
@@ -23,9 +22,6 @@ import type { Part } from "./change_check.ts";
 /** Tells whether a part of an instance's data is as it was. */
 type Check = (now: unknown) => boolean;
 
-/** The check of a part that differs each time. */
-const ANYTHING: Check = () => true;
-
 /** The check of a part that cannot be compared. The encoded state then decides about a write. */
 const NOTHING: Check = () => false;
 
@@ -33,15 +29,11 @@ const NOTHING: Check = () => false;
 export class InstanceChecks {
   /** About how many values the checks look at. */
   size = 0;
-  /** The name of a class whose data cannot be compared in full, since it differs each time. */
-  unsteadyClass: string | undefined = undefined;
   /** The instances that were added. */
   readonly parts: Part[] = [];
   readonly #held: Set<object>;
   /** The objects that were made for a call. One that occurs again is shared, or in a cycle. */
   readonly #made = new WeakSet<object>();
-  /** How many parts have differed between the two calls so far. */
-  #differences = 0;
 
   /** @param held Gets the objects that the instances hold, which the caller must watch. */
   constructor(held: Set<object>) {
@@ -60,14 +52,8 @@ export class InstanceChecks {
   /** If the class's function throws, the instance counts as changed. The encoder reports it. */
   #checkOf(instance: object, form: ClassForm): () => boolean {
     try {
-      const before = this.#differences;
-      const data = this.#check(form.compareBy(instance), form.compareBy(instance));
-      if (this.#differences === before) return () => passes(data, form.compareBy, instance);
-      this.unsteadyClass ??= form.nameOf(instance);
-      const visible = this.#check(publicPartsOf(instance), publicPartsOf(instance));
-      return () =>
-        passes(visible, publicPartsOf, instance) &&
-        (data === ANYTHING || passes(data, form.compareBy, instance));
+      const check = this.#check(form.compareBy(instance), form.compareBy(instance));
+      return () => passes(check, form, instance);
     } catch {
       return () => false;
     }
@@ -80,24 +66,16 @@ export class InstanceChecks {
       if (isObject(one)) this.#held.add(one);
       return (now) => Object.is(now, one);
     }
-    const check = isObject(one) && isLike(other, one) ? this.#contentsCheck(one, other) : undefined;
-    if (check === undefined) this.#differences++;
-    return check ?? ANYTHING;
-  }
-
-  /** `undefined` if the two objects have different bytes, or not equally many parts. */
-  #contentsCheck(one: object, other: object): Check | undefined {
+    if (!isObject(one) || !isLike(other, one)) return NOTHING;
     if (isBytes(one) && isBytes(other)) {
       const bytes = bytesOf(one).slice();
-      if (!isSameBytes(bytes, bytesOf(other))) return undefined;
       return (now) => isBytes(now) && isSameBytes(bytesOf(now), bytes);
     }
     if (this.#made.has(one)) return NOTHING;
     this.#made.add(one);
     const parts = partsOf(one);
     const again = partsOf(other);
-    if (parts === undefined || again === undefined) return NOTHING;
-    if (parts.length !== again.length) return undefined;
+    if (parts === undefined || parts.length !== again?.length) return NOTHING;
     const checks = parts.map((part, at) => this.#check(part, again[at]));
     const prototype: unknown = Object.getPrototypeOf(one);
     return (now) => {
@@ -108,9 +86,9 @@ export class InstanceChecks {
   }
 }
 
-function passes(check: Check, read: (instance: object) => unknown, instance: object): boolean {
+function passes(check: Check, form: ClassForm, instance: object): boolean {
   try {
-    return check(read(instance));
+    return check(form.compareBy(instance));
   } catch {
     return false;
   }
@@ -131,22 +109,6 @@ function partsOf(value: object): readonly unknown[] | undefined {
   const prototype: unknown = Object.getPrototypeOf(fields);
   const isHidden = names.length === 0 && prototype !== Object.prototype && prototype !== null;
   return isHidden ? undefined : [...names, ...Object.values(fields)];
-}
-
-/** The own fields of an instance, and the values of the getters of its classes. */
-function publicPartsOf(instance: object): unknown[] {
-  const parts: unknown[] = [...Object.keys(instance), ...Object.values(instance)];
-  let level = Object.getPrototypeOf(instance);
-  for (; level !== null && level !== Object.prototype; level = Object.getPrototypeOf(level)) {
-    for (const { get } of Object.values(Object.getOwnPropertyDescriptors(level))) {
-      try {
-        if (get !== undefined) parts.push(get.call(instance));
-      } catch {
-        parts.push(undefined); // a getter may refuse, as that of a locked secret does
-      }
-    }
-  }
-  return parts;
 }
 
 function isLike(value: unknown, model: object): value is object {

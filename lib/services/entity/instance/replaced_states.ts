@@ -11,7 +11,8 @@
  * @module
  */
 
-import { Snapshot } from "./change_check.ts";
+import { classFormOf, DECLARED_CLASSES } from "../../../actors/wire/class_rules.ts";
+import { type Part, Snapshot } from "./change_check.ts";
 
 /** References are usually saved at the start or in the last call, so the middle ones make room. */
 const MAX_STATES = 3;
@@ -22,6 +23,11 @@ export class ReplacedStates {
   /** Their parts that may change, since they are still in use. */
   #spared: WeakSet<object> | undefined = undefined;
   #snapshot: Snapshot;
+  /**
+   * Copies of their instances, which no code can reach. If those change too, the data of a class
+   * changes by itself, as with a time stamp.
+   */
+  #controls: Snapshot | undefined = undefined;
   #isChanged = false;
 
   constructor(state: unknown) {
@@ -46,6 +52,11 @@ export class ReplacedStates {
    */
   check(label: string, inUse: Iterable<Snapshot>): void {
     const changed = new Set(changedIn(this.#snapshot));
+    if (this.#controls?.surelyMatches(this.#controls.root) === false) {
+      for (const { value } of this.#snapshot.instances) {
+        if (changed.delete(value)) this.#spare(value);
+      }
+    }
     this.#snapshot = this.#takeSnapshot(); // first, since a constructor in `inUse` may commit
     for (const snapshot of inUse) {
       for (const { value } of snapshot.parts()) if (changed.delete(value)) this.#spare(value);
@@ -73,13 +84,23 @@ export class ReplacedStates {
 
   #takeSnapshot(): Snapshot {
     const snapshot = new Snapshot(this.#states, this.#spared);
-    if (snapshot.surelyMatches(this.#states)) return snapshot;
+    if (snapshot.instances.length === 0 && snapshot.surelyMatches(this.#states)) return snapshot;
     // An instance that cannot be compared always counts as changed.
     for (const part of changedIn(snapshot)) this.#spare(part);
+    this.#controls = new Snapshot(snapshot.instances.map(copyOf));
     return new Snapshot(this.#states, this.#spared);
   }
 }
 
 function changedIn(snapshot: Snapshot): object[] {
   return snapshot.parts().filter((part) => !part.matches()).map(({ value }) => value).toArray();
+}
+
+function copyOf({ value }: Part): object | undefined {
+  const form = classFormOf(value);
+  try {
+    return form && DECLARED_CLASSES.revive(form.nameOf(value), form.toData(value));
+  } catch {
+    return undefined; // the codec reports that when it meets the class
+  }
 }
