@@ -376,4 +376,5 @@ test("entity timer: a stored timer still runs, although its time or its cron wou
   rig.records.store('"a"', codec.toRecord({ version: 1, state, timers }), 0);
   await rig.cluster.advance(70_000);
   assert.deepEqual(await rig.run(rig.at("a").items()), ["seconds", "aws", "aws"]);
+  assert.match(rig.warnings.join("\n"), /^a stored timer .* form of AWS.* write "0 1 \* \* \*"$/);
 });

@@ -10,6 +10,7 @@
 
 import { LocalAsk } from "../../../actors/actor/calls/local_ask.ts";
 import { TraceChain } from "../../../actors/actor/calls/trace_chain.ts";
+import { faultOfAwsCron } from "../aws_cron.ts";
 import { loadCron } from "../cron.ts";
 import { isOwnConflict } from "../errors.ts";
 import {
@@ -112,7 +113,10 @@ export class TimerRun implements TransactionEnd {
    */
   begin(ownedSince: number): Promise<unknown> | undefined {
     const { name, dueAt, failures, cron } = this.#due;
-    const { writer, node: { random } } = this.#cell;
+    const { host, writer, node: { random } } = this.#cell;
+    // Releases up to 0.7.0 have accepted such a timer. Only its author knows which times it means.
+    const fault = cron && faultOfAwsCron(cron);
+    if (fault) host.warnOnce(`a stored timer runs too often: ${fault}`, { timer: name, cron });
     const loading = cron === undefined ? undefined : loadCron();
     if (failures === 0 && dueAt > ownedSince) return loading;
     // The jitter separates the timer that killed the process from others that ran at that time.
