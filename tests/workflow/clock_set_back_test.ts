@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { loadCron } from "../../lib/services/entity/cron.ts";
+import { RateWindow } from "../../lib/services/workflow/rates/rate_window.ts";
 import { NodeClock } from "../../lib/testing/time/node_clock.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { code, KEYS, Rig as EntityRig } from "../entity/rig.ts";
@@ -131,6 +132,19 @@ test("a rate limit goes on at its rate when the clock is set back", async () => 
   assert.deepEqual(seen, [2, 4, 6]);
 });
 
+test("a permit and a provider's pause keep their length when the clock is set back", () => {
+  const rule = { name: "api", count: 1, tokens: Infinity, perMs: 12_800 };
+  const pause = { used: [], unused: [], tokens: 0, holdMs: 2_000 };
+  const changes = [(one: RateWindow) => one.grant(), (one: RateWindow) => one.apply(pause)];
+  for (const change of changes) {
+    const fast = new RateWindow(rule, { usage: [], heldUntil: 0 }, DAY + HOUR);
+    change(fast);
+    const corrected = new RateWindow(rule, fast.stored, DAY);
+    const later = new RateWindow(rule, corrected.stored, DAY + 1_000);
+    assert.deepEqual([later.room, later.nextChangeAt], [0, fast.nextChangeAt - HOUR]);
+  }
+});
+
 test("a schedule goes on when a clock that was a day fast is corrected", async () => {
   for (const overlap of ["allow", "skip"] as const) {
     using clock = fastClock(DAY);
@@ -155,4 +169,17 @@ test("a failed job is retried after its delay when the clock is set back", async
   clock.correct();
   await cluster.advance(11_000);
   assert.deepEqual(attempts, [1, 2]);
+});
+
+test("a delay does not end early because a node has started before its clock was set", async () => {
+  await using rig = await EntityRig.start(1);
+  await rig.run(rig.at("a").run(schedule({ afterMs: DAY })));
+  rig.cluster.kill(0);
+  using clock = fastClock(-Date.UTC(2000, 0, 1));
+  await rig.cluster.restart(0);
+  rig.host(0);
+  await rig.cluster.advance(5_000);
+  clock.correct();
+  await rig.cluster.advance(5_000);
+  assert.deepEqual(await rig.run(rig.at("a").items()), []);
 });

@@ -130,6 +130,32 @@ function streaming(pauseMs: number, options = ONCE) {
   return { seen, body };
 }
 
+test("a replica whose clock is behind leaves a running step and a sleep alone", async () => {
+  for (const behindMs of [3_000, 8_000, 300_000]) {
+    await using replicas = await Replicas.start();
+    const { cluster } = replicas;
+    const { clock } = hostOf(cluster.at(1).system);
+    const wallTime = clock.wallTime.bind(clock);
+    const { seen, body } = streaming(500);
+    let hasSlept = false;
+    const [first, slow] = await replicas.run((run) => {
+      const nap = run.sleep("nap", { afterMs: 60_000 }).then(() => hasSlept = true);
+      return Promise.all([body(run), nap]);
+    });
+    await cluster.run(first.start());
+    clock.wallTime = () => wallTime() - behindMs;
+    for (let n = 0; n < 5; n++) {
+      await cluster.run(slow.send("note", n));
+      await cluster.advance(11_000);
+    }
+    assert.deepEqual(
+      [seen, hasSlept],
+      [{ attempts: 1, aborts: 0, events: upTo(5) }, false],
+      `${behindMs}`,
+    );
+  }
+});
+
 test("events from another replica reach a streaming run once and in order", async () => {
   await using replicas = await Replicas.start();
   const { seen, body } = streaming(1);

@@ -10,8 +10,13 @@
 
 /** The clocks of two nodes may differ by this much without either counting as set back. */
 const TOLERANCE_MS = 5_000;
+/**
+ * A clock that is further behind has not been set yet, as after a boot. Waits that began again by
+ * it would all end once it is set.
+ */
+const MAX_BACK_MS = 2 * 365 * 86_400_000;
 
 /** Whether a time that was once the present lies in the future. */
 export function isSetBack(setAt: number | undefined, now: number): setAt is number {
-  return setAt !== undefined && setAt > now + TOLERANCE_MS;
+  return setAt !== undefined && setAt > now + TOLERANCE_MS && setAt < now + MAX_BACK_MS;
 }

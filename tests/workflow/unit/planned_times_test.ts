@@ -51,3 +51,11 @@ test("previousTime undoes a step to the next time, also over years and while the
   const first = { cron: "0 0 29 2 *", timeZone: "UTC", nextAt: Date.UTC(1972, 1, 29) };
   assert.equal(previousTime(first), undefined);
 });
+
+test("planSchedule repeats no time on a host whose clock is a few seconds behind", async () => {
+  await loadCron();
+  const declared = { cron: "* * * * * *", timeZone: "UTC" };
+  const schedule = { ...declared, nextAt: Date.UTC(2000, 0, 1) };
+  const plan = planSchedule(declared, schedule, schedule.nextAt - 4_000);
+  assert.deepEqual(plan, { plannedAt: undefined, schedule });
+});

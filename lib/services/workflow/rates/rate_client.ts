@@ -18,7 +18,6 @@ import { Backoff } from "../../../base/platform/backoff.ts";
 import { sleep } from "../../../base/platform/clock.ts";
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
 import {
-  MAX_PAUSE_MS,
   RATE_LIMIT_KEY,
   RATE_LIMIT_PREFIX,
   type RateAnswer,
@@ -30,6 +29,8 @@ import {
 import { RatePermit } from "./rate_permit.ts";
 
 const MAX_BATCH_ASKS = 256;
+/** The longest pause that a provider can impose on all users of a limit. */
+const MAX_PAUSE_MS = 60_000;
 const FIRST_RETRY_MS = 10;
 const LAST_RETRY_MS = 2_000;
 /**

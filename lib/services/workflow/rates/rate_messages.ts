@@ -32,8 +32,6 @@ export const RATE_LIMIT_KEY = "window";
 
 /** For how long after its request a permit lets an attempt start. */
 export const PERMIT_MS = 10_000;
-/** The longest pause that a provider can impose on all users of a limit. */
-export const MAX_PAUSE_MS = 60_000;
 /**
  * For how long the limiter keeps trying to call a step. A queued step that is not called asks again
  * by itself, after this time at the earliest.

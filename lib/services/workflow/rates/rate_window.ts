@@ -13,7 +13,7 @@
  */
 
 import { isSetBack } from "../../hosting/clock_set_back.ts";
-import { MAX_PAUSE_MS, PERMIT_MS, type RateBatch, type RateGrant } from "./rate_messages.ts";
+import { PERMIT_MS, type RateBatch, type RateGrant } from "./rate_messages.ts";
 
 /** Times are rounded up to this fraction of the window, which bounds the stored list. */
 const GRAINS = 128;
@@ -41,6 +41,8 @@ export interface StoredWindow {
   usage: Usage[];
   /** The end of the pause that a provider has asked for. */
   heldUntil: number;
+  /** When a time was last added; see `hosting/clock_set_back.ts`. */
+  setAt?: number | undefined;
 }
 
 /** The window of a limit at one moment. */
@@ -49,19 +51,18 @@ export class RateWindow {
   readonly #rule: RateRule;
   readonly #usage = new Map<number, Usage>();
   #pausedUntil: number;
+  #setAt: number | undefined;
   #starts = 0;
   #tokens = 0;
 
   constructor(rule: RateRule, stored: StoredWindow, now: number) {
     this.now = now;
     this.#rule = rule;
-    // The clock may have been set back, so no stored time counts as later than it can be.
-    this.#pausedUntil = stored.heldUntil > now ? Math.min(stored.heldUntil, now + MAX_PAUSE_MS) : 0;
-    const latest = this.#rounded(now + PERMIT_MS + MAX_TRAVEL_MS);
-    for (const usage of stored.usage) {
-      if (isSetBack(usage.at, latest)) this.#add({ ...usage, at: this.#rounded(now) });
-      else if (this.#endOf(usage) > now) this.#add(usage);
-    }
+    const backMs = isSetBack(stored.setAt, now) ? stored.setAt - now : 0;
+    this.#setAt = backMs > 0 ? now : stored.setAt;
+    this.#pausedUntil = stored.heldUntil - backMs;
+    const usages = stored.usage.map((usage) => ({ ...usage, at: usage.at - backMs }));
+    for (const usage of usages) if (this.#endOf(usage) > now) this.#add(usage);
   }
 
   /** How many attempts may start now. */
@@ -78,7 +79,7 @@ export class RateWindow {
   }
 
   get stored(): StoredWindow {
-    return { usage: [...this.#usage.values()], heldUntil: this.#pausedUntil };
+    return { usage: [...this.#usage.values()], heldUntil: this.#pausedUntil, setAt: this.#setAt };
   }
 
   /** Counts one start. The caller has checked that there is room. */
@@ -86,6 +87,7 @@ export class RateWindow {
     const travelMs = Math.min(MAX_TRAVEL_MS, TRAVEL_SHARE * this.#rule.perMs);
     const countedAt = this.#rounded(this.now + PERMIT_MS + travelMs);
     this.#add({ at: countedAt, starts: 1, tokens: 0 });
+    this.#setAt = this.now;
     return { kind: "permit", countedAt, travelMs };
   }
 
@@ -102,6 +104,7 @@ export class RateWindow {
     }
     if (tokens > 0) this.#add({ at, starts: 0, tokens });
     if (holdMs > 0) this.#pausedUntil = Math.max(this.#pausedUntil, this.now + holdMs);
+    if (used.length + tokens + holdMs > 0) this.#setAt = this.now;
   }
 
   #add({ at, starts, tokens }: Usage): void {

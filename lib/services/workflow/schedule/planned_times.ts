@@ -10,6 +10,7 @@
  */
 
 import { latestCronTime, nextCronTime } from "../../entity/workflow_support.ts";
+import { isSetBack } from "../../hosting/clock_set_back.ts";
 import type { WorkflowSchedule } from "../workflow_types.ts";
 
 /**
@@ -74,7 +75,8 @@ function firstOpenTime(
   if (stored === undefined) return timeAfter(declared, now);
   const { cron, timeZone, nextAt } = stored;
   if (cron === declared.cron && timeZone === declared.timeZone) {
-    return Math.min(nextAt, latestCronTime(cron, timeZone, now)); // the clock may have been set back
+    const latestAt = latestCronTime(cron, timeZone, now);
+    return isSetBack(nextAt, latestAt) ? latestAt : nextAt;
   }
   const hasJustCome = nextAt <= now && now < nextAt + ON_TIME_MS;
   if (hasJustCome && timeAfter(declared, nextAt - 1) === nextAt) return nextAt;
