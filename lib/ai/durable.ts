@@ -171,8 +171,8 @@ const OPTIONS = {
  * if a deploy has removed a tool that it has called.
  *
  * Wrap a model that `prepareStep` returns as `durable(run, { model, tools }).model`. Otherwise it
- * is not durable, and its call of a tool fails the run. So does an approval in `messages`. The SDK's
- * downloads are not durable.
+ * is not durable, and its call of a tool fails the run. So does an approval in `messages`. The
+ * SDK's downloads are not durable.
  *
  * @param run The first argument of the workflow.
  * @param options The model and the tools.

@@ -9,8 +9,9 @@
  * bound of 50 messages, a history that has grown to 52 is cut to 24.
  *
  * If the model of an earlier answer had no room for a turn, that turn and all older ones are cut
- * too. Whatever else such a model has not got stays out as well (`kept_messages.ts`). Those changes are
- * _guesses_, which a trial ignores. Only a turn whose own answer was refused stays out of that too.
+ * too. Whatever else such a model has not got stays out as well (`kept_messages.ts`). Those changes
+ * are _guesses_, which a trial ignores. Only a turn whose own answer was refused stays out of that
+ * too.
  *
  * @module
  */
@@ -125,23 +126,18 @@ export async function historyOf(
   const form = oldest?.whole === undefined ? "short" : "whole";
   const messages = [...kept.flatMap((turn) => turn[form] ?? []), question];
   const omissions = omissionsOf(turns.filter((one) => !one.isOmitted).map(({ turn }) => turn));
-  const guesses = guessesOf(turns);
+  const history = { messages, omissions, guesses: guessesOf(turns) };
   const last = turns[kept.length]?.turn;
-  if (last === undefined) return { messages, omissions, guesses };
+  if (last === undefined) return history;
 
   const end = (oldest?.total.characters ?? 0) + room.cutCharacters;
   const cut = turns.slice(kept.length).filter(({ total }) => total.characters <= end).reverse();
   const cutMessages = cut.flatMap(({ short }) => short).map(withoutFiles);
   const start = last.position + 1;
-  return {
-    messages,
-    omissions,
-    guesses,
-    cut: { lastId: last.answer.id, start, messages: cutMessages },
-  };
+  return { ...history, cut: { lastId: last.answer.id, start, messages: cutMessages } };
 }
 
-/** Returns the turns that have cut or shortened others, or have left out one that was not refused. */
+/** The turns that have cut or shortened others, or have left out one that was not refused. */
 function guessesOf(turns: readonly KeptTurn[]): PlacedTurn[] {
   const harmless = turns.filter((one) => one.isOmitted && !wasRefused(one.turn));
   return turns.filter((one) => one.hasChanges).map(({ turn }) => turn).filter((one) =>

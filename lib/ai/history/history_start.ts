@@ -9,7 +9,8 @@
  *
  * What a model's refusal has taken out of the history is only a guess (`history.ts`). So the next
  * answer is a _trial_, which gets the history without the guesses. If that is refused too, the next
- * trials come after 2, 4, 8 and more answers. A trial that passes undoes the guesses and their cuts.
+ * trials come after 2, 4, 8 and more answers. A trial that passes undoes the guesses and their
+ * cuts.
  *
  * @module
  */

@@ -19,8 +19,9 @@
  * chat stores them with the answer.
  *
  * A request that works proves little: the refusal may have passed, or a small fallback model may
- * have answered. So some later answers are _trials_ of the whole history (`history/history_start.ts`
- * says which). If a trial is refused, the next request has the history that is known to work.
+ * have answered. So some later answers are _trials_ of the whole history
+ * (`history/history_start.ts` says which). If a trial is refused, the next request has the history
+ * that is known to work.
  *
  * @module
  */
@@ -55,8 +56,7 @@ export interface Fitted {
 }
 
 /** What earlier refusals have taken out of a history, and a trial has put back. */
-export interface Trial extends Required<Pick<Fitted, "shortCount">> {
-  readonly cutCount: number;
+export interface Trial extends Required<Pick<Fitted, "cutCount" | "shortCount">> {
   readonly omissions: readonly Omission[];
 }
 
@@ -70,7 +70,7 @@ export interface HistoryChanges {
   /** The id of the newest message that it has got without large results, like all before it. */
   readonly lastShortId?: string | undefined;
   readonly omission?: Omission | undefined;
-  /** Set if it has accepted a trial. Later histories then ignore what earlier answers have stored. */
+  /** Set if it has accepted a trial. Later histories then ignore the changes of earlier answers. */
   readonly hasPassedTrial?: true;
 }
 

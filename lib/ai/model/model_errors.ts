@@ -24,27 +24,15 @@ type Pause = number | "never" | undefined;
 const MISTAKE =
   /^AI_(?:Load\w+|Invalid(?:Argument|Prompt)|NoSuch\w+|UnsupportedFunctionality)Error$/;
 
+/** The statuses below 500 that report an outage, as Groq's 498. The SDK does not retry them. */
+const OUTAGES: readonly number[] = [424, 498, 499];
+
 /**
  * The statuses below 500 that say nothing of a request's content. They are about the key, the
- * credit, the name of the model, or the moment, as Groq's 498 for a lack of capacity. A 403 may be too, but OpenRouter's moderation and
+ * credit, the name of the model, or the moment. A 403 may be too, but OpenRouter's moderation and
  * firewalls also answer with it.
  */
-const IMPERSONAL_STATUSES: readonly number[] = [
-  401,
-  402,
-  404,
-  407,
-  408,
-  409,
-  424,
-  425,
-  429,
-  498,
-  499,
-];
-
-/** The statuses below 500 that report an outage, although the SDK does not retry them. */
-const OUTAGE_STATUSES: readonly number[] = [424, 498, 499];
+const IMPERSONAL_STATUSES: readonly number[] = [401, 402, 404, 407, 408, 409, 425, 429, ...OUTAGES];
 
 /** What Gemini and xAI say of a wrong key, and Anthropic of credit and limits. All answer 400. */
 const NO_ACCESS =
@@ -176,7 +164,7 @@ export function isFinal(error: unknown): boolean {
   // The status of a refused history may be 500, or 200 in a stream.
   if (refusalOf(error) !== undefined || isAboutSetup(error)) return true;
   const { name = "", isRetryable, statusCode } = asCallError(error);
-  if (statusCode !== undefined && OUTAGE_STATUSES.includes(statusCode)) return false;
+  if (statusCode !== undefined && OUTAGES.includes(statusCode)) return false;
   const wasAccepted = statusCode !== undefined
     ? statusCode < 300
     : name === "AI_StreamProviderError";

@@ -129,13 +129,9 @@ export function durableTool(declared: Tool, plan: ToolPlan): Tool {
     toModelOutput: (result) => modelOutputOf(tool, result),
     async execute(given: unknown, options: DurableToolOptions) {
       const { input, view } = await admit(given, options, plan);
-      return await call((own) => execute.call(tool, input, own), options, {
-        ...plan,
-        view,
-        input,
-        isOnce,
-      })
-        .catch((error) => emitError(error, options, { ...plan, view }));
+      const admitted = { ...plan, view, input, isOnce };
+      return await call((own) => execute.call(tool, input, own), options, admitted)
+        .catch((error) => emitError(error, options, admitted));
     },
   };
 }
@@ -237,7 +233,7 @@ function interrupted(name: string): Error {
   );
 }
 
-/** @param plan Its `isOnce` says that the tool has `replay: "never"`, so it gets no second attempt. */
+/** @param plan With `isOnce`, the tool has `replay: "never"`, and gets no second attempt. */
 function callInStep(
   execute: Execute,
   options: DurableToolOptions,

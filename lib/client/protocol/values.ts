@@ -80,10 +80,7 @@ export function checkPlain(value: object): void {
   });
 }
 
-function hooksOf(
-  { classes, errors }: ValueRules,
-  detach?: DetachUpload,
-): CodecHooks {
+function hooksOf({ classes, errors }: ValueRules, detach?: DetachUpload): CodecHooks {
   return {
     hasValueForms: true,
     classes,

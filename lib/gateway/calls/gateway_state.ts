@@ -16,7 +16,6 @@ import { hostOf, type ServiceHost } from "../../actors/system/services/service_h
 import type { Rule, Target } from "../exposure.ts";
 import type { GatewaySettings } from "../gateway_options.ts";
 import { AbandonedChecks } from "./abandoned_checks.ts";
-import { AnswerEncoder } from "./answer_encoder.ts";
 import { Destinations } from "./destinations.ts";
 import { StreamStore } from "./stream_store.ts";
 
@@ -46,7 +45,6 @@ export class GatewayState {
    */
   readonly resources: ServiceHost;
   readonly destinations: Destinations;
-  readonly answers: AnswerEncoder;
   readonly store: StreamStore;
   /** The schemas and `allow` callbacks that still run for cancelled calls. */
   readonly abandoned: AbandonedChecks;
@@ -72,7 +70,6 @@ export class GatewayState {
     this.#app = app;
     this.#system = system;
     this.destinations = new Destinations(system, settings);
-    this.answers = new AnswerEncoder();
     this.store = new StreamStore(settings, this.resources);
     this.abandoned = new AbandonedChecks(limits, this.resources);
     this.checkWarnings = new RateLimitedWarnings(this.resources.clock, this.resources.logger);

@@ -25,6 +25,7 @@ import { tooSlow } from "../../http/request_body.ts";
 import type { AcceptedSocket, SocketEvents } from "../../base/contracts/http_handler.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { Timer } from "../../base/platform/clock.ts";
+import { encodeFailure } from "../calls/answer_encoder.ts";
 import type { Caller, GatewayState, Work } from "../calls/gateway_state.ts";
 import { decode } from "./restricted_decoder.ts";
 import { ConnectionCalls } from "./connection_calls.ts";
@@ -131,7 +132,7 @@ export class ClientConnection implements SocketEvents, Work {
   abort(reason: unknown): void {
     if (this.#isClosed) return;
     const error = this.#gatewayState.report(reason);
-    this.#outbox.add(Frame.failure, 0, this.#gatewayState.answers.encodeFailure(error));
+    this.#outbox.add(Frame.failure, 0, encodeFailure(error));
     this.#flush();
     this.onClose();
   }

@@ -20,7 +20,7 @@ import {
 import { encode } from "../../client/protocol/values.ts";
 import { type BodyShare, OBJECT_BYTES } from "../../http/body_budget.ts";
 import { badRequest, HttpError, notFound, overLimit, toHttpError } from "../../http/http_error.ts";
-import type { AnswerEncoder } from "../calls/answer_encoder.ts";
+import { encodeAnswer, encodeExposed, encodeFailure } from "../calls/answer_encoder.ts";
 import { Operation } from "../calls/operation.ts";
 import { type Rechecks, spreadMs } from "../calls/rechecks.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
@@ -52,7 +52,6 @@ interface RunningCall {
  */
 export class ConnectionCalls {
   readonly #gatewayState: GatewayState;
-  readonly #answers: AnswerEncoder;
   readonly #host: CallsHost;
   readonly #calls = new Map<number, RunningCall>();
   readonly #uploads = new Map<
@@ -66,7 +65,6 @@ export class ConnectionCalls {
 
   constructor(gatewayState: GatewayState, host: CallsHost) {
     this.#gatewayState = gatewayState;
-    this.#answers = gatewayState.answers;
     this.#host = host;
   }
 
@@ -134,13 +132,13 @@ export class ConnectionCalls {
     const target = targetOf(exposure, body);
     if (target === undefined) {
       const missing = notFound(hasMethods(kind) ? `${name}/${method}` : name);
-      return this.#host.send(Frame.failure, id, this.#answers.encodeFailure(missing));
+      return this.#host.send(Frame.failure, id, encodeFailure(missing));
     }
     // A stream that has ended or was taken over holds no quota, but stays here until it gets credit.
     // `maxCalls` counts twice, since the first calls of a method open streams above `maxStreams`.
     if (this.#calls.size >= 2 * maxCalls + maxStreams) {
       const full = overLimit(429, "maxStreams", maxStreams);
-      return this.#host.send(Frame.failure, id, this.#answers.encodeFailure(full));
+      return this.#host.send(Frame.failure, id, encodeFailure(full));
     }
     const { ready, leave: onSent } = this.#order.join();
     const attach: AttachUpload = (uploadId, form) => this.#attach(call, uploadId, form);
@@ -152,7 +150,7 @@ export class ConnectionCalls {
       timeoutMs,
       traceparent: tracestate ? joinTraceContext(traceparent, tracestate) : traceparent,
       lastItemId,
-      encode: exposeErrors ? this.#answers.encodeExposed : this.#answers.encode,
+      encode: exposeErrors ? encodeExposed : encodeAnswer,
       readArgs,
       ready: this.#pause?.promise.then(() => ready) ?? ready,
       onSent,
@@ -170,7 +168,7 @@ export class ConnectionCalls {
 
   #rechecksOf(id: number, call: RunningCall, first: Caller): Rechecks {
     call.rechecks ??= call.operation.rechecks(() => this.#caller ?? first, (error) => {
-      this.#host.send(Frame.failure, id, this.#answers.encodeFailure(error));
+      this.#host.send(Frame.failure, id, encodeFailure(error));
       this.#end(id, call);
     });
     return call.rechecks;
@@ -191,7 +189,7 @@ export class ConnectionCalls {
       );
       send(Frame.end);
     } catch (error) {
-      send(Frame.failure, this.#answers.encodeFailure(toHttpError(error)));
+      send(Frame.failure, encodeFailure(toHttpError(error)));
     } finally {
       this.#end(id, call);
     }

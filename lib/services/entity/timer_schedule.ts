@@ -119,11 +119,8 @@ export function planOf(when: Schedule, now: number): Plan {
   const { afterMs, at, everyMs, cron, timeZone = "UTC" } = when;
   if (cron === undefined) {
     const dueAt = Math.ceil(at ?? now + (afterMs ?? everyMs ?? 0));
-    return {
-      dueAt,
-      everyMs,
-      ...(everyMs !== undefined && at === undefined && { isFloating: true }),
-    };
+    const isFloating = everyMs !== undefined && at === undefined;
+    return { dueAt, everyMs, ...(isFloating && { isFloating }) };
   }
   const dueAt = nextCronTime(cron, timeZone, now);
   if (dueAt !== undefined) return { dueAt, everyMs, cron, timeZone };
@@ -252,7 +249,8 @@ export function alarmTime(timers: Timers, now: number): number | undefined {
 
 /**
  * Begins the wait of a timer again, if the clock was set back. One that repeats by the calendar or
- * from a date keeps to its times, such as midnight, and does not run twice in a row for one of them.
+ * from a date keeps to its times, such as midnight, and does not run twice in a row for one of
+ * them.
  */
 export function corrected(timer: StoredTimer, now: number): StoredTimer {
   const { setAt, dueAt, plannedAt, everyMs, cron, timeZone = "UTC", failures } = timer;

@@ -206,11 +206,8 @@ export function checkSleepOptions(
   // Check a string before it is converted, so that the error quotes the string and not NaN.
   if (typeof at === "string") checkOption(what, "at", at, TIME);
   const time = afterMs === undefined ? Number(at) : now + Math.max(0, afterMs);
-  return {
-    dueAt: checkOption(what, "at", time, TIME),
-    signal,
-    ...(at === undefined && { isDelay: true }),
-  };
+  const dueAt = checkOption(what, "at", time, TIME);
+  return { dueAt, signal, ...(at === undefined && { isDelay: true }) };
 }
 
 /** Checks the options of a wait. Throws a `TypeError` or `RangeError`. */

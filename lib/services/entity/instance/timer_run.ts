@@ -75,8 +75,8 @@ export class TimerCall extends LocalAsk {
 }
 
 /**
- * Corrects the timers after the clock was set back. That of background work is due at once, since its
- * method corrects the times that it stands for, and sets it again.
+ * Corrects the timers after the clock was set back. That of background work is due at once, since
+ * its method corrects the times that it stands for, and sets it again.
  */
 export async function correctTimers(
   { backgroundWork, node }: EntityCell,

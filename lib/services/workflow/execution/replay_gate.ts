@@ -10,9 +10,9 @@
  * pauses, and after a rollback the old code would ship that order.
  *
  * Only three things pause the run after the gate has opened. One is a model's answer that does not
- * fit the code, since a model step may end on a node with other code; see `refuseResult`. The others
- * would repeat finished calls: an entry that has gained or lost its `key`, and a new step of an item
- * whose finished steps a retry has kept.
+ * fit the code, since a model step may end on a node with other code; see `refuseResult`. The
+ * others would repeat finished calls: an entry that has gained or lost its `key`, and a new step of
+ * an item whose finished steps a retry has kept.
  *
  * @module
  */
@@ -244,7 +244,8 @@ export class ReplayGate {
    */
   #bindingUnasked(outcome: Outcome | undefined): Entry[] {
     const { retry, retryIndex, cancelled } = this.#run.journal.history;
-    // A cancel excuses entries only once the function has ended. Until then, its clean-up is compared.
+    // A cancel excuses entries only once the function has ended. Until then, its clean-up is
+    // compared.
     const facts = { retry, retryIndex, cancelled: outcome && cancelled };
     return this.#replay.unasked().filter((entry) => isBinding(entry, facts));
   }

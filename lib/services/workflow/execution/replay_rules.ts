@@ -5,8 +5,8 @@
  *
  * {@link firstMissed} says whether that pauses the run. If not, {@link decideUnasked} says what
  * becomes of each such entry. After a retry, it may be a step that only the failed execution has
- * reached, such as a refund in a `catch`. The run then fails again unless the retry is forced, since
- * it must not ship an order that it has refunded.
+ * reached, such as a refund in a `catch`. The run then fails again unless the retry is forced,
+ * since it must not ship an order that it has refunded.
  *
  * @module
  */
