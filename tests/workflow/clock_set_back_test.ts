@@ -171,6 +171,22 @@ test("a failed job is retried after its delay when the clock is set back", async
   assert.deepEqual(attempts, [1, 2]);
 });
 
+test("more failed jobs than one write corrects are all retried when the clock is set back", async () => {
+  using clock = fastClock();
+  await using cluster = await TestCluster.start(1, { logger: pul.silentLogger });
+  const { queue } = cluster.at(0).system;
+  let done = 0;
+  const handler = (_: unknown, { attempt }: pul.Job) => (assert.ok(attempt > 1), done++);
+  const writer = await queue.write("mails", { numBuckets: 1 });
+  await queue.work("mails", handler, { minBackoffMs: 20_000, maxBackoffMs: 20_000 });
+  await writer.put(Array.from({ length: 1_100 }, () => ({})));
+  await cluster.advance(5_000);
+  assert.equal(done, 0);
+  clock.correct();
+  await cluster.advance(45_000);
+  assert.equal(done, 1_100);
+});
+
 test("a delay does not end early because a node has started before its clock was set", async () => {
   await using rig = await EntityRig.start(1);
   await rig.run(rig.at("a").run(schedule({ afterMs: DAY })));

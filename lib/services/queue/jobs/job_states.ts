@@ -111,18 +111,20 @@ export class JobStates {
     return this.#progress.pending > 0 && isSetBack(this.#progress.setAt, this.#store.now());
   }
 
-  /** Begins the delays of such jobs again, of at most `MAX_SCANNED` at a time. */
+  /** Begins the delays of such jobs again. Each write has at most `MAX_SCANNED` of them. */
   async restartDelays(): Promise<void> {
-    const step = await this.begin();
     const now = this.#store.now();
     const jobs = this.rows.byTime.values(Infinity).filter(({ setAt }) => isSetBack(setAt, now));
-    for (const job of jobs.slice(0, MAX_SCANNED)) {
-      const { dueAt, setAt = now } = job;
-      this.rows.removePending(step, job);
-      this.rows.addPending(step, { ...job, dueAt: now + dueAt - setAt, setAt: now });
-    }
-    if (jobs.length <= MAX_SCANNED) step.progress.setAt = now;
-    await this.finish(step);
+    do {
+      const step = await this.begin();
+      for (const job of jobs.splice(-MAX_SCANNED)) {
+        const { dueAt, setAt = now } = job;
+        this.rows.removePending(step, job);
+        this.rows.addPending(step, { ...job, dueAt: now + dueAt - setAt, setAt: now });
+      }
+      if (jobs.length === 0) step.progress.setAt = now;
+      await this.finish(step);
+    } while (jobs.length > 0);
   }
 
   /** The due jobs among those that {@link JobStates.progress} counts, the oldest first. */
