@@ -141,7 +141,10 @@ test("a put whose answer is lost is not stored again after retention has deleted
   await run(first.put({ id: 1 }));
   const [batch] = await run(bucket.read(0, { records: 1, bytes: 1 }, false));
   await cluster.advance(1_000);
-  assert.equal(await run(bucket.put({ ...batch!, patienceMs: 100, from: 0 })), 0);
+  assert.equal(
+    await run(bucket.put({ ...batch!, patienceMs: 100, from: 0, durability: "always" })),
+    0,
+  );
   assert.equal((await run(first.stats())).records, 0);
 });
 
