@@ -21,8 +21,8 @@ const MAX_NAMED = 20;
 export const STORAGE_FLAG: Flags = {
   storage: {
     value: "url",
-    help: 'Use this storage instead of a running node; "env" takes the URL from PULSING_STORAGE, ' +
-      'and "env:NAME" from another variable',
+    help: 'Use this storage instead of a running node; "sqlite" is the default one, "env" takes ' +
+      'the URL from PULSING_STORAGE, and "env:NAME" from another variable',
   },
 };
 

@@ -17,6 +17,7 @@ import { consoleLogger } from "../base/platform/logger.ts";
 import { untilAborted } from "../base/platform/when_aborted.ts";
 import type { CommandVisitor, Invocation, StorageUse } from "./command.ts";
 import { CommandError } from "./exit_codes.ts";
+import { otherFolderNote } from "./machine/other_folder.ts";
 import { checkOwner } from "./machine/storage_owner.ts";
 import { storageIn } from "./storage_flag.ts";
 
@@ -27,6 +28,7 @@ export async function visitStorage(given: Given, use: StorageUse): Promise<Comma
   const { args, terminal: { clock, environment, signal } } = given;
   const storage = use.kind === "read" && use.storage || await storageIn(args, environment);
   given.output.note(await checkOwner(storage, use.kind));
+  given.output.note(otherFolderNote(storage));
   const logger = consoleLogger(args.has("verbose") ? "debug" : "silent");
   const options = { clock, environment, logger, telemetry: false, shutdownOnSignal: false };
   // List the stored names with a system in memory, since one with the storage may create something

@@ -156,7 +156,7 @@ test("a program that is no member is refused the files of a living one", async (
     assert.equal(error.nodeId, owner.nodeId);
     assert.match(
       error.message,
-      new RegExp(`node "${owner.nodeId}".*shut it down or join its cluster$`),
+      new RegExp(`node "${owner.nodeId}".*shut it down or join its cluster`),
     );
     return true;
   });

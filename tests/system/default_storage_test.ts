@@ -1,15 +1,18 @@
 /** A system without the option `storage`, and the folders of SQLite. */
 
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { fileURLToPath } from "node:url";
+import { stripVTControlCharacters } from "node:util";
 import { chat } from "../../lib/ai/mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
-import { eventually, test } from "../harness.ts";
+import { eventually, runtime, test } from "../harness.ts";
 import { onSmallDisk } from "../tools/small_disk.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { startIn } from "./start_in.ts";
@@ -231,4 +234,47 @@ test("default storage: nodes that link only within a process need not choose one
   const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));
   await using system = await startIn(folder.path, { transport, addr: "home:1" });
   assert.equal(await tallyIn(system).add(), 1);
+});
+
+/** Returns the first line that the script prints, and ends it. */
+async function firstLineIn(cwd: string, flags: readonly string[], task: string): Promise<string> {
+  const script = fileURLToPath(new URL("./default_storage_script.ts", import.meta.url));
+  const args = ["run", ...runtime === "deno" ? flags : [], script, task];
+  const child = spawn(process.execPath, args, { cwd, timeout: 60_000, killSignal: "SIGKILL" });
+  const closed = once(child, "close");
+  const [output] = await Promise.race([once(child.stdout, "data"), closed]);
+  child.kill("SIGKILL");
+  await closed;
+  return stripVTControlCharacters(String(output)).trim();
+}
+
+test(
+  "default storage: a job worker keeps its process alive until the queue has a writer",
+  async () => {
+    await using folder = await temporaryFolder();
+    assert.equal(await firstLineIn(folder.path, ["-A"], "work"), "waits");
+  },
+  { tier: "slow" },
+);
+
+if (runtime === "deno") {
+  test("default storage: permissions for its folders alone are enough to create them", async () => {
+    await using folder = await temporaryFolder();
+    const flags = ["read", "write"].map((name) => `--allow-${name}=entity_storage,queue_storage`);
+    assert.equal(await firstLineIn(folder.path, flags, "store"), "1 sqlite");
+    assert.ok(readdirSync(join(folder.path, "queue_storage")).includes(".gitignore"));
+  }, { tier: "slow" });
+}
+
+test("--storage with one of the default folders says how to include the other", async () => {
+  await using folder = await temporaryFolder();
+  {
+    await using system = await startIn(folder.path);
+    await tallyIn(system).add();
+    await backendOfQueue(system, "mails");
+  }
+  const storage = `sqlite:${folder.path}/entity_storage`;
+  const command = inThisProcess()(["backup", `${folder.path}/app.backup`, "--storage", storage]);
+  assert.equal(await command.code, 0);
+  assert.match(command.stderr, /queue_storage.*--storage sqlite\b/);
 });

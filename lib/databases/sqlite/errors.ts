@@ -64,8 +64,15 @@ const PATTERNS: readonly FailurePattern[] = [
       `"${path}" is damaged, restore it or save what is left with "sqlite3 .recover"`,
   },
   {
+    pattern: /EROFS|Read-only file system/,
+    kind: "storage-failed",
+    retryable: false,
+    state: (path) =>
+      `"${path}" is on a read-only disk, name a writable folder, as in storage: "sqlite:/data"${OR_MEMORY}`,
+  },
+  {
     // SQLite is "unable to open" only files that exist, since `createPrivately` makes the others.
-    pattern: /readonly|unable to open|EROFS|EACCES|EPERM|Permission denied/,
+    pattern: /readonly|unable to open|EACCES|EPERM|Permission denied/,
     kind: "storage-failed",
     retryable: false,
     state: (path) =>

@@ -56,14 +56,21 @@ export function openDatabase(path: string): DatabaseSync {
 
 /** A new default folder appears in a project without being asked for, so git is to ignore it. */
 function makeFolder(path: string): void {
-  const outermost = mkdirSync(path, { recursive: true, mode: 0o700 });
-  if (outermost === undefined) return;
-  // SQLite syncs only the folder of its own files.
-  for (let one = resolve(path); one.length >= resolve(outermost).length; one = dirname(one)) {
-    syncFolder(dirname(one));
-  }
+  const missing = missingFolders(resolve(path));
+  mkdirSync(path, { recursive: true, mode: 0o700 });
+  for (const folder of missing) syncFolder(dirname(folder)); // SQLite syncs only that of its files
+  const [outermost = ""] = missing;
   if (!Object.values<string>(DEFAULT_FOLDERS).includes(basename(outermost))) return;
   writeFileSync(join(outermost, ".gitignore"), "*\n", { mode: OWNER_ONLY });
+}
+
+/**
+ * The folders that a path lacks, from the outermost on. `mkdirSync` would name that one, but Deno
+ * counts each folder that it may not read as new.
+ */
+function missingFolders(path: string): string[] {
+  const isMissing = path !== dirname(path) && isGranted({ name: "read", path }) && !statOf(path);
+  return isMissing ? [...missingFolders(dirname(path)), path] : [];
 }
 
 /** Makes the names in a folder survive a power failure, where the system and the permissions allow. */

@@ -155,7 +155,9 @@ function seizeLock(files: BucketFiles, opening: BucketOpening, holder?: Holder):
     retryable: true,
     nodeId: node,
     state:
-      `node "${node}", process ${process}, has "${files.path}" open, shut it down or join its cluster`,
+      `node "${node}", process ${process}, has "${files.path}" open, shut it down or join its ` +
+      "cluster, for example with PULSING_ADDR=127.0.0.1:7700 for that process and " +
+      "PULSING_SEEDS=127.0.0.1:7700 for this one",
   });
 }
 
