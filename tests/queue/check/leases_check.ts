@@ -1,7 +1,7 @@
 /**
  * A job keeps its lease while it blocks its event loop, and a frozen process loses it.
  *
- * The short form has only the first case, with a shorter job.
+ * The short form has only the first two cases, with a shorter job.
  *
  * @module
  */
@@ -20,12 +20,12 @@ import { isLong } from "../../tools/test_length.ts";
 
 const CASES = [
   "bucket on another node",
+  ...whyNoPostgres === undefined ? ["links through the storage"] as const : [],
   "bucket on the blocked node",
   "follower of a head",
   "visitor",
   "worker thread",
   "frozen",
-  ...whyNoPostgres === undefined ? ["links through the storage"] as const : [],
 ] as const;
 
 const SCRIPT = new URL("./blocking_script.ts", import.meta.url);
@@ -41,7 +41,7 @@ const NUM_BUCKETS = 32;
 
 for (const runtime of ["deno", "bun"] as const) {
   const check = group({ name: `the lease of a blocking job on ${runtime}` });
-  for (const which of isLong ? CASES : CASES.slice(0, 1)) {
+  for (const which of isLong ? CASES : CASES.slice(0, 2)) {
     check(which, async () => {
       const outcome = await outcomeOf(runtime, which, LEASE_MS, JOB_MS);
       assert.equal(outcome, which === "frozen" ? "lost" : "kept");

@@ -136,7 +136,7 @@ class LeaseKeeper {
       acceptedPassphrase = "",
       role,
       headAddr,
-      storage,
+      storage: { backendOptions = {} },
       transport: given = "tcp",
     } = this.#options;
     const transport = typeof given === "string" ? given : given.name;
@@ -151,9 +151,8 @@ class LeaseKeeper {
     if (seeds.length === 0) return undefined;
     if (!hasStorageLinks(this.#options)) return { ...common, transport, seeds };
     // The keeper thread needs the storage's options, and a function cannot be sent to a thread.
-    if (storage === undefined || typeof storage.backendOptions?.["password"] === "function") {
-      return undefined;
-    }
+    if (typeof backendOptions["password"] === "function") return undefined;
+    const storage = { backend: "postgres", backendOptions } as const;
     return { ...common, storage, seeds: [STORAGE_ADDRESS] };
   }
 }
