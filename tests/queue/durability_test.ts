@@ -6,6 +6,7 @@
 import assert from "node:assert/strict";
 import { setImmediate } from "node:timers/promises";
 import { LogSync } from "../../lib/databases/sqlite/log_sync.ts";
+import { bucketOf } from "../../lib/services/queue/record_bucket.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
@@ -110,4 +111,17 @@ test("a lone job takes at most three syncs: its record, its lease and its end", 
   };
   await runJob();
   assert.ok([2, 3].includes(await syncsOf(runJob)));
+}, OFF_LOOP);
+
+test("a system in memory syncs the commits of a queue on SQLite in all its buckets", async () => {
+  await using folder = await temporaryFolder();
+  await using system = await pul.actorSystem({ storage: "memory" });
+  const writer = await system.queue.write("q", { storagePath: folder.path, numBuckets: 2 });
+  const reader = await system.queue.read("q", { bucketIds: [1] });
+  await reader.get(); // this opens the bucket
+  const id = Array(100).keys().find((id) => bucketOf(id, 2) === 1);
+  await writer.put({ id });
+  const group = await system.queue.read("q", { group: "billing" });
+  assert.deepEqual(await group.get({ wait: true }), [{ id }]);
+  assert.ok(await syncsOf(() => group.commit()) > 0);
 }, OFF_LOOP);
