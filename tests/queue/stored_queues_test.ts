@@ -124,6 +124,37 @@ test("a sweep takes no queue from another program, and gives way to users", asyn
   assert.equal((await writer.stats()).records, 16);
 });
 
+test("a sweep leaves the size limit of a queue as it is", async ({ storage, start }) => {
+  const backendOptions = { ...storage.backendOptions, maxBytes: 10_000_000 };
+  const options = {
+    storage: storage.backend === "nats" ? { ...storage, backendOptions } : storage,
+  };
+  const before = await start(options);
+  const limited = { numBuckets: 1, backendOptions: { maxBytes: 100_000 } };
+  await (await before.queue.write("q", limited)).put({ id: 1 });
+  await before.shutdown();
+  const system = await start(options);
+  const name = { queue: "q", bucketId: 0 };
+  const definition = { ...storage, hasSystemStorage: true } as const;
+  assert.equal(
+    await hostOf(system).service(ClosedBuckets).sweep(name, definition, "trim"),
+    "swept",
+  );
+  const writer = await system.queue.write("q", limited);
+  const record = { id: 2, bytes: new Uint8Array(30_000) };
+  const fillUp = async () => {
+    for (const _ of numbered(5)) await writer.put(record, { timeoutMs: 1_000 });
+  };
+  await assert.rejects(fillUp(), { message: /full|no room/ });
+});
+
+test("options that the storage does not know are refused, whoever owns the queue", async (place) => {
+  const member = await place.start({ addr: "127.0.0.1:0" });
+  const visitor = await place.start({ seeds: [member.addr!] });
+  const writing = visitor.queue.write("q", { backendOptions: { shema: "staging" } });
+  await assert.rejects(writing, { name: "TypeError", message: /"shema"/ });
+});
+
 test("a writer from before a removal puts nothing where nobody reads", async (place) => {
   const app = await place.start({ addr: "127.0.0.1:0" });
   const admin = await place.start({ addr: "127.0.0.1:0", seeds: [app.addr!] });

@@ -15,6 +15,8 @@ export interface ServerOpening extends BucketOpening {
    * has sent. They lack the options that are functions, which cannot be sent.
    */
   readonly areOptionsBorrowed?: boolean;
+  /** Set for a sweep of `closed_buckets.ts`, whose options may be those of another queue. */
+  readonly isSweep?: boolean | undefined;
   /** Where the backend reports outages of the server. */
   readonly failures?: StorageFailures;
   /** Tells the node that the server does not answer. */

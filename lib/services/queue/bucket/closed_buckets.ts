@@ -77,7 +77,7 @@ export class ClosedBuckets {
     goal: SweepGoal,
   ): Promise<SweepOutcome> {
     const { clock, draining } = this.#host;
-    const { log } = await openLog(this.#host, name, { definition });
+    const { log } = await openLog(this.#host, name, { definition, isSweep: true });
     try {
       let isIdle = false;
       const served = new ServedBucket(this.#host, name, log, () => {

@@ -42,20 +42,22 @@ export interface LogRequest {
   readonly former?: BucketPart | undefined;
   /** Called when the server of the queue does not answer. */
   readonly onUnreachable?: () => void;
+  /** See {@link ServerOpening.isSweep}. */
+  readonly isSweep?: boolean;
 }
 
 /** Opens a log. */
 export async function openLog(
   host: ServiceHost,
   name: BucketName,
-  { definition: given, former, onUnreachable }: LogRequest,
+  { definition: given, former, onUnreachable, isSweep }: LogRequest,
 ): Promise<OpenBucket> {
   const { random, limits: { maxMessageBytes } } = host;
   // A read-only system that inspects a storage has a stand-in for all backends.
   const open = host.service(BackendStandIn).open ?? await backendNamed(given.backend);
   // No other node can reach a node without an address; see `lone_owner.ts`.
   const isLone = host.nodeOptions !== undefined && host.nodeOptions.addr === undefined;
-  const opening = { ...await openingOf(host, name, given), onUnreachable, isLone };
+  const opening = { ...await openingOf(host, name, given), onUnreachable, isLone, isSweep };
   const { areOptionsBorrowed = false, backendOptions } = opening;
   const definition = areOptionsBorrowed ? given : withPlainOptions(given, backendOptions);
   const files = openFilesOf(host, given.backend);
@@ -152,6 +154,6 @@ export function checkDurability(
   if (durability !== "always") return;
   throw new TypeError(
     `Cannot open queue "${queue}" with "durability" "always": the records of "${backend}" end ` +
-      'with their node, pass "backend" "sqlite", "nats" or "postgres", or set "storage" in init',
+      'with their node, pass "backend" "sqlite", "nats" or "postgres"',
   );
 }

@@ -345,8 +345,9 @@ export class Ownership {
   async #openBucket(requested: QueueDefinition): Promise<OwnedBucket> {
     await startQueueNode(this.#host); // first: failing after the takeover would lose records
     const open = (part: BucketPart) => this.#openLog(part.definition, part);
+    // Requested `backendOptions` stay, so that the backend refuses those that it does not know.
     const definition: FullDefinition = requested.backend === undefined
-      ? { ...requested, ...await newQueueStorageOf(this.#host, this.#name.queue) }
+      ? { ...await newQueueStorageOf(this.#host, this.#name.queue), ...requested }
       : { ...requested, backend: requested.backend };
     const isInDefault = definition.hasSystemStorage && definition.backend === "sqlite";
     this.#host.service(NodeHolds).followStorage(isInDefault ? this.#host.storage : undefined);

@@ -10,6 +10,7 @@ import type { NatsClient } from "../../../databases/nats/client.ts";
 import { DirectReads } from "../../../databases/nats/direct_reads.ts";
 import { findOrCreate, NatsStream } from "../../../databases/nats/stream.ts";
 import { missingSetting } from "../../../databases/nats/stream_settings.ts";
+import type { ServerOpening } from "../server_backend.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
 import { type Entry, ENTRY_HEADER, parseEntry, sequenceOf } from "./message_header.ts";
@@ -49,14 +50,14 @@ export class StreamClient extends NatsStream<StreamPlan> {
   static async open(
     client: NatsClient,
     plan: StreamPlan,
-    opening: BucketOpening,
+    opening: ServerOpening,
   ): Promise<StreamClient> {
     const first = configOf(plan, plan.holds === "records" ? plan.maxBytes : undefined);
     const find = () => findOrCreate(client, first, configOf(plan, plan.maxBytes));
     const { config } = await client.run(find, opening.signal);
     const stream = new StreamClient(client, plan, opening, config);
     stream.#checkSettings();
-    await stream.adjust((message, fields) => stream.#warn(message, fields));
+    if (!opening.isSweep) await stream.adjust((message, fields) => stream.#warn(message, fields));
     return stream;
   }
 
