@@ -264,6 +264,12 @@ if (runtime === "deno") {
     assert.equal(await firstLineIn(folder.path, flags, "store"), "1 sqlite");
     assert.ok(readdirSync(join(folder.path, "queue_storage")).includes(".gitignore"));
   }, { tier: "slow" });
+
+  test("default storage: a queue that Deno refuses does not hold the other work", async () => {
+    await using folder = await temporaryFolder();
+    const flags = ["--no-prompt", "--allow-sys=hostname"];
+    assert.equal(await firstLineIn(folder.path, flags, "refused"), "storage-failed 1");
+  }, { tier: "slow" });
 }
 
 test("--storage with one of the default folders says how to include the other", async () => {

@@ -349,10 +349,11 @@ export class Ownership {
     const definition: FullDefinition = requested.backend === undefined
       ? { ...await newQueueStorageOf(this.#host, this.#name.queue), ...requested }
       : { ...requested, backend: requested.backend };
-    const isInDefault = definition.hasSystemStorage && definition.backend === "sqlite";
-    this.#host.service(NodeHolds).followStorage(isInDefault ? this.#host.storage : undefined);
     const opened = await openFromParts(this.#name, this.#partsOfOthers(), open) ??
       await this.#openLog(definition);
+    // Not earlier: without the permission to read the holds, all work would count as held.
+    const isInDefault = definition.hasSystemStorage && definition.backend === "sqlite";
+    this.#host.service(NodeHolds).followStorage(isInDefault ? this.#host.storage : undefined);
     try {
       const complete = await withStoredDefinition(opened, this.#name, requested);
       const served = new ServedBucket(this.#host, this.#name, opened.log, this.#onIdle);
