@@ -402,8 +402,8 @@ export interface Queues {
    * Asks for the state of a queue and its groups. It has no buckets before its first writer.
    *
    * @param options Where it is stored, if no node has it open.
-   * @throws {PulsingRuntimeError} Kind `"actor-not-found"`: it is not open, and no storage is
-   *   given.
+   * @throws {PulsingRuntimeError} Kind `"actor-not-found"`: it is neither open nor in the default
+   *   storage, and no other storage is given.
    */
   stats(name: string, options?: QueueStorageOptions): Promise<QueueStats>;
   /**

@@ -2,7 +2,7 @@
  * The snapshot from which a backup reads the storage `"memory"`: what the nodes of a cluster have
  * in memory. Each entity and each queue bucket is read as of its own moment.
  *
- * A system without the option `storage` keeps its workflows in SQLite. They are read in the same
+ * A simulated node without the option `storage` keeps its runs in SQLite. They are read in the same
  * way.
  *
  * @module
@@ -23,7 +23,6 @@ import type { Snapshot } from "./snapshot.ts";
 
 /** Lists the classes and queues. They are read when they are asked for. */
 export async function takeSnapshot(host: ServiceHost, codec: RecordCodec): Promise<Snapshot> {
-  // Only a simulated node defaults to memory, and it has its runs in SQLite.
   const backends = host.storage.isDefault ? /^(?:memory|sqlite) / : /^memory /;
   // Hosted classes are those that some node runs. They are read through those nodes.
   const hosted = [...hostedClasses(host)].filter(([, storage]) => backends.test(storage));

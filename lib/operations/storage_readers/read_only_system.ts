@@ -3,7 +3,7 @@
  * the code of the app. With it, `pulsing --storage` can run its usual queries while the app is
  * down.
  *
- * The system has no `storage` of its own. It gets each class and queue through a storage that
+ * The system's own `storage` is memory. It gets each class and queue through a storage that
  * cannot write and lists no timers, so nothing runs and nothing changes.
  *
  * The file also reads an operator's holds (`pulsing hold`) from a storage.

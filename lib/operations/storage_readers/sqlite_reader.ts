@@ -10,17 +10,17 @@ import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { isForeign } from "../../services/entity/storage/sqlite/file.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { GENERATION } from "../../services/queue/bucket/served_bucket.ts";
-import { queueNameOf, safeName } from "../../services/queue/bucket_file_path.ts";
+import { queueNameOf } from "../../services/queue/bucket_file_path.ts";
 import { isIntact, SqliteBatches } from "../../services/queue/sqlite/batches.ts";
 import { afterOthers, explained } from "../../services/queue/sqlite/bucket_storage.ts";
 import { checkFormat } from "../../services/queue/sqlite/claim.ts";
-import type { Database } from "../../services/queue/sqlite/files.ts";
+import { type Database, queuePathOf } from "../../services/queue/sqlite/files.ts";
 import { SqliteGroups } from "../../services/queue/sqlite/groups.ts";
 import { folderOf } from "../../base/platform/folder_path.ts";
 import type { BucketOpening, ReadLimits, StoredBatch } from "../../services/queue/storage.ts";
 import { storageError } from "../../services/queue/storage_error.ts";
 import { sqliteFailure } from "../../databases/sqlite/errors.ts";
-import { entriesOf, openToRead, statOf, storedName } from "../../databases/sqlite/files.ts";
+import { entriesOf, openToRead, statOf } from "../../databases/sqlite/files.ts";
 import type { BucketView, StoredNames } from "./storage_reader.ts";
 
 /**
@@ -134,8 +134,7 @@ async function withFile<R>(
   read: (database: Database) => R,
 ): Promise<R | undefined> {
   const { queue, bucketId, clock } = opening;
-  const folder = folderOf("queues", opening);
-  const path = `${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}.sqlite`;
+  const path = queuePathOf(opening, queue, `bucket_${bucketId}.sqlite`);
   const readOnce = () => {
     if (statOf(path) === undefined) return undefined;
     const database = openToRead(path);

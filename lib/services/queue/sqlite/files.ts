@@ -30,7 +30,7 @@ import {
   unlinkSync,
   writeSync,
 } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { dirname, join } from "node:path";
 import process from "node:process";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
 import { emptyLog, rebuildIfSmall } from "../../../databases/sqlite/connection.ts";
@@ -41,9 +41,12 @@ import {
   openDatabase,
   OWNER_ONLY,
   statOf,
+  storedName,
   syncFolder,
   warnOfWalReset,
 } from "../../../databases/sqlite/files.ts";
+import { folderOf, type FolderPlace } from "../../../base/platform/folder_path.ts";
+import { safeName } from "../bucket_file_path.ts";
 import { canSyncLog, LogSync, markerPathOf } from "../../../databases/sqlite/log_sync.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
@@ -65,9 +68,10 @@ const MAX_REBUILT_BYTES = 1_048_576;
 /** The id of this process, for error messages. */
 export const processId: number = process.pid;
 
-/** Makes a path absolute: processes may run in different folders. */
-export function absolutePath(path: string): string {
-  return resolve(path);
+/** The absolute path of a queue's folder, or of a name in it. */
+export function queuePathOf(place: FolderPlace, queue: string, name: string = ""): string {
+  const folder = folderOf("queues", place);
+  return join(folder, storedName(folder, safeName(queue)), name);
 }
 
 /** The files of a bucket, on a real disk or a simulated one. */

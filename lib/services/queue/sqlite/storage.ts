@@ -18,11 +18,10 @@ import { isGranted } from "../../../base/platform/runtime.ts";
 import { checkFolderPath, folderOf, type FolderPlace } from "../../../base/platform/folder_path.ts";
 import type { Logger } from "../../../base/platform/logger.ts";
 import { integer, readOptions } from "../../../base/options.ts";
-import { entriesOf, storedName } from "../../../databases/sqlite/files.ts";
-import { safeName } from "../bucket_file_path.ts";
+import { entriesOf } from "../../../databases/sqlite/files.ts";
 import type { Backend, BucketOpening } from "../storage.ts";
 import { claimBucket } from "./claim.ts";
-import { absolutePath, SqliteFiles } from "./files.ts";
+import { queuePathOf, SqliteFiles } from "./files.ts";
 import { simulatedFiles } from "./simulated_files.ts";
 import { afterOthers, explained, SqliteStorage } from "./bucket_storage.ts";
 
@@ -45,8 +44,7 @@ const OPTIONS = { maxBytes: integer(65_536) };
 export const openSqliteBucket: Backend = async (opening) => {
   const { backendOptions, queue, bucketId } = opening;
   const maxPages = maxPagesOf(backendOptions);
-  const folder = folderOf("queues", opening);
-  const stem = absolutePath(`${folder}/${storedName(folder, safeName(queue))}/bucket_${bucketId}`);
+  const stem = queuePathOf(opening, queue, `bucket_${bucketId}`);
   try {
     // `afterOthers` tries again for a few seconds while another process is writing to the file.
     return await afterOthers(opening.clock, () => open(stem, opening, maxPages));
@@ -57,8 +55,7 @@ export const openSqliteBucket: Backend = async (opening) => {
 
 /** Whether a storage may have a queue. Without the permission to look, its opening explains why. */
 export function mayHaveQueue(place: FolderPlace, queue: string): boolean {
-  const folder = folderOf("queues", place);
-  const path = `${folder}/${storedName(folder, safeName(queue))}`;
+  const path = queuePathOf(place, queue);
   return !isGranted({ name: "read", path }) || entriesOf(path).length > 0;
 }
 
