@@ -8,6 +8,7 @@
 
 import {
   closeSync,
+  existsSync,
   fsyncSync,
   lstatSync,
   mkdirSync,
@@ -69,7 +70,8 @@ function makeFolder(path: string): void {
  * counts each folder that it may not read as new.
  */
 function missingFolders(path: string): string[] {
-  const isMissing = path !== dirname(path) && isGranted({ name: "read", path }) && !statOf(path);
+  const isMissing = path !== dirname(path) && isGranted({ name: "read", path }) &&
+    !existsSync(path);
   return isMissing ? [...missingFolders(dirname(path)), path] : [];
 }
 

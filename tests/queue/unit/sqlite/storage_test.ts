@@ -343,8 +343,8 @@ onSmallDisk(
 onSmallDisk("a read-only disk is an error that says so", async (folder, disk) => {
   await fill(folder, 3);
   disk.mount("ro");
-  await refusal("storage-failed", ["may not be written", '"storagePath"'], () => open(folder));
-  await refusal("storage-failed", ["may not be written"], () => open(`${folder}/new`));
+  await refusal("storage-failed", ["read-only disk", "writable folder"], () => open(folder));
+  await refusal("storage-failed", ["read-only disk"], () => open(`${folder}/new`));
   disk.mount("rw");
   const storage = await open(folder);
   assert.equal(storage.end, 30);
