@@ -41,6 +41,14 @@ const Order = pul.workflow("order", async (run, _file: Uint8Array) => {
   return "done";
 }, { version: 1, keepMs: 1_000 });
 
+const Report = pul.workflow("report", async (run, _file: Uint8Array, steps: number) => {
+  await run.waitFor("go");
+  for (let step = 0; step < steps; step++) {
+    if (step > 0) await run.sleep(`pause ${step}`, { afterMs: 500 });
+    await run.step(`page ${step}`, () => fileOf(50_000));
+  }
+}, { version: 1, keepMs: 100 });
+
 function fileOf(bytes: number) {
   return new Uint8Array(bytes).fill(1);
 }
@@ -66,6 +74,8 @@ async function fill(write: (bytes: number, index: number) => Promise<unknown>): 
         stored++;
       } catch (error) {
         assert.ok(pul.isPulsingError(error, "storage-failed") && error.retryable, `${error}`);
+        assert.match(error.message, /down to the reserve/);
+        assert.doesNotMatch(error.message, /maxBytes/);
         refused++;
       }
     }
@@ -76,12 +86,29 @@ async function fill(write: (bytes: number, index: number) => Promise<unknown>): 
 
 async function until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
   for (let tries = 0; !await condition(); tries++) {
-    assert.ok(tries < 200, `${what}: not with ${freeBytes()} bytes free`);
+    assert.ok(tries < 400, `${what}: not with ${freeBytes()} bytes free`);
     await sleep(100);
   }
 }
 
 const untilRoom = () => until("room", () => freeBytes() > 14 * MIB);
+
+/** Fills the disk with runs whose first results alone need more than the whole reserve. */
+async function workOffReports(steps: number): Promise<void> {
+  const stored = await fill((bytes, index) =>
+    Report.at(`${index}`).start(fileOf(bytes / 2), steps)
+  );
+  await Promise.all(Array.from({ length: stored }, (_, id) => {
+    const send = () => Report.at(`${id}`).send("go", true).then(() => true, () => false);
+    return until("the event", send);
+  }));
+  await until("all runs", async () => {
+    const { running, waiting, failed } = await Report.counts();
+    assert.equal(failed, 0);
+    return running + waiting === 0;
+  });
+  await untilRoom();
+}
 
 const SCENES: Record<string, () => Promise<void>> = {
   async backlog() {
@@ -178,6 +205,15 @@ const SCENES: Record<string, () => Promise<void>> = {
     }));
     await untilRoom();
     assert.ok(await Order.at("new").start(fileOf(MIB)));
+  },
+
+  "two results": () => workOffReports(2),
+
+  "three results": () => workOffReports(3),
+
+  async "distant limit"() {
+    const mails = await pul.queue.write("mails", { backendOptions: { maxBytes: 100 * MIB } });
+    await fill((bytes) => mails.put({ file: fileOf(bytes) }));
   },
 };
 

@@ -80,3 +80,15 @@ test("finished runs expire on a disk that another program has filled", async () 
 test("the runs that have filled the disk finish and expire", async () => {
   await play("runs");
 });
+
+test("runs whose results have used up the reserve store their last one and end", async () => {
+  await play("two results");
+});
+
+test("runs that each need several more results are worked off on a full disk", async () => {
+  await play("three results");
+});
+
+test("a put that the reserve refuses does not blame a maxBytes that is not reached", async () => {
+  await play("distant limit");
+});

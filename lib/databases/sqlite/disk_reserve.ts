@@ -7,6 +7,10 @@
  * growth are refused ({@link KEPT_SHARE}). Deletes and the ends of jobs never are. On a disk
  * that is nearly full, a file also keeps its log short, and gives its free pages back.
  *
+ * A workflow run has to grow before it can end and be deleted. If all runs shared the room evenly,
+ * it would run out with each of them half done. So the last of it goes to the ends of runs, and to
+ * a few runs that keep their right to it until they end: the finishers.
+ *
  * @module
  */
 
@@ -31,6 +35,10 @@ const KEPT_SHARE: Readonly<Record<Growth["kind"], number>> = {
   note: 1 / 8,
 };
 
+/** The share that the end of a run and the first finisher leave free, for deletes. */
+const LEAST_SHARE = 1 / 16;
+const MAX_FINISHERS = 32;
+
 /** The most that one transaction deletes, since `secure_delete` writes as much to the log. */
 const MAX_STEP_BYTES = 1_048_576;
 /** The share of the free space that the log of one file may take. */
@@ -50,6 +58,8 @@ const PAGE_BYTES = 4_096;
 export interface Growth {
   readonly kind: "backlog" | "key" | "progress" | "note";
   readonly bytes: number;
+  /** The stored run that grows, and whether it has ended with this write. */
+  readonly run?: { readonly key: string; readonly hasEnded: boolean } | undefined;
 }
 
 /**
@@ -61,6 +71,8 @@ export class DiskReserve {
   readonly #clock: Clock;
   readonly #database: () => DatabaseSync;
   readonly #isSimulated: boolean;
+  /** The keys of the finishers, in the order in which they first needed more than their share. */
+  #finishers: string[] = [];
   #free = Infinity;
   #reserve = 0;
   /** What the file may have taken since the disk was measured. */
@@ -101,12 +113,19 @@ export class DiskReserve {
     const left = this.#free - this.#taken;
     // A write is in the log and in the file for a while.
     if (left - 2 * maxBytes < this.#reserve) {
-      const { kind, bytes } = describe();
+      const { kind, bytes, run } = describe();
       const room = left + this.#pages("freelist_count") * PAGE_BYTES - 2 * bytes;
-      if (bytes > 0 && room < KEPT_SHARE[kind] * this.#reserve) return false;
+      const hasRoom = bytes <= 0 || room >= KEPT_SHARE[kind] * this.#reserve;
+      if (!hasRoom && !(run && this.#admitsRun(run, room))) return false;
+      if (run?.hasEnded) this.dropFinisher(run.key);
     }
     this.#taken += 2 * maxBytes;
     return true;
+  }
+
+  /** Passes the place of a finisher on. Does nothing for any other key. */
+  dropFinisher(key: string): void {
+    this.#finishers = this.#finishers.filter((other) => other !== key);
   }
 
   /** Whether the file has so little data that it is not what fills the disk. */
@@ -131,6 +150,20 @@ export class DiskReserve {
       if (isFull(error)) this.#makeRoom(); // a failed transaction stays in the log
       throw error;
     }
+  }
+
+  /**
+   * Whether a run may take more than its share. Each finisher may go deeper than all later ones, so
+   * they cannot take the room that it needs to end, however long it waits in between.
+   */
+  #admitsRun({ key, hasEnded }: NonNullable<Growth["run"]>, room: number): boolean {
+    if (hasEnded) return room >= LEAST_SHARE * this.#reserve;
+    const finishers = this.#finishers;
+    const place = finishers.includes(key) ? finishers.indexOf(key) : finishers.length;
+    const kept = KEPT_SHARE.note - (KEPT_SHARE.note - LEAST_SHARE) / (place + 1);
+    if (place === MAX_FINISHERS || room < kept * this.#reserve) return false;
+    finishers[place] = key;
+    return true;
   }
 
   get #isOutdated(): boolean {
@@ -184,6 +217,7 @@ export class DiskReserve {
     const { free = Infinity, size = 0 } = spaceOf(this.#path) ?? {};
     this.#free = free;
     this.#reserve = Math.min(MAX_RESERVE_BYTES, size / 4);
+    if (free > this.#reserve) this.#finishers = []; // they may wait for long, or have moved away
     this.#taken = 0;
     this.#trustedUntil = this.#clock.now() + TRUST_MS;
   }

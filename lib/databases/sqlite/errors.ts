@@ -23,6 +23,14 @@ const OR_MEMORY = '; to keep nothing on a disk, set "storage" to "memory"';
 
 const PATTERNS: readonly FailurePattern[] = [
   {
+    pattern: /Cannot write into the reserve/,
+    kind: "storage-failed",
+    retryable: true,
+    state: (path) =>
+      `no room is left for "${path}": its disk is down to the reserve that is kept for finishing ` +
+      "and deleting work, free some space",
+  },
+  {
     pattern: FULL,
     kind: "storage-failed",
     retryable: true,
@@ -98,9 +106,9 @@ export function fileGone(): Error {
   return new Error("Cannot use the database: the file was deleted or replaced");
 }
 
-/** The error for a write that `disk_reserve.ts` refuses. It has the words of SQLite. */
+/** The error for a write that `disk_reserve.ts` refuses. */
 export function diskFull(): Error {
-  return new Error("Cannot write into the reserve: database or disk is full");
+  return new Error("Cannot write into the reserve: the disk is nearly full");
 }
 
 /** The error for a log that could not be synced. It has the words of SQLite for such a failure. */

@@ -264,20 +264,26 @@ export class SqliteStorage implements LockedStorage {
   /**
    * Appends a batch. A full bucket deletes what all groups have committed.
    *
-   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: the batch still does not fit.
+   * @throws {PulsingRuntimeError} kind `"limit-exceeded"`: the batch still exceeds `maxBytes`.
    */
   #add(batch: RecordBatch): boolean {
     const { maxBytes } = this.#opening.backendOptions;
     const limit = this.#maxBatchBytes;
+    let lacksDisk: boolean;
     do {
+      lacksDisk = false;
       if (limit !== undefined && this.#batches.bytes + batch.bytes.length > limit) continue;
       try {
-        if (!this.#hasRoomFor(batch)) throw diskFull();
-        return this.#batches.add(this.#end, batch);
+        if (this.#hasRoomFor(batch)) return this.#batches.add(this.#end, batch);
+        lacksDisk = true;
       } catch (error) {
         if (maxBytes === undefined || !isFull(error)) throw error;
       }
-    } while (this.#deleteDone(committedByAll(this.#groups.all()), EVICTED_BATCHES));
+    } while (
+      maxBytes !== undefined &&
+      this.#deleteDone(committedByAll(this.#groups.all()), EVICTED_BATCHES)
+    );
+    if (lacksDisk) throw diskFull();
     const failure = noRoom(`"${this.#files.path}", or its disk,`, {
       canFit: batch.bytes.length < Number(maxBytes),
     });
@@ -520,5 +526,6 @@ export function explained(
   error: unknown,
 ): Error {
   if (isPulsingError(error)) return error;
-  return storageError(verb, opening, sqliteFailure(path, error, "maxBytes"), error);
+  const sizeOption = opening.backendOptions["maxBytes"] === undefined ? undefined : "maxBytes";
+  return storageError(verb, opening, sqliteFailure(path, error, sizeOption), error);
 }

@@ -14,8 +14,11 @@
  */
 
 import type { Connection } from "../../../../databases/sqlite/connection.ts";
+import type { Growth } from "../../../../databases/sqlite/disk_reserve.ts";
 import { type Clock, endsWithin, machineOf } from "../../../../base/platform/clock.ts";
 import { checkFolderPath } from "../../../../base/platform/folder_path.ts";
+import { propertiesOf } from "../../../../base/properties.ts";
+import { WORKFLOW_PREFIX } from "../../key.ts";
 import type {
   DueEntity,
   EntityBackend,
@@ -29,6 +32,7 @@ import type {
   StoredEntity,
   StoredItem,
 } from "../entity_storage.ts";
+import { RecordCodec } from "../record_codec.ts";
 import type { IndexingStorage } from "../run_index.ts";
 import { openFile, pathOf, placeOf } from "./file.ts";
 import { change, drop, hasGarbage, type ItemRange, rangeOf, readPage, sweep } from "./items.ts";
@@ -55,6 +59,8 @@ const UPDATE =
 const UPDATE_RECORD = "UPDATE entities SET revision = revision + 1, record = ? " +
   "WHERE due_at IS ? AND key = ? AND revision = ? " +
   "AND (SELECT revision FROM entities WHERE key = ?) >= ?";
+
+const codec = new RecordCodec({ attach: () => undefined, detach: () => undefined });
 
 /** Opens the file of a class. */
 export const openSqliteStorage: EntityBackend = async (opening) => {
@@ -131,7 +137,7 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
       const revision = this.#store(key, record, expected);
       if (revision !== undefined) this.#change(key, record.changes);
       return revision;
-    }, () => this.#hasRoom(key, record.bytes.length, record.changes));
+    }, () => this.#hasRoom(key, record.bytes, record.changes));
     if (revision !== undefined) this.#written = { key, revision };
     return revision;
   }
@@ -148,7 +154,7 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
         key,
         Math.floor(this.#clock.wallTime()),
       );
-    }, () => this.#hasRoom(key, 0, changes));
+    }, () => this.#hasRoom(key, undefined, changes));
   }
 
   async *stagedKeys(before: number): AsyncGenerator<string> {
@@ -180,6 +186,7 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
       const row = file.sql(DELETE).get(key, expected);
       if (row === undefined) return false;
       this.#session.reserve.noteDeleted(Number(row["bytes"]));
+      this.#session.reserve.dropFinisher(key);
       file.sql("UPDATE storage SET floor = max(floor, ?)").run(expected);
       file.sql("DELETE FROM staged WHERE entity = ?").run(key);
       drop(file, "entity", key);
@@ -248,7 +255,8 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
   }
 
   /** Whether the reserve of the disk allows a write; see `disk_reserve.ts`. */
-  #hasRoom(key: string, recordBytes: number, changes: readonly ItemChange[]): boolean {
+  #hasRoom(key: string, record: Uint8Array | undefined, changes: readonly ItemChange[]): boolean {
+    const recordBytes = record?.length ?? 0;
     const itemBytes = changes.reduce(
       (sum, one) => sum + ("bytes" in one ? one.bytes.length : 0),
       0,
@@ -258,9 +266,21 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
       const bytes = recordBytes - stored + itemBytes;
       if (stored === 0) return { kind: "key", bytes };
       const removesItems = changes.some(({ kind }) => kind !== "put");
-      if (bytes > NOTE_BYTES) return { kind: removesItems ? "note" : "progress", bytes };
-      return { kind: "note", bytes: removesItems ? 0 : bytes };
+      const run = record && this.#runOf(key, record);
+      if (bytes > NOTE_BYTES) return { kind: removesItems ? "note" : "progress", bytes, run };
+      return { kind: "note", bytes: removesItems ? 0 : bytes, run };
     });
+  }
+
+  #runOf(key: string, record: Uint8Array): Growth["run"] {
+    const { name } = this.#opening;
+    if (!name.startsWith(WORKFLOW_PREFIX)) return undefined;
+    try {
+      const { endedAt } = propertiesOf(codec.decode(codec.fromRecord(record, name).state));
+      return { key, hasEnded: typeof endedAt === "number" };
+    } catch {
+      return undefined; // an error would fail all writes of the transaction
+    }
   }
 
   #sweep(): boolean {
