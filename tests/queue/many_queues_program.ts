@@ -1,7 +1,7 @@
 /**
  * Writes many queues on SQLite with default options and reads them back, under a low limit of open
- * files. It fails if a record is wrong or a node warns. Then a backup and the readers of all queues
- * run out of descriptors, and it expects the advice to raise the limit.
+ * files. It fails if a record is wrong or a node warns. A backup must succeed too. Then the readers of
+ * all queues run out of descriptors, and it expects the advice to raise the limit.
  *
  * Arguments: a folder, and as JSON the numbers of `queues`, of those used `atOnce`, and of `nodes`.
  */
@@ -37,8 +37,15 @@ if (last !== first) {
 }
 assert.deepEqual(warnings, []);
 
+let backedUp = 0;
+await Array.fromAsync(last.backup({
+  onProgress: ({ records }) => {
+    backedUp = records;
+  },
+}));
+assert.equal(backedUp, 8 * queues);
+
 const OUT_OF_FILES = { kind: "storage-failed", message: /open files, raise its limit/ };
-await assert.rejects(Array.fromAsync(last.backup()), OUT_OF_FILES);
 const readers: pul.QueueReader[] = [];
 await assert.rejects(async () => {
   for (const name of names) readers.push(await last.queue.read(name, { group: "all" }));

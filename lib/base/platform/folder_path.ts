@@ -8,11 +8,15 @@
 
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { DEFAULT_FOLDERS, type PlacedStorage } from "../contracts/storage_options.ts";
+import { DEFAULT_FOLDERS } from "../contracts/storage_options.ts";
 import type { Logger } from "./logger.ts";
 
 /** What says where the folders of a storage are. */
-export type FolderPlace = Pick<PlacedStorage, "storagePath" | "directory">;
+export interface FolderPlace {
+  readonly storagePath?: string | undefined;
+  /** The directory that a relative path starts from; by default the working directory. */
+  readonly directory?: string | undefined;
+}
 
 /** Forms that would silently become part of a folder's name, and what to do about each. */
 const MISREAD: readonly (readonly [form: RegExp, advice: string])[] = [
