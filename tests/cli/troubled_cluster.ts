@@ -30,6 +30,7 @@ const system = await pul.init({
   addr: `127.0.0.1:${port}`,
   seeds: seed === undefined ? [] : [seed],
   joinTimeoutMs: PATIENCE_MS,
+  storage: "memory",
   gossip: { deadMemberRetentionMs: 5_000, pushPullIntervalMs: 5_000 },
   logger: pul.silentLogger,
 });
