@@ -25,14 +25,14 @@ export interface QueueStorageOptions {
    * Files and PostgreSQL drop records only if `maxBytes` is set, and a NATS server drops none.
    *
    * @default what the queue has already, else "sqlite" with a `storagePath`, else the `storage` of
-   * the system if its backend knows all `backendOptions`, else "memory"
+   * the system
    */
   readonly backend?: string;
   /**
    * The folder for the files of `"sqlite"`. All nodes of the queue must be able to reach it.
    *
-   * A relative path is resolved against the working directory of the program that creates the
-   * queue, wherever the other programs run.
+   * A relative path is resolved against the working directory at `init` of the program that
+   * creates the queue, wherever the other programs run.
    *
    * @default "queue_storage"
    */
