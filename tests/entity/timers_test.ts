@@ -364,8 +364,10 @@ test("entity timer: a cron in the form of AWS is refused, with the fields to wri
   await assert.rejects(rig.run(rig.at("a").run(set)), /write "0 1 \* \* \*"/);
 });
 
-test("entity timer: a stored timer still runs, although its time or its cron would be refused now", async () => {
-  await using rig = await Rig.start(1);
+test("entity timer: a stored time in seconds still runs, and a stored cron of AWS waits to be set again", async () => {
+  const errors: unknown[] = [];
+  const warn = (_: string, fields?: pul.LogFields) => errors.push(fields?.error);
+  await using rig = await Rig.start(1, {}, Box, { logger: { ...pul.silentLogger, warn } });
   const codec = new RecordCodec(hostOf(rig.cluster.at(0).system).refs);
   const timer = { method: "add", everyMs: undefined, failures: 0, dueAt: 1_900_000_000 };
   const timers = [
@@ -375,6 +377,10 @@ test("entity timer: a stored timer still runs, although its time or its cron wou
   const state = codec.encode({ items: [] });
   rig.records.store('"a"', codec.toRecord({ version: 1, state, timers }), 0);
   await rig.cluster.advance(70_000);
-  assert.deepEqual(await rig.run(rig.at("a").items()), ["seconds", "aws", "aws"]);
-  assert.match(rig.warnings.join("\n"), /^a stored timer .* form of AWS.* write "0 1 \* \* \*"$/);
+  assert.deepEqual(await rig.run(rig.at("a").items()), ["seconds"]);
+  assert.match(String(errors[0]), /timer "aws".* form of AWS.* write "0 1 \* \* \*"$/);
+  const set = code(() => schedule("aws", { cron: "* * * * *" }).add("mended"));
+  await rig.run(rig.at("a").run(set));
+  await rig.cluster.advance(60_000);
+  assert.deepEqual(await rig.run(rig.at("a").items()), ["seconds", "mended"]);
 });

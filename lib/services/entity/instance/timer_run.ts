@@ -113,10 +113,10 @@ export class TimerRun implements TransactionEnd {
    */
   begin(ownedSince: number): Promise<unknown> | undefined {
     const { name, dueAt, failures, cron } = this.#due;
-    const { host, writer, node: { random } } = this.#cell;
+    const { writer, node: { random } } = this.#cell;
     // Releases up to 0.7.0 have accepted such a timer. Only its author knows which times it means.
     const fault = cron && faultOfAwsCron(cron);
-    if (fault) host.warnOnce(`a stored timer runs too often: ${fault}`, { timer: name, cron });
+    if (fault) throw new RangeError(`Cannot run timer "${name}" with cron "${cron}": ${fault}`);
     const loading = cron === undefined ? undefined : loadCron();
     if (failures === 0 && dueAt > ownedSince) return loading;
     // The jitter separates the timer that killed the process from others that ran at that time.
