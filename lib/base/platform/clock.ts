@@ -80,6 +80,11 @@ export const backgroundClock: Clock = {
   },
 };
 
+/** A clock whose timers do not keep the process alive. Only those of the machine's would. */
+export function inBackground(clock: Clock): Clock {
+  return clock === systemClock ? backgroundClock : clock;
+}
+
 function now(): number {
   return performance.now();
 }

@@ -6,10 +6,10 @@ import { DEFAULT_FOLDERS, type StorageOptions } from "../../base/contracts/stora
 
 /** A note if the storage is one of the two default folders, and the other is beside it. */
 export function otherFolderNote({ storagePath = "" }: StorageOptions): string | undefined {
-  const names: string[] = Object.values(DEFAULT_FOLDERS);
-  if (!names.includes(basename(storagePath))) return undefined;
-  const other = names.filter((name) => name !== basename(storagePath))
-    .map((name) => join(dirname(storagePath), name)).find((path) => existsSync(path));
-  return other &&
-    `This leaves out "${other}". For both folders, pass "--storage sqlite" beside them.`;
+  const { entities, queues } = DEFAULT_FOLDERS;
+  const name = basename(storagePath);
+  if (name !== entities && name !== queues) return undefined;
+  const other = join(dirname(storagePath), name === entities ? queues : entities);
+  if (!existsSync(other)) return undefined;
+  return `This leaves out "${other}". For both folders, pass "--storage sqlite" beside them.`;
 }

@@ -28,7 +28,8 @@ import type { BucketPart } from "./backup_format.ts";
 import { bucketPages } from "./bucket_pages.ts";
 import { livePages } from "./entity_pages.ts";
 import { hostedClasses, hostedPages } from "./cluster_data.ts";
-import { bucketOpening, classOpening } from "./openings.ts";
+import { classOpening } from "../../services/entity/storage/backends.ts";
+import { bucketOpening } from "./openings.ts";
 import { PAGE_BYTES, PAGE_ROWS, type Snapshot } from "./snapshot.ts";
 
 /** Lists the streams. They are read when they are asked for. */

@@ -1,13 +1,12 @@
 /**
- * The arguments with which a backup or a restore opens the storage of an entity class or a queue
- * bucket directly, instead of calling the node that serves it. For a bucket in memory that is
- * impossible, so `attach` makes its node open it.
+ * The arguments with which a backup or a restore opens the storage of a queue's bucket directly,
+ * instead of calling the node that serves it. For a bucket in memory that is impossible, so `attach`
+ * makes its node open it.
  *
  * @module
  */
 
 import type { PlacedStorage } from "../../base/contracts/storage_options.ts";
-import type { InternalOpening } from "../../services/entity/storage/entity_storage.ts";
 import type { BucketName } from "../../services/queue/bucket_name.ts";
 import { DEFAULT_TIMEOUT_MS } from "../../services/queue/clients/default_timeout.ts";
 import { QueueHandle } from "../../services/queue/clients/queue_handle.ts";
@@ -17,20 +16,9 @@ import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { folderOf } from "../../base/platform/folder_path.ts";
 import { randomId } from "../../base/platform/random.ts";
 
-/** The arguments with which a backend opens a class, bypassing the nodes that host it. */
-export function classOpening(
-  host: ServiceHost,
-  { storagePath, directory, backendOptions = {} }: PlacedStorage,
-  name: string,
-): InternalOpening {
-  const { nodeId, clock, random, logger } = host;
-  const isMember = (other: string) => host.isMember(other);
-  return { name, storagePath, directory, backendOptions, nodeId, isMember, clock, random, logger };
-}
-
 /**
- * The same for a bucket (partition) of a queue. It uses a random id instead of the node's, so it
- * cannot take over a bucket that a node has open.
+ * The arguments with which a backend opens a bucket (partition). They have a random id instead of the
+ * node's, and so cannot take over a bucket that a node has open.
  */
 export function bucketOpening(
   host: ServiceHost,

@@ -10,7 +10,7 @@
 import type { StorageOptions } from "../../base/contracts/storage_options.ts";
 import { keyText, SCHEDULE_KEY } from "../../services/entity/key.ts";
 import { memoryOf } from "../../services/entity/node_entities.ts";
-import { backendOf } from "../../services/entity/storage/backends.ts";
+import { backendOf, classOpening } from "../../services/entity/storage/backends.ts";
 import { assertMethods } from "../../services/entity/storage/storage_methods.ts";
 import { isPulsingError } from "../../base/errors.ts";
 import { backendNamed } from "../../services/queue/backend_loading.ts";
@@ -27,7 +27,7 @@ import { sleep } from "../../base/platform/clock.ts";
 import type { RequestRow } from "./backup_format.ts";
 import type { OpenedBucket } from "./bucket_writer.ts";
 import type { ClassStorage } from "./class_writer.ts";
-import { attach, bucketOpening, classOpening } from "./openings.ts";
+import { attach, bucketOpening } from "./openings.ts";
 import type { RestoreMark } from "./restore_mark.ts";
 import type { Snapshot } from "./snapshot.ts";
 import { snapshotOf, storeRequests } from "./snapshots.ts";

@@ -14,12 +14,7 @@ import { outsideCalls } from "../../actor/current_call.ts";
 import type { HoldList, HoldRecord } from "../../../base/contracts/holds.ts";
 import type { StorageOptions } from "../../../base/contracts/storage_options.ts";
 import { isPulsingError } from "../../../base/errors.ts";
-import {
-  backgroundClock,
-  endsWithin,
-  systemClock,
-  type Timer,
-} from "../../../base/platform/clock.ts";
+import { endsWithin, inBackground, type Timer } from "../../../base/platform/clock.ts";
 import { Mutex } from "../../../base/platform/mutex.ts";
 import { loadHoldRecord } from "../services/lazy_services.ts";
 import type { ServiceHost } from "../services/service_host.ts";
@@ -106,7 +101,7 @@ export class StoredHolds {
     if (this.#isClosed) return;
     if (errors.length > 0) this.#onFailure(errors[0]);
     else if (this.#isFailing) this.#onRecovery();
-    const clock = this.#host.clock === systemClock ? backgroundClock : this.#host.clock;
+    const clock = inBackground(this.#host.clock);
     const poll = () => {
       void this.#poll();
     };

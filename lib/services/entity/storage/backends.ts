@@ -5,9 +5,11 @@
  * @module
  */
 
+import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
+import type { PlacedStorage } from "../../../base/contracts/storage_options.ts";
 import { LateModule } from "../../../base/platform/late_module.ts";
 import type { EntityDefinition } from "../entity_types.ts";
-import type { EntityBackend } from "./entity_storage.ts";
+import type { EntityBackend, InternalOpening } from "./entity_storage.ts";
 
 const sqlite = new LateModule(() => import("./sqlite/storage.ts"));
 const nats = new LateModule(() => import("./nats/storage.ts"));
@@ -21,4 +23,15 @@ export async function backendOf(
   if (option === "nats") return (await nats.load()).openNatsStorage;
   if (option === "postgres") return (await postgres.load()).openPostgresStorage;
   return option;
+}
+
+/** The arguments with which a backend opens a class, bypassing the nodes that host it. */
+export function classOpening(
+  host: ServiceHost,
+  { storagePath, directory, backendOptions = {} }: PlacedStorage,
+  name: string,
+): InternalOpening {
+  const { nodeId, clock, random, logger } = host;
+  const isMember = (other: string) => host.isMember(other);
+  return { name, storagePath, directory, backendOptions, nodeId, isMember, clock, random, logger };
 }

@@ -17,7 +17,7 @@ import type { ServiceHost } from "../../../actors/system/services/service_host.t
 import { LateModule } from "../../../base/platform/late_module.ts";
 import { storageFailed } from "../errors.ts";
 import { HOLDS_CLASS, keyText } from "../key.ts";
-import { backendOf } from "./backends.ts";
+import { backendOf, classOpening } from "./backends.ts";
 import type { EntityOpening, EntityStorage } from "./entity_storage.ts";
 
 const KEY = keyText("holds");
@@ -29,11 +29,7 @@ type Backend = "sqlite" | "nats" | "postgres";
 
 /** Returns the record of the holds in a storage, whose backend must not be `"memory"`. */
 export function holdRecordIn(host: ServiceHost, storage: PlacedStorage): HoldRecord {
-  const { storagePath, directory, backendOptions = {} } = storage;
-  const { nodeId, clock, random, logger } = host.inRoom("entity");
-  const isMember = (other: string) => host.isMember(other);
-  const place = { name: HOLDS_CLASS, storagePath, directory, backendOptions };
-  const opening = { ...place, nodeId, isMember, clock, random, logger };
+  const opening = classOpening(host.inRoom("entity"), storage, HOLDS_CLASS);
   return new EntityHoldRecord(storage.backend as Backend, opening); // the caller has excluded memory
 }
 

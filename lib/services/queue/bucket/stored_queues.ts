@@ -11,7 +11,7 @@
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { QueueRetention } from "../../../base/contracts/queue_options.ts";
 import { isPulsingError } from "../../../base/errors.ts";
-import { backgroundClock, machineOf, sleep, systemClock } from "../../../base/platform/clock.ts";
+import { inBackground, machineOf, sleep } from "../../../base/platform/clock.ts";
 import { startInBackground } from "../../hosting/run_outside_call.ts";
 import { hasServer, onlyShowsBuckets } from "../backend_loading.ts";
 import { registeredBackend } from "../backends.ts";
@@ -178,7 +178,7 @@ class StorageSweeper {
   /** The wait does not keep the process alive. It rejects at a shutdown. */
   #sleep(delayMs: number): Promise<void> {
     const { clock, draining } = this.#host;
-    return sleep(clock === systemClock ? backgroundClock : clock, delayMs, draining);
+    return sleep(inBackground(clock), delayMs, draining);
   }
 }
 

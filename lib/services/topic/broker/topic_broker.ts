@@ -12,12 +12,7 @@
  * @module
  */
 
-import {
-  backgroundClock,
-  endsWithin,
-  systemClock,
-  type Timer,
-} from "../../../base/platform/clock.ts";
+import { endsWithin, inBackground, type Timer } from "../../../base/platform/clock.ts";
 import type { NodeId } from "../../../base/address.ts";
 import { isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
 import { randomId } from "../../../base/platform/random.ts";
@@ -287,7 +282,7 @@ class Broker {
       const leftMs = this.#fanOut.expire(clock.now());
       this.#expiry = leftMs === undefined ? undefined : this.#expireIn(leftMs);
     };
-    const timers = clock === systemClock ? backgroundClock : clock;
+    const timers = inBackground(clock);
     return outsideCalls(() => timers.setTimer(expire, delayMs));
   }
 
