@@ -19,6 +19,7 @@
  */
 
 import { propertiesOf } from "./properties.ts";
+import { messageOf } from "./thrown_message.ts";
 
 /**
  * What went wrong. Compare it with {@link isPulsingError}; later versions may add kinds.
@@ -515,10 +516,10 @@ export function errorClassName(value: unknown): ErrorClassName | undefined {
   }
 }
 
-/** Turns anything that was thrown into an `Error`; a text becomes its message. */
+/** Turns anything that was thrown into an `Error`, with the same message. */
 export function asError(thrown: unknown): Error {
   if (isReadable(thrown)) return thrown;
-  return new Error(typeof thrown === "string" ? thrown : describe(thrown), { cause: thrown });
+  return new Error(messageOf(thrown), { cause: thrown });
 }
 
 /** Whether a value is an `Error` whose name and message can be read without an exception. */
@@ -579,12 +580,4 @@ export function framesOf(thrown: unknown): string {
 function brand(error: PulsingError, name: ErrorClassName): void {
   Object.defineProperty(error, BRAND, { value: name, configurable: true });
   Object.defineProperty(error, "name", { value: name, configurable: true, writable: true });
-}
-
-function describe(value: unknown): string {
-  try {
-    return String(value);
-  } catch {
-    return "an object without a text form";
-  }
 }

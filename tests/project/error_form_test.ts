@@ -192,7 +192,30 @@ test("asError turns whatever was thrown into an error", () => {
   assert.equal(errors.asError("text").message, "text");
   assert.equal(errors.asError(42).message, "42");
   assert.equal(errors.asError(42).cause, 42);
-  assert.equal(errors.asError(Object.create(null)).message, "an object without a text form");
+});
+
+test("asError takes an object's message, or else its own text, or else its JSON", () => {
+  const cycle: unknown[] = [];
+  cycle.push(cycle);
+  const cases: [thrown: unknown, message: string][] = [
+    [{ message: "no row", code: "DB404" }, "no row"],
+    [Object.assign(Object.create(null), { message: "no row" }), "no row"],
+    [{ toString: () => "its text" }, "its text"],
+    [{ code: 7n, message: { de: "nein" } }, '{"code":"7","message":{"de":"nein"}}'],
+    [[{ path: "a" }], '[{"path":"a"}]'],
+    [Object.create(null), "{}"],
+    [null, "null"],
+    [undefined, "undefined"],
+    [Symbol("why"), "Symbol(why)"],
+    [cycle, "an object without a text form"],
+  ];
+  for (const [thrown, message] of cases) assert.equal(errors.asError(thrown).message, message);
+});
+
+test("asError gives a short message to lists that share their items", () => {
+  let list: unknown[] = [];
+  for (let level = 0; level < 60; level++) list = [list, list];
+  assert.ok(errors.asError(list).message.length < 2_000);
 });
 
 test("asActorError keeps the family and wraps the rest with name, message and cause", () => {

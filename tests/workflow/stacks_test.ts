@@ -34,6 +34,14 @@ async function storedStack(thrown: unknown): Promise<string | undefined> {
   return stack;
 }
 
+test("a step that throws a plain object keeps its message", async () => {
+  const thrown = { message: "no row", code: "DB404" };
+  await using rig = await Rig.start((run) => run.step("a", () => Promise.reject(thrown), ONCE));
+  const run = await rig.started();
+  assert.match((await errorOf(run)).message, /no row/);
+  assert.match(String((await run.status()).steps[0]?.error), /no row/);
+});
+
 const THROWERS: Record<string, Body> = {
   "a step": (run) => run.step("pay", charge, ONCE),
   "the workflow's function": charge,

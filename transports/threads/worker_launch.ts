@@ -18,6 +18,7 @@ import type {
   WorkerSettings,
   WorkerThread,
 } from "../../lib/base/contracts/worker_thread.ts";
+import { asError } from "../../lib/base/errors.ts";
 import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
 import { PortConnection } from "./message_port.ts";
 import { startUrl, threadEnvironment } from "./start_url.ts";
@@ -105,8 +106,4 @@ function join(one: LaunchedThread, other: LaunchedThread): void {
   // other.
   port1.close();
   port2.close();
-}
-
-function asError(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(String(thrown));
 }

@@ -8,7 +8,7 @@
 import { classFormOf } from "../../actors/wire/class_rules.ts";
 import { checkPlain } from "../../client/protocol/values.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
-import { PulsingRuntimeError } from "../../base/errors.ts";
+import { asError, PulsingRuntimeError } from "../../base/errors.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { HttpError } from "../../http/http_error.ts";
 import { clientJsonOf } from "../../base/own_fields.ts";
@@ -42,7 +42,7 @@ function stringify(value: unknown, replace: Replace): string {
     // A replacer makes `JSON.stringify` several times slower (`bench/gateway_bench.ts`).
     return (isSimple(value, 4) ? JSON.stringify(value) : JSON.stringify(value, replacer)) ?? "null";
   } catch (cause) {
-    throw new PulsingRuntimeError(`Cannot write the result as JSON: ${cause}`, {
+    throw new PulsingRuntimeError(`Cannot write the result as JSON: ${asError(cause)}`, {
       kind: "not-encodable",
       cause,
     });

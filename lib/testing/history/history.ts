@@ -14,6 +14,7 @@ import type { ActorId, ActorPath, NodeId } from "../../base/address.ts";
 import type { MemberStatus } from "../../actors/cluster/membership/member.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { escapeControls } from "../../base/platform/text_escaping.ts";
+import { messageOf } from "../../base/thrown_message.ts";
 import { describe } from "../trace/describe.ts";
 
 /**
@@ -310,7 +311,7 @@ function shortId(id: string): string {
 
 /** The kind or name of an error. Its message can differ between JavaScript engines. */
 function nameOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!(error instanceof Error)) return messageOf(error);
   return "kind" in error ? String(error.kind) : error.name;
 }
 

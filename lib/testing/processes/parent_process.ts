@@ -9,6 +9,7 @@
 
 import process from "node:process";
 import { setInterval } from "node:timers";
+import { messageOf } from "../../base/thrown_message.ts";
 import {
   type NodeReport,
   type NodeSettings,
@@ -53,7 +54,7 @@ export function reportToParent(report: NodeReport): void {
 export function shutDownOnSigterm(shutDown: () => Promise<void>): void {
   process.once("SIGTERM", () => {
     shutDown().then(() => process.exit(0), (error) => {
-      process.stderr.write(`${error instanceof Error ? error.stack : error}\n`);
+      process.stderr.write(`${error instanceof Error ? error.stack : messageOf(error)}\n`);
       process.exit(1);
     });
   });

@@ -17,7 +17,7 @@ import { Relevance } from "../report/relevance.ts";
 import { STORY_MARGIN, storyOf } from "../report/story.ts";
 import { type Timeline, timelinePage } from "../report/timeline_page.ts";
 import { abridged, counted, seconds, section } from "../report/text_formatting.ts";
-import { messageOf } from "../trace/describe.ts";
+import { messageOf } from "../../base/thrown_message.ts";
 import type { TraceEvent } from "../trace/trace.ts";
 import { faultText } from "./fault_plan.ts";
 import {

@@ -11,7 +11,7 @@ import process from "node:process";
 import { isHarmless } from "../../base/platform/fatal_rejections.ts";
 import { currentOwner, type RunHooks } from "../code_owner.ts";
 import { realClock } from "../time/real_time.ts";
-import { messageOf } from "../trace/describe.ts";
+import { messageOf } from "../../base/thrown_message.ts";
 
 const running = new Set<RunHooks>();
 

@@ -6,7 +6,7 @@
  */
 
 import type { Stage } from "../stage.ts";
-import { messageOf } from "../trace/describe.ts";
+import { messageOf } from "../../base/thrown_message.ts";
 import { callback, checkArgument } from "../../base/options.ts";
 
 /** On a terminal, assertions colour their messages. A report would show that as escapes. */

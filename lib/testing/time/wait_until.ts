@@ -6,7 +6,7 @@
  */
 
 import { type Clock, endsWithin, sleep } from "../../base/platform/clock.ts";
-import { PulsingRuntimeError } from "../../base/errors.ts";
+import { asError, PulsingRuntimeError } from "../../base/errors.ts";
 import {
   anything,
   callback,
@@ -122,7 +122,7 @@ async function evaluate<T>(condition: () => T | Promise<T>): Promise<Outcome<T>>
     const value = await condition();
     return { value, state: `still ${String(value)}` };
   } catch (error) {
-    return { error, state: `still throwing ${String(error)}` };
+    return { error, state: `still throwing ${asError(error)}` };
   }
 }
 

@@ -9,6 +9,7 @@
 
 import { ActorRef } from "../../actors/actor/actor_ref.ts";
 import { refOfProxy } from "../../actors/actor/classes/proxy.ts";
+import { messageOf } from "../../base/thrown_message.ts";
 
 const MAX_ITEMS = 6;
 const MAX_FIELDS = 32;
@@ -32,12 +33,6 @@ export function describe(value: unknown, depth = 0): string {
 export function describeCall(method: string | undefined, payload: unknown): string {
   const args = method !== undefined && Array.isArray(payload) ? payload : [payload];
   return `${method ?? "receive"}(${listOf(args, (one) => describe(one))})`;
-}
-
-/** The message of an error, or the text of whatever else was thrown. */
-export function messageOf(thrown: unknown): string {
-  if (thrown instanceof Error) return thrown.message;
-  return typeof thrown === "string" ? thrown : describe(thrown);
 }
 
 /** Describes an error in one line, with its kind if it has one. */

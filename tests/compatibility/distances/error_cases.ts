@@ -20,7 +20,8 @@ const ARRIVES: Readonly<Record<string, () => unknown>> = {
   "an empty message": () => wrapped(new Error("")),
   "an abort": () => wrapped(named("AbortError", "enough")),
   "a text": () => wrapped(new Error("just text"), "just text"),
-  "a record": () => wrapped(new Error("[object Object]"), { code: 7 }),
+  "a record": () => wrapped(new Error('{"code":7}'), { code: 7 }),
+  "a record with a message": () => wrapped(new Error("no row"), { message: "no row", code: 7 }),
   "nothing": () => new pul.PulsingActorError("undefined", { errorName: "Error", actor: anId }),
 };
 

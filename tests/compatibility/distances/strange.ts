@@ -43,6 +43,7 @@ export const FAILURES: Readonly<Record<string, () => unknown>> = {
   "an abort": () => new DOMException("enough", "AbortError"),
   "a text": () => "just text",
   "a record": () => ({ code: 7 }),
+  "a record with a message": () => ({ message: "no row", code: 7 }),
   "nothing": () => undefined,
 };
 

@@ -130,6 +130,11 @@ test("a dead letter keeps the stack and the causes of its error", async () => {
       "getter",
     ]],
     long: [long(long(long(long(long(long(long())))))), Array(5).fill("語".repeat(7))],
+    record: [new Error("outer", { cause: { message: "no row", cause: { id: 1 } } }), [
+      "outer",
+      "no row",
+      '{"id":1',
+    ]],
     text: [new Error("outer", { cause: "inner" }), ["outer", "inner"]],
   };
   for (const jobId of Object.keys(thrown)) await at.run(at.writer.put({}, { jobId }));

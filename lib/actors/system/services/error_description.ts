@@ -9,6 +9,7 @@
 import type { JobFailure } from "../../../base/contracts/jobs.ts";
 import { framesOf } from "../../../base/errors.ts";
 import { propertiesOf } from "../../../base/properties.ts";
+import { messageOf } from "../../../base/thrown_message.ts";
 import { fromErrorValue } from "../../wire/wire_error.ts";
 
 const MAX_TEXT_LENGTH = 2_000;
@@ -50,19 +51,15 @@ export function errorOf(failure: JobFailure): Error {
 }
 
 function summaryOf(thrown: unknown, maxLength: number): JobFailure {
-  const textOf = (value: unknown) => String(value).slice(0, maxLength).toWellFormed();
-  try {
-    const {
-      name = "Error",
-      code,
-      message = typeof thrown === "object" ? JSON.stringify(thrown) : thrown,
-    } = propertiesOf(thrown);
-    const failure = { name: textOf(name), message: textOf(message) };
-    if (typeof code === "string") return { ...failure, code: textOf(code) };
-    return typeof code === "number" && Number.isFinite(code) ? { ...failure, code } : failure;
-  } catch {
-    return { name: "Error", message: "a value that has no text" };
-  }
+  const textOf = (text: string) => text.slice(0, maxLength).toWellFormed();
+  const name = fieldOf(thrown, "name");
+  const code = fieldOf(thrown, "code");
+  const failure = {
+    name: typeof name === "string" ? textOf(name) : "Error",
+    message: textOf(messageOf(thrown)),
+  };
+  if (typeof code === "string") return { ...failure, code: textOf(code) };
+  return typeof code === "number" && Number.isFinite(code) ? { ...failure, code } : failure;
 }
 
 /** A stack begins with the message. A long one is shortened, so that the frames are kept. */
