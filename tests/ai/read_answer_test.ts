@@ -182,6 +182,28 @@ test("readAnswer: a cancel keeps the text of a node that has died, and only its 
   assert.deepEqual(saved.map(outline), [["Second"]]);
 });
 
+test("readAnswer: a cancel during the save of a whole answer comes too late", async () => {
+  const { answer } = agentOf([["Whole"]]);
+  await using rig = await Rig.start((run) => answer(run, {}, () => pause(5_000)));
+  const run = await rig.started();
+  await rig.cluster.advance(1_000);
+  await run.cancel();
+  await rig.crash();
+  assert.deepEqual(outline(await run.result() as ai.UIMessage), ["Whole"]);
+});
+
+test("durable: a cancel during a last model call that is not cancellable comes too late", async () => {
+  const { model } = scripted(() => [() => pause(5_000), "Whole"]);
+  await using rig = await Rig.start(async (run) => {
+    const settings = durable(run, { model, steps: { model: { cancellable: false } } });
+    return (await ai.generateText({ ...settings, prompt: "Hi" })).text;
+  });
+  const run = await rig.started();
+  await rig.cluster.advance(1_000);
+  await run.cancel();
+  assert.equal(await run.result(), "Whole");
+});
+
 test("readAnswer: a turn with only reasoning or white space is left out", async () => {
   const { answer, saved } = agentOf([[...THOUGHT, ...begun("\n"), never]]);
   await using rig = await Rig.start(answer);

@@ -48,21 +48,6 @@ test("a run that asks again for what the cancel has aborted is warned of once", 
   }
 });
 
-test("a cancel between the last step and the return ends the run as cancelled", async () => {
-  // A promise outside of any step holds open the moment between the last step and the return.
-  const returning = Promise.withResolvers<void>();
-  await using rig = await Rig.start(async (run) => {
-    await run.step("book", () => {}).catch(() => run.step("undo", () => {}));
-    await returning.promise;
-  });
-  const run = await rig.started();
-  await rig.cluster.advance(10);
-  await run.cancel();
-  returning.resolve();
-  await assert.rejects(run.result(), { kind: "cancelled" });
-  assert.deepEqual(await rig.steps(), ["book#1 done 1"]);
-});
-
 test("a step that is not cancellable keeps its attempts, and the next one throws", async () => {
   await using rig = await Rig.start(async (run) => {
     await run.step("refund", ({ attempt }) => attempt < 3 && fail("busy")(), FIRM);

@@ -129,7 +129,8 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
   };
   // The first failure is thrown, since a retry has to continue there.
   if (save) await run.step("save", saveStep, stepOptions).catch((error) => failures.push(error));
-  run.signal.throwIfAborted();
+  // A cancel that arrives while the whole answer is being saved is left to the next step.
+  if (isDraft) run.signal.throwIfAborted();
   if (failures.length > 0) throw asLive(run, failures[0]);
   return message;
 }

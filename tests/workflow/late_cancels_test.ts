@@ -1,0 +1,139 @@
+/** How a run ends whose function returns although the run was cancelled. */
+
+import assert from "node:assert/strict";
+import type * as pul from "../../mod.ts";
+import { test } from "../harness.ts";
+import { DAY, fail, never, ONCE, pause, Rig } from "./rig.ts";
+import { Kid, Team } from "./team.ts";
+
+type Code = (run: pul.WorkflowContext) => unknown;
+
+const FIRM = { cancellable: false };
+
+/** The cancel arrives during this step, and finds nothing to reject. */
+const book = (run: pul.WorkflowContext) => run.step("book", () => pause(1_000), FIRM);
+
+const ENDINGS: Record<string, [pul.RunState, Code]> = {
+  "returns after its last step": ["done", book],
+  "has checked run.signal only before its last step": ["done", async (run) => {
+    run.signal.throwIfAborted();
+    await book(run);
+  }],
+  "has removed its listener from run.signal": ["done", async (run) => {
+    const listener = () => {};
+    run.signal.addEventListener("abort", listener);
+    run.signal.removeEventListener("abort", listener);
+    await book(run);
+  }],
+  "looks at run.signal only inside a step": ["done", async (run) => {
+    await book(run);
+    await run.step("note", () => run.signal.aborted, FIRM);
+  }],
+  "catches the cancel": ["cancelled", (run) => run.step("book", never).catch(() => {})],
+  "leaves a loop because of run.signal": ["cancelled", async (run) => {
+    const { signal } = run;
+    while (!signal.aborted) await book(run);
+  }],
+  "undoes its work after throwIfAborted": ["cancelled", async (run) => {
+    await book(run).then(() => run.signal.throwIfAborted())
+      .catch(() => run.step("undo", () => {}, FIRM));
+  }],
+  "listens to run.signal": ["cancelled", async (run) => {
+    let isStopped = false;
+    run.signal.onabort = () => isStopped = true;
+    while (!isStopped) await book(run);
+  }],
+  "loses a step to a signal that is derived from run.signal": ["cancelled", async (run) => {
+    const signal = AbortSignal.any([run.signal]);
+    await book(run);
+    await run.step("mail", () => {}, { signal }).catch(() => {});
+  }],
+};
+
+for (const [name, [state, code]] of Object.entries(ENDINGS)) {
+  test(`a cancelled run that ${name} is ${state}, also in a replay`, async () => {
+    await using rig = await Rig.start(async (run) => {
+      await code(run);
+      await run.step("last", () => pause(5_000), FIRM);
+      return "booked";
+    });
+    for (const id of ["live", "replayed"]) {
+      const run = rig.at(id);
+      await run.start();
+      await rig.cluster.advance(100);
+      await run.cancel();
+      await rig.cluster.advance(2_000);
+      if (id === "replayed") await rig.crash();
+      const outcome = await run.result().catch(({ kind }) => kind);
+      assert.equal(outcome, state === "done" ? "booked" : "cancelled");
+      assert.equal((await run.status()).state, state);
+    }
+  });
+}
+
+test("a cancel between the last step and the return comes too late", async () => {
+  // A promise outside of any step holds open the moment between the last step and the return.
+  const returning = Promise.withResolvers<string>();
+  await using rig = await Rig.start(async (run) => {
+    await run.step("book", () => {}).catch(() => run.step("undo", () => {}));
+    return await returning.promise;
+  });
+  const run = await rig.started();
+  await rig.cluster.advance(10);
+  await run.cancel();
+  returning.resolve("booked");
+  assert.equal(await run.result(), "booked");
+  assert.deepEqual(await rig.steps(), ["book#1 done 1"]);
+});
+
+test("a late cancel ends a run as cancelled that has a round or a forgotten step left", async () => {
+  await using rig = await Rig.start(async (run) => {
+    await book(run);
+    if (run.id === "round") return run.continueWith();
+    run.step("mail", never);
+  });
+  for (const id of ["round", "forgotten"]) {
+    await rig.at(id).start();
+    await rig.cluster.advance(100);
+    await rig.at(id).cancel();
+    await assert.rejects(rig.at(id).result(), { kind: "cancelled" });
+  }
+});
+
+test("a child that finishes after its timeout is done, and a retry takes its result", async () => {
+  let bookings = 0;
+  await using team = await Team.start({
+    parent: (run) => run.child("ask", Kid, { timeoutMs: 500 }),
+    kid: (run) => run.step("book", () => pause(1_000).then(() => ++bookings), FIRM),
+  });
+  const run = await team.started("parent");
+  await assert.rejects(run.result(), { kind: "timeout" });
+  assert.equal(await team.kid("ask#1").result(), 1);
+  await run.retry();
+  assert.deepEqual([await run.result(), bookings], [1, 1]);
+});
+
+test("a cancelled parent is cancelled, although its child is done", async () => {
+  await using team = await Team.start({ parent: (run) => run.child("ask", Kid), kid: book });
+  const run = await team.started("parent");
+  await team.cluster.advance(100);
+  await run.cancel();
+  await assert.rejects(run.result(), { kind: "cancelled" });
+  assert.equal((await team.kid("ask#1").status()).state, "done");
+});
+
+test("a run that is done despite a cancel frees its key, and a retry forgets the cancel", async () => {
+  await using rig = await Rig.start(async (run) => {
+    await run.step("check", () => run.id === "next" && fail("no")(), ONCE);
+    await book(run);
+  }, { keepMs: DAY, concurrency: { key: () => "one", perKey: 1, overlap: "wait" } });
+  const run = await rig.started();
+  await rig.at("next").start();
+  await rig.cluster.advance(100);
+  await run.cancel();
+  await run.result();
+  await assert.rejects(rig.at("next").result(), /no/);
+  await run.retry({ from: "check#1", force: true });
+  await run.result();
+  assert.equal((await run.status()).cancelledAt, undefined);
+});
