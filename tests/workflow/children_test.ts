@@ -244,7 +244,7 @@ test("the end of a parent cancels its open children, also if its node dies at on
   await team.until(run, "done");
   await team.crash(1);
   await team.cluster.restart(2);
-  await team.until(team.kid("ask#1"), "cancelled");
+  await team.until(team.kid("ask#1"), "not-started");
   assert.deepEqual(log, ["tidied"]);
   await team.until(run, "not-started");
 });
@@ -258,7 +258,7 @@ test("deleting a parent cancels its children, whether it is awake or asleep", as
     await team.cluster.advance(idleMs);
     await run.$delete();
     assert.equal(await stateOf(run), "not-started");
-    await team.until(team.kid("ask#1"), "cancelled");
+    await team.until(team.kid("ask#1"), "not-started");
   }
   assert.deepEqual(log, ["tidied", "tidied"]);
 });

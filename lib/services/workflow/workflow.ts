@@ -195,6 +195,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
     name,
     body: body as WorkflowDefinition["body"], // checked above
     keepMs,
+    hasKeepMs: options?.keepMs !== undefined,
     version,
     concurrency: limits && readConcurrency(what, limits),
     schedule: schedule && readSchedule(what, schedule),

@@ -118,6 +118,22 @@ test("a run that cannot be deleted yet does not hold up its chat", async () => {
   assert.deepEqual(await site.runStates(), ["done", "done"]);
 });
 
+test("the run of a sub-agent goes with its chat, and with the run of its answer", async () => {
+  const researcher = pul.workflow("researcher");
+  await using site = await Site.start(async (run, given) => {
+    await run.child("research", researcher);
+    return agent()(run, given);
+  }, { keepMs: 600_000 });
+  const { system } = site.cluster.at(0);
+  pul.workflow("researcher", () => {}, { system });
+  const chatsOfRuns = () => Array.fromAsync(researcher.list({ system }), ({ id }) => id[1]);
+  for (const id of ["1", "2"]) await site.chat.at("ann", id).send("a");
+  await site.handle.$delete();
+  assert.deepEqual(await chatsOfRuns(), ["2"]);
+  await site.cluster.advance(610_000);
+  assert.deepEqual(await chatsOfRuns(), []);
+});
+
 test("a stop ends the stream of a paused answer", async () => {
   const lines = { a: [["hang"] as [string]] };
   const hang = ai.tool({ inputSchema, execute: (): Promise<string> => never() });

@@ -21,7 +21,10 @@ export type Tamper = (
 ) => Partial<pul.EntityStorage>;
 
 /** Is told of a write at the moment when the storage accepts it. */
-export type Watcher = (key: string, record: Write) => void;
+export interface Watcher {
+  (key: string, record: Write): void;
+  onDelete?(key: string): void;
+}
 
 type Write = pul.EntityRecord & { readonly changes?: readonly pul.ItemChange[] };
 
@@ -79,7 +82,12 @@ export class SimulatedStorage {
         write(key, record, () => this.#store(key, record, expected)),
       commit: (key, record, expected) =>
         write(key, record, () => records.commit(key, record, expected)),
-      delete: (key, expected) => request(() => records.delete(key, expected)),
+      delete: (key, expected) =>
+        request(() => {
+          const isDeleted = records.delete(key, expected);
+          if (isDeleted) watcher?.onDelete?.(key);
+          return isDeleted;
+        }),
       async *readItems(key, query) {
         // In pages, between which others may write.
         const items = records.readItems(key, query);

@@ -60,6 +60,9 @@ export function violationsOfTree(
   if (!isOpen(state) && children.some((child) => isOpen(child.state))) {
     found.push(`no child outlives its parent: that is ${state}`);
   }
+  if (state === "not-started" && children.some((child) => child.state !== "not-started")) {
+    found.push("no child outlives its parent: that is deleted");
+  }
   for (const got of result?.children ?? []) {
     const child = children.find((one) => JSON.stringify(one.id) === got.id);
     if (child?.state === "not-started" || child?.result?.token === got.token) continue; // or deleted

@@ -61,6 +61,8 @@ export class ChildTable {
   readonly #open = new Set<Child>();
   readonly #changed = new Set<Child>();
   readonly #cancelling = new Set<Child>();
+  /** The children whose `step` a later child has taken. They may be of another workflow. */
+  readonly #replaced: Child[] = [];
 
   /** Whether a child is to be cancelled, and has not reported its end. */
   get hasCancelling(): boolean {
@@ -73,6 +75,11 @@ export class ChildTable {
 
   get(step: string): Child | undefined {
     return this.#children.get(step);
+  }
+
+  /** All children that the run has asked for. */
+  all(): Child[] {
+    return [...this.#replaced, ...this.#children.values()];
   }
 
   /** The children that have not reported their end. */
@@ -90,6 +97,7 @@ export class ChildTable {
   add(child: Pick<Child, "step" | "workflow" | "birth" | "args">): void {
     const earlier = this.#children.get(child.step);
     if (earlier !== undefined) {
+      this.#replaced.push({ ...earlier, args: undefined });
       this.#open.delete(earlier);
       this.#cancelling.delete(earlier);
     }

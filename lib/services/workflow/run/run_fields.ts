@@ -9,6 +9,7 @@
 
 import type { StoredList } from "../../entity/stored_collections.ts";
 import type { ParentLink } from "../children/child_commands.ts";
+import type { DeletionCause } from "../children/child_deletion.ts";
 import { wrongState } from "../errors.ts";
 import type { Digest } from "../journal/digest.ts";
 import type { History } from "../journal/history.ts";
@@ -68,6 +69,19 @@ export interface RunSummary {
    * limiter. The run is not deleted before they arrive.
    */
   hasUnsent?: true | undefined;
+  /**
+   * Whether the run has children that expire with it. A run that has ended before 0.8.0 lacks the
+   * field, so its children stay, as they did then.
+   */
+  hasChildren?: true;
+  /** Set once the run is being deleted; see `run_deletion.ts`. */
+  deletion?: {
+    readonly cause: DeletionCause;
+    /** When the timer goes on with it, if the run has ended and has delivered its messages. */
+    readonly at: number;
+    /** The cause with which the children are deleted. They get no other message from then on. */
+    readonly passedOn?: DeletionCause | undefined;
+  };
   /**
    * Set after a `continueWith`, which restarts the workflow's function in a new round. It has the
    * number of the current round, and the index of its first record in the journal.
@@ -134,9 +148,13 @@ export function pauseOf({ state, paused }: RunSummary): RunPause | undefined {
   return state === "waiting" && paused ? { at: paused.at, error: paused.error } : undefined;
 }
 
-/** Refuses a call to a run that has not started, with the kind `"wrong-state"`. */
-export function checkStarted({ state }: RunSummary, call: { verb: string; label: string }): void {
-  if (state !== "not-started") return;
+/**
+ * Refuses a call to a run that has not started, with the kind `"wrong-state"`. For a retry, a run
+ * that is being deleted is gone already, since its children may be.
+ */
+export function checkStarted(summary: RunSummary, call: { verb: string; label: string }): void {
+  const isGone = call.verb === "retry" && summary.deletion !== undefined && hasEnded(summary);
+  if (summary.state !== "not-started" && !isGone) return;
   const why = "it has not been started or was deleted, await start() first";
   throw wrongState(call.verb, call.label, why);
 }

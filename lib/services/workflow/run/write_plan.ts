@@ -61,6 +61,8 @@ export interface WriteFacts {
   readonly resendAt: number;
   /** How long a run is kept after its end. Its timer then deletes it. */
   readonly keepMs: number;
+  /** When the timer goes on with a delete that has begun. This replaces `keepMs`. */
+  readonly deleteAt?: number | undefined;
 }
 
 /** The decisions of one write. */
@@ -112,13 +114,13 @@ export function activityOf(run: RunFacts): Activity {
 /** Decides the public state of a run, its stored timer, and whether it is unloaded. */
 export function planWrite(run: RunFacts, facts: WriteFacts): WritePlan {
   const { end } = run;
-  const { resendAt, keepMs } = facts;
+  const { resendAt, keepMs, deleteAt } = facts;
   if (end === undefined) {
     const wakeAt = Math.min(nextWake(run, facts), resendAt);
     return { state: openState(run, facts), wakeAt, shouldUnload: false };
   }
   if (resendAt < Infinity) return { state: end.state, wakeAt: resendAt, shouldUnload: false };
-  return { state: end.state, wakeAt: end.at + keepMs, shouldUnload: true };
+  return { state: end.state, wakeAt: deleteAt ?? end.at + keepMs, shouldUnload: true };
 }
 
 function openState(run: RunFacts, { isPaused, isQueued }: WriteFacts): RunState {

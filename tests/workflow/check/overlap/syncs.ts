@@ -6,6 +6,7 @@ import { SLOTS_KEY } from "../../../../lib/services/entity/key.ts";
 import { RecordCodec } from "../../../../lib/services/entity/storage/record_codec.ts";
 import type { JournalRecord } from "../../../../lib/services/workflow/journal/journal_records.ts";
 import type { RunSummary } from "../../../../lib/services/workflow/run/run_fields.ts";
+import type { Watcher } from "../../../entity/check/simulated_storage.ts";
 import type { Subject } from "../../../entity/check/subjects.ts";
 import type { Trial } from "../../../robustness/simulation/trial.ts";
 import { type Mode, Referee } from "./referee.ts";
@@ -37,6 +38,17 @@ export function syncs(trial: Trial, mode: Mode, overlap: Mode | "allow" = mode):
   const cases = casesOf(mode);
   const referee = new Referee(mode, total, (name) => cases.includes(name) && trial.reach(name));
   const timers = new Set<string>();
+  const watcher: Watcher = (key, { bytes, dueAt, changes = [] }) => {
+    if (dueAt === undefined) timers.delete(key);
+    else timers.add(key);
+    if (key.includes(SLOTS_KEY)) return;
+    const { state, paused } = codec.decode(codec.fromRecord(bytes, key).state) as RunSummary;
+    const items = changes.flatMap((one) => one.kind === "put" ? [codec.decode(one.bytes)] : []);
+    const records = items.filter((item) => "at" in Object(item)) as JournalRecord[]; // no output
+    const isPaused = paused !== undefined;
+    referee.onCommit(referee.run(JSON.parse(key)), { state, isPaused, records });
+  };
+  watcher.onDelete = (key) => timers.delete(key);
   return {
     name: `workflow-${WORKFLOW}`,
     Callers: class extends SyncCallers {
@@ -51,15 +63,6 @@ export function syncs(trial: Trial, mode: Mode, overlap: Mode | "allow" = mode):
       const body = sync(referee, hostOf(options.system!).clock);
       pul.workflow(WORKFLOW, body, { ...options, concurrency, version: 1 });
     },
-    watcher(key, { bytes, dueAt, changes = [] }) {
-      if (dueAt === undefined) timers.delete(key);
-      else timers.add(key);
-      if (key.includes(SLOTS_KEY)) return;
-      const { state, paused } = codec.decode(codec.fromRecord(bytes, key).state) as RunSummary;
-      const items = changes.flatMap((one) => one.kind === "put" ? [codec.decode(one.bytes)] : []);
-      const records = items.filter((item) => "at" in Object(item)) as JournalRecord[]; // no output
-      const isPaused = paused !== undefined;
-      referee.onCommit(referee.run(JSON.parse(key)), { state, isPaused, records });
-    },
+    watcher,
   };
 }
