@@ -89,6 +89,8 @@ const ON_NODE: readonly string[] = [
   "tests/transports/contract/websocket_test.ts",
   "tests/transports/hand_over_test.ts",
   "tests/transports/http_handler_test.ts",
+  "tests/wire/unit/plain_copy_test.ts",
+  "tests/worker/clones_test.ts",
   "tests/workflow/",
   "tests/platform/busy_loop_test.ts",
   "tests/platform/unit/after_ticks_test.ts",

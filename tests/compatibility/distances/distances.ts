@@ -7,6 +7,7 @@
 import { ownRuntime, type Runtime } from "../../../lib/testing/processes/child_process.ts";
 import * as pul from "../../../mod.ts";
 import { startScript } from "../../tools/other_runtime.ts";
+import { systemWithClones } from "../../worker/clone_actors.ts";
 import { type Link, LINKS, nodeOptions } from "./node_options.ts";
 import type { Distance, Place } from "./scene.ts";
 
@@ -33,6 +34,12 @@ export function distancesTo(runtime: Runtime): readonly Distance[] {
 
 /** All distances whose ends are of this runtime. */
 export const SAME_RUNTIME: readonly Distance[] = [...NEAR, ...distancesTo(ownRuntime)];
+
+/** Opens the distance to a worker, with or without clones, whatever the runtime would choose. */
+export async function openWorker(hasClones: boolean): Promise<Place> {
+  const place = await systemWithClones(hasClones);
+  return { ...place, placement: "worker" };
+}
 
 async function alone(options: pul.InitOptions, placement: "local" | "worker"): Promise<Place> {
   const system = await pul.actorSystem({ storage: "memory", ...options, logger: pul.silentLogger });

@@ -55,5 +55,13 @@ export class FakeConnection implements Connection {
   }
 }
 
+/** A connection to another thread, which also takes clones. */
+export class FakePort extends FakeConnection {
+  post(bytes: Uint8Array, values: readonly unknown[]): boolean {
+    structuredClone(values); // throws if a value is not plain
+    return this.write(bytes);
+  }
+}
+
 /** Lengths of the pieces in which bytes come. */
 export const PIECES: readonly number[] = [Infinity, 1, 3, 7, 64];

@@ -7,10 +7,11 @@ import { Link } from "../../../lib/actors/link/link.ts";
 import { VERSION } from "../../../lib/base/version.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import { FrameKind, FrameReader } from "../../../lib/actors/wire/frame.ts";
+import { switchClones } from "../../worker/clone_actors.ts";
 import { rawFrame } from "../hostile/raw_peer.ts";
 import { BareNode, recordingLogger } from "../leak/bare_node.ts";
 import frames from "../../compatibility/vectors/frames.json" with { type: "json" };
-import { FakeConnection, PIECES } from "./fake_connection.ts";
+import { FakeConnection, FakePort, PIECES } from "./fake_connection.ts";
 import { fromHex, type Target, wordsOf } from "./target.ts";
 import { frame, INTERNED, utf8, varint } from "./wire_bytes.ts";
 
@@ -36,6 +37,9 @@ const BREACHES = ["protocol-violation", "not-decodable", "limit-exceeded"];
 /** Bytes that a node writes for one that it reads, and besides. */
 const MOST_TIMES = 200;
 const AND = 60_000;
+
+/** The bytes, the objects and the value of each clone that a thread has sent. */
+const CLONES = [[20, 2, [{ a: 1 }]], [2_000, 0, "text"], [60_000, 1, [3]], [9, 1, { a: 1 }]].flat();
 
 /** What is told waits for this: nobody gives it up. */
 let gate = Promise.withResolvers<void>();
@@ -128,22 +132,25 @@ async function askPeer(link: Link): Promise<unknown> {
   return await Promise.all(asked);
 }
 
-/** Frames of a peer; the first byte says in which pieces they come. */
+/** Frames of a peer; the first byte says in which pieces they come, and whether from a thread. */
 export const linkTarget: Target = {
   name: "link",
   promise: "a link that goes on or is cut with a typed error, and nothing left of it",
   seeds: Object.values(frames).map((hex) => Uint8Array.of(0, ...fromHex(hex))),
   generate: (dice) =>
     Uint8Array.from([
-      dice.below(PIECES.length),
+      dice.below(2 * PIECES.length),
       ...Array.from({ length: 1 + dice.below(12) }, () => frame(dice)).flat(),
     ]),
   run: async (input) => {
     lost = undefined;
     gate = Promise.withResolvers();
     logger.lines.length = 0;
-    const connection = new FakeConnection();
+    const isThread = (input[0] ?? 0) >= PIECES.length;
+    using _switched = switchClones(isThread);
+    const connection = isThread ? new FakePort() : new FakeConnection();
     const link = linked(connection);
+    if (isThread) link.bodies.expect(CLONES);
     const asked = askPeer(link);
     connection.bring(input.subarray(1), PIECES[(input[0] ?? 0) % PIECES.length] ?? 1);
     await clock.settle();

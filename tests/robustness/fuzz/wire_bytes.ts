@@ -5,6 +5,7 @@
  */
 
 import { FrameKind } from "../../../lib/actors/wire/frame.ts";
+import { CLONED_BODY } from "../../../lib/actors/wire/plain_copy.ts";
 import type { Dice } from "./dice.ts";
 
 const TEXTS: readonly string[] = [
@@ -196,6 +197,7 @@ const NESTED: readonly Maker[] = [
 /** A value: mostly well formed. */
 export function value(dice: Dice, depth = 0): number[] {
   if (dice.onceIn(200)) return dice.bytes(dice.below(12));
+  if (depth === 0 && dice.onceIn(12)) return [CLONED_BODY];
   const isNested = depth < DEEPEST && dice.below(10) < (depth === 0 ? 8 : 4);
   return dice.of(isNested ? NESTED : SIMPLE)(dice, depth);
 }
