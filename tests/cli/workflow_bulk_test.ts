@@ -158,7 +158,7 @@ test("a bulk delete takes parents first, so that none reacts to the end of its c
   await Promise.all(idsUpTo(70).map((id) => runs.at(["acme", id]).start()));
   await eventually(async () => (await runs.counts()).waiting === 140);
   const command = commandFor(system)("workflow w --delete --prefix acme --yes");
-  assert.deepEqual(await command.values(), summary({ matched: 140, deleted: 140 }));
+  assert.deepEqual(await command.values(), summary({ matched: 140, deleted: 70, skipped: 70 }));
   assert.equal(reactions, 0);
   assert.deepEqual(await Array.fromAsync(runs.keys()), []);
 });
