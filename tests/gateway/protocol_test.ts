@@ -8,7 +8,7 @@ import { encode } from "../../lib/client/protocol/values.ts";
 import { gateway, type GatewayOptions } from "../../lib/gateway/mod.ts";
 import { DEFAULT_LIMITS } from "../../lib/base/limits.ts";
 import { ByteWriter } from "../../lib/actors/wire/byte_writer.ts";
-import { Encoder } from "../../lib/actors/wire/encoder.ts";
+import { Encoder } from "../../lib/actors/wire/codec.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { eventually, test } from "../harness.ts";
 import { repetitions } from "../tools/test_length.ts";

@@ -102,7 +102,7 @@ plainPythonTest("values that Python makes arrive as the table says", async () =>
     await rig.values.evaluate('module("array").array("f", [1])'),
     Float32Array.of(1),
   );
-  assert.equal(await rig.values.evaluate('"a\\ud800b"'), "a\ufffdb");
+  assert.equal(await rig.values.evaluate('"a\\ud800b"'), "a\ud800b");
   assert.equal(await rig.values.evaluate('module("http").HTTPStatus.OK'), 200);
   const [one, other] = await rig.values.evaluate("[(1, 2)] * 2");
   assert.notEqual(one, other);

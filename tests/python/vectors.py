@@ -29,6 +29,7 @@ VALUES = {
     "bigint": -(2**64),
     "text": "abc",
     "text beyond ASCII": "grüße",
+    "half of a surrogate pair": "a\ud83d",
     "array": [1, "a", None],
     "record": {"id": 7, "ok": True},
     "date": datetime.fromtimestamp(1_700_000_000, UTC),
@@ -59,6 +60,7 @@ NEED_NUMPY = ("Float16Array", "descriptor of buffers")
 # Writers need not choose the shortest form, and some types have one equivalent in Python.
 WRITTEN_OTHERWISE = (
     *("undefined", "uint16", "uint32", "text beyond ASCII", "map", "error"),
+    "half of a surrogate pair",
     *("ArrayBuffer", "DataView", "Buffer", "Uint8ClampedArray"),
     *("descriptor of buffers", "descriptor of buffers, bare"),
 )

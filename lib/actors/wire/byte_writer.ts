@@ -37,6 +37,8 @@ export class ByteWriter {
   view: DataView;
   /** The index of the next byte in the slab. */
   position = 0;
+  /** Set when a string with half of a surrogate pair is written. Whoever reads it, clears it. */
+  hasHalves = false;
   #taken = 0;
 
   /** @param length The length of the first slab. Later ones have at least the default length. */

@@ -38,7 +38,8 @@ export class FastReader extends ByteReader {
     if (utf8Slice === undefined || length < SLICED.least || length > SLICED.most) {
       return super.text(start, length);
     }
-    return utf8Slice.call(this.bytes, start, start + length);
+    const text = utf8Slice.call(this.bytes, start, start + length);
+    return text.includes("\ufffd") ? super.text(start, length) : text; // perhaps half a character
   }
 
   /**

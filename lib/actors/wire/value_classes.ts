@@ -7,6 +7,7 @@
  * @module
  */
 
+import { DECLARED_PROTOTYPES } from "../../base/platform/declared_classes.ts";
 import { callback, nonEmptyText, readOptionBag, required } from "../../base/options.ts";
 import { sharedByCopies } from "../../base/platform/package_copies.ts";
 import { propertiesOf } from "../../base/properties.ts";
@@ -163,6 +164,7 @@ function declare<T extends object, D>(
   };
   byPrototype.set(prototype, { isBuiltIn, nameOf: () => name, toData, toPlain, compareBy });
   byName.set(name, rule);
+  DECLARED_PROTOTYPES.add(prototype);
 }
 
 function builtInClasses(): ClassTable {

@@ -60,6 +60,7 @@ import {
   outputFor,
 } from "./model_output.ts";
 import { PLAIN_AFTER_REFUSAL } from "./plain_history.ts";
+import { WHOLE_CHARACTERS } from "./whole_characters.ts";
 import { withRefusal } from "./refusals.ts";
 import { blameIfRejected } from "./rejected_answers.ts";
 import { type RunStreams, trackStream } from "./streamed_calls.ts";
@@ -134,7 +135,7 @@ export function durableModel(given: Exclude<LanguageModel, string>, settings: Mo
   };
   // The first middleware is the outermost, so the others run within the step. The last repeats a
   // refused request without the provider-specific data of earlier answers; see `plain_history.ts`.
-  const middleware = [inStep, ...plan.middleware ?? [], PLAIN_AFTER_REFUSAL];
+  const middleware = [inStep, ...plan.middleware ?? [], WHOLE_CHARACTERS, PLAIN_AFTER_REFUSAL];
   return wrapLanguageModel({ model: given, middleware });
 }
 

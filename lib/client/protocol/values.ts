@@ -53,7 +53,7 @@ function write(value: unknown, encoder: Encoder): Uint8Array {
   depth++;
   const writer = isNested ? new ByteWriter() : sharedWriter;
   try {
-    encoder.encode(value, writer);
+    encoder.write(value, writer);
     return writer.take();
   } finally {
     depth--;

@@ -69,7 +69,7 @@ class Frame:
         return number | byte << shift
 
     def text(self) -> str:
-        return self.take(self.varint()).decode("utf-8", "replace")
+        return self.take(self.varint()).decode("utf-8", "surrogatepass")
 
     @property
     def body_bytes(self) -> int:

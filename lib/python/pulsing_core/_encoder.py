@@ -224,10 +224,7 @@ class _Encoder:
 
 
 def _text(text: str) -> bytes:
-    try:
-        data = text.encode()
-    except UnicodeEncodeError:  # half a character becomes U+FFFD, as in JavaScript
-        data = text.encode("utf-16", "surrogatepass").decode("utf-16", "replace").encode()
+    data = text.encode("utf-8", "surrogatepass")
     if len(data) < 32:
         return _BYTE(0xA0 | len(data)) + data
     return _TAGGED_LENGTH(0xDB, len(data)) + data

@@ -179,7 +179,7 @@ class Link:
     def _on_intern(self, frame: Frame) -> None:
         if frame.varint() != len(self._names) + 1:
             raise protocol_violation("a name has the wrong number")
-        self._names.append(frame.data[frame.position :].decode("utf-8", "replace"))
+        self._names.append(frame.data[frame.position :].decode("utf-8", "surrogatepass"))
 
     def _name(self, frame: Frame) -> str:
         number = frame.varint()

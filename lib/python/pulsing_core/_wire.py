@@ -95,7 +95,7 @@ def varint(number: int) -> bytes:
 
 def text_field(text: str) -> bytes:
     """Writes a text after its length."""
-    data = text.encode()
+    data = text.encode("utf-8", "surrogatepass")
     return varint(len(data)) + data
 
 

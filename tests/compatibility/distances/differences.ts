@@ -62,11 +62,6 @@ export const DIFFERENCES: readonly Difference[] = [
     outcome: () => [1, , 3],
   },
   {
-    name: "values: half a character arrives as U+FFFD",
-    distances: BY_REFERENCE,
-    outcome: () => "a\ud800b",
-  },
-  {
     name: "values: what the caller changes after the call does not change the call",
     distances: BY_REFERENCE,
     outcome: () => shown({ list: [1, 2], bytes: Uint8Array.of(9, 9) }),

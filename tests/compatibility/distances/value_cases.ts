@@ -9,12 +9,14 @@ import * as pul from "../../../mod.ts";
 import { shown } from "./outcome.ts";
 import { type Case, failureOf, kindOf } from "./scene.ts";
 import { STRANGE } from "./strange.ts";
-import { Gate, Subject } from "./subjects.ts";
+import { Gate, Streams, Subject } from "./subjects.ts";
 
 const VIEWS = [
   ...[Int8Array, Uint8Array, Uint8ClampedArray, Int16Array, Uint16Array, Int32Array, Uint32Array],
   ...[Float32Array, Float64Array],
 ];
+
+const HALVES = ["a\ud83d", "\ude00b", `${"é".repeat(200)}\ud83d\ufffd😀\udc00`];
 
 /** What arrives there and comes back as it was. */
 const VALUES: Readonly<Record<string, () => unknown>> = {
@@ -138,9 +140,14 @@ const FORMS: readonly Case[] = [
     expected: [1, undefined, 3],
   },
   {
-    name: "values: half a character arrives as U+FFFD",
-    act: async (scene) => await (await scene.far(Subject)).echo("a\ud800b"),
-    expected: "a\ufffdb",
+    name: "values: half a character arrives whole, also in keys, errors and streams",
+    async act(scene) {
+      const subject = await scene.far(Subject);
+      const error = await subject.echo(new Error("a\ud83d"));
+      const items = await Array.fromAsync((await scene.far(Streams)).items(HALVES));
+      return [await subject.echo({ "\ud83d": HALVES }), Object(error).message, items];
+    },
+    expected: [{ "\ud83d": HALVES }, "a\ud83d", [...HALVES]],
   },
   {
     name: "values: what the caller changes after the call does not change the call",

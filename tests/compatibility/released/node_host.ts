@@ -83,6 +83,16 @@ export class Host implements AsyncDisposable {
     await using writer = await this.#app!.system.queue.write("jobs", { numBuckets: 1 });
     await writer.put({}, { jobId });
   }
+  /** Puts the first characters of an emoji, of which there are two. */
+  async putEmoji(length: number): Promise<void> {
+    await using writer = await this.#app!.system.queue.write("texts", { numBuckets: 1 });
+    await writer.put({ text: "😀".slice(0, length) });
+  }
+  /** The length of each text, and whether it is well-formed. */
+  async texts(): Promise<unknown[]> {
+    await using reader = await this.#app!.system.queue.read<{ text: string }>("texts");
+    return (await reader.get()).map(({ text }) => [text.length, text.isWellFormed()]);
+  }
   /** Finishes the due jobs, and returns their ids. */
   async work(): Promise<string[]> {
     await using reader = await this.#app!.system.queue.read("jobs", { group: "workers" });

@@ -40,6 +40,7 @@ async function share(storage: string): Promise<void> {
   await today.order("new");
   await eventually(async () => await today.stateOf("new") === "waiting", PATIENT);
   await today.addLater("bob", 1_000);
+  await today.putEmoji(1);
   await today.stop();
 
   // It meets the new data from memory, after a restart, in its index of runs and through a timer.
@@ -50,6 +51,7 @@ async function share(storage: string): Promise<void> {
   await assert.rejects(old.add("bob", "lost"), TOO_NEW);
   await assert.rejects(old.answer("new", "lost"), TOO_NEW);
   await assert.rejects(old.waiting(), TOO_NEW);
+  await assert.rejects(old.texts(), { kind: "not-decodable" });
   await new Promise((resolve) => setTimeout(resolve, 1_500)); // the timer is due by then
   await old.stop();
 
@@ -60,5 +62,6 @@ async function share(storage: string): Promise<void> {
   assert.deepEqual(await today.read("bob"), ["new", "by a timer"]);
   assert.deepEqual(await today.waiting(), ["new", "old"]);
   for (const id of ["old", "new"]) assert.equal(await today.answer(id, "yes"), "yes");
+  assert.deepEqual(await today.texts(), [[1, false]]);
   assert.deepEqual(await today.work(), ["old", "new"]);
 }

@@ -32,6 +32,14 @@ const KEPT: readonly (readonly [name: string, value: unknown])[] = [
   ["an empty text", ""],
   ["long text", "x".repeat(70_000)],
   ["a leading U+FEFF", ["\uFEFFa", `\uFEFF${"x".repeat(60)}`]],
+  ["half of a surrogate pair, alone", "\ud83d"],
+  [
+    "halves of surrogate pairs, among other characters and in keys",
+    [0, 5, 50, 5_000].map((count) => {
+      const text = `\udfff${"aé日😀\ufffd\ud7ff".repeat(count)}\ud800\ud800`;
+      return { [text]: text };
+    }),
+  ],
   ["dates", [new Date(0), new Date(-1.5e12), new Date(NaN)]],
   ["regular expressions", [/a+b/gi, /[/]\n/u]],
   ["maps", new Map<unknown, unknown>([[1, "a"], ["k", { v: 1 }], [{ a: 1 }, new Map()]])],

@@ -1,10 +1,9 @@
 /** The cache of shapes is used, and stays small whatever keys it meets. */
 
 import assert from "node:assert/strict";
-import { CODEC_LIMITS } from "../../../lib/base/codec_limits.ts";
 import { isPulsingError } from "../../../lib/base/errors.ts";
-import { encodeValue } from "../../../lib/actors/wire/codec.ts";
-import { Decoder } from "../../../lib/actors/wire/decoder.ts";
+import { decodeValue, encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { SHAPES } from "../../../lib/actors/wire/node_decoder.ts";
 import { ShapeCache } from "../../../lib/actors/wire/shapes.ts";
 import { test } from "../../harness.ts";
 
@@ -17,13 +16,8 @@ function knows(shapes: ShapeCache, keys: readonly string[]): boolean {
 }
 
 test("a decoder learns a shape that repeats", () => {
-  const shapes = new ShapeCache();
-  const bytes = encodeValue(ROWS);
-  assert.deepEqual(
-    new Decoder(CODEC_LIMITS, undefined, shapes).decode(bytes, 0, bytes.length),
-    ROWS,
-  );
-  assert.ok(knows(shapes, ["id", "status", "created_at"]));
+  assert.deepEqual(decodeValue(encodeValue(ROWS)), ROWS);
+  assert.ok(knows(SHAPES, ["id", "status", "created_at"]));
 });
 
 test("a shape keeps only its eight newest branches", () => {
@@ -52,20 +46,17 @@ test("long keys and objects with many keys are not kept", () => {
 });
 
 test("a key is not taken for one whose character codes are its bytes", () => {
-  const shapes = new ShapeCache();
-  shapes.learn(["Ã©"]);
+  SHAPES.learn(["Ã©"]);
   const value = { é: "some more bytes" };
   const bytes = Uint8Array.of(0x81, 0xa2, 0xc3, 0xa9, ...encodeValue(value.é));
-  const decoder = new Decoder(CODEC_LIMITS, undefined, shapes);
-  assert.deepEqual(decoder.decode(bytes, 0, bytes.length), value);
+  assert.deepEqual(decodeValue(bytes), value);
 });
 
 test('a key "__proto__" is refused, also after the cache was given it', () => {
-  const shapes = new ShapeCache();
-  shapes.learn(["__proto__"]);
+  SHAPES.learn(["__proto__"]);
   const bytes = Uint8Array.of(0x81, ...encodeValue("__proto__"), ...encodeValue({ admin: true }));
   assert.throws(
-    () => new Decoder(CODEC_LIMITS, undefined, shapes).decode(bytes, 0, bytes.length),
+    () => decodeValue(bytes),
     (error) => isPulsingError(error, "not-decodable"),
   );
 });

@@ -12,6 +12,7 @@
  * @module
  */
 
+import { encodeWtf8 } from "../../../base/platform/wtf8.ts";
 import type { WaitingActor } from "../../actor/calls/ask_cycle.ts";
 import type { TracePoint } from "../../actor/calls/trace_chain.ts";
 import type { CallHeaders } from "../../actor/calls/envelope.ts";
@@ -61,7 +62,6 @@ const MAX_UNIT_BYTES = 3;
 /** Up to this length, a loop writes ASCII faster than `TextEncoder`, which allocates a buffer. */
 const SHORT_TEXT = 128;
 const NOT_ASCII = /[\u0080-\uffff]/;
-const encoder = new TextEncoder();
 const NOBODY: readonly WaitingActor[] = Object.freeze([]);
 
 /**
@@ -177,7 +177,7 @@ function writeText(writer: ByteWriter, text: string): void {
     for (let index = 0; index < text.length; index++) writer.byte(text.charCodeAt(index));
     return;
   }
-  const bytes = encoder.encode(text);
+  const bytes = encodeWtf8(text);
   writer.varint(bytes.length);
   writer.append(bytes);
 }

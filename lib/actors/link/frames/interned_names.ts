@@ -5,6 +5,7 @@
  * @module
  */
 
+import { encodeWtf8 } from "../../../base/platform/wtf8.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Limits } from "../../../base/limits.ts";
 import { FrameKind } from "../../wire/frame.ts";
@@ -19,7 +20,6 @@ export class SentNames {
   readonly #limits: Limits;
   readonly #outbox: Outbox;
   readonly #numbers = new Map<string, number>();
-  readonly #encoder = new TextEncoder();
 
   constructor(limits: Limits, outbox: Outbox) {
     this.#limits = limits;
@@ -42,14 +42,14 @@ export class SentNames {
     const { writer } = this.#outbox;
     writer.varint(number);
     if (number !== IN_FULL) return;
-    const text = this.#encoder.encode(name);
+    const text = encodeWtf8(name);
     writer.varint(text.length);
     writer.append(text);
   }
 
   #intern(name: string): number {
     if (this.#numbers.size >= this.#limits.maxInternedNames) return IN_FULL;
-    const text = this.#encoder.encode(name);
+    const text = encodeWtf8(name);
     if (text.length > this.#limits.maxInternedNameBytes) return IN_FULL;
     const number = this.#numbers.size + 1;
     this.#numbers.set(name, number);

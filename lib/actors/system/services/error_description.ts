@@ -51,7 +51,8 @@ export function errorOf(failure: JobFailure): Error {
 }
 
 function summaryOf(thrown: unknown, maxLength: number): JobFailure {
-  const textOf = (text: string) => text.slice(0, maxLength).toWellFormed();
+  const textOf = (text: string) =>
+    text.length > maxLength ? text.slice(0, maxLength).toWellFormed() : text;
   const name = fieldOf(thrown, "name");
   const code = fieldOf(thrown, "code");
   const failure = {

@@ -1,0 +1,151 @@
+/**
+ * The encoder on a node. It adds to `encoder.ts` what the client for browsers never sends: buffers
+ * beside the body, and the tables of a link.
+ *
+ * @module
+ */
+
+import type { CodecLimits } from "../../base/codec_limits.ts";
+import type { ByteWriter } from "./byte_writer.ts";
+import { type CodecHooks, Ext, NO_BUFFERS, NODE_BUFFER, UINT8_VIEW } from "./codec_hooks.ts";
+import { Encoder } from "./encoder.ts";
+import {
+  type OutOfBand,
+  writeBuffer,
+  writeCount,
+  writeIfSimple,
+  writeIfSmall,
+} from "./primitive_writers.ts";
+import type { TableWriter } from "./tables.ts";
+import { LOCAL_RULES, type ZeroCopyMode } from "./zero_copy.ts";
+
+/** A value with no more objects and items of lists than this does not repay the tables. */
+const FEW_PARTS = 16;
+
+/**
+ * The most buffers sent beside one body, since one frame announces them all. Any others go into the
+ * body.
+ */
+const MAX_BUFFERS = 4_096;
+
+/** Writes values for other nodes and threads, and for storage. */
+export class NodeEncoder extends Encoder {
+  /** The bytes of the keys that the last value has not repeated. */
+  savedBytes = 0;
+  readonly #outOfBand: LargeBuffers;
+  /** Whether buffers of this value may be sent beside the body. */
+  #isOutOfBand = false;
+  readonly #tables: TableWriter | undefined;
+  /** How many more parts of this value are written without the tables. */
+  #partsLeft = 0;
+
+  /** @param tables Absent: the result is plain MessagePack, as it must be in storage. */
+  constructor(limits: CodecLimits, hooks?: CodecHooks, tables?: TableWriter) {
+    super(limits, hooks);
+    this.#outOfBand = new LargeBuffers(limits, hooks);
+    this.#tables = tables;
+  }
+
+  /**
+   * Writes one value, like {@link Encoder.write}.
+   *
+   * @param buffers `"outOfBand"`: large buffers are not written but returned, without a copy. How
+   * large depends on the zero-copy mode.
+   * @returns These buffers, in the order in which the value has them.
+   */
+  encode(
+    value: unknown,
+    writer: ByteWriter,
+    buffers: "inline" | "outOfBand" = "inline",
+    role: "value" | "arguments" = "value",
+  ): readonly Uint8Array[] {
+    this.objects = 0;
+    this.savedBytes = 0;
+    if (writeIfSmall(writer, value)) return NO_BUFFERS;
+    this.#isOutOfBand = buffers === "outOfBand";
+    this.#partsLeft = FEW_PARTS;
+    try {
+      this.write(value, writer, role);
+      if (this.#partsLeft < 0) this.savedBytes = this.#tables?.end(writer) ?? 0;
+      return this.#outOfBand.buffers ?? NO_BUFFERS;
+    } finally {
+      this.#outOfBand.buffers = undefined;
+      if (this.#partsLeft < 0) this.#tables?.clear();
+    }
+  }
+
+  override items(items: readonly unknown[]): void {
+    const { length } = items;
+    const tables = this.#tablesAfter(length);
+    if (tables === undefined) return super.items(items);
+    writeCount(this.writer, length, 0x90, 0xdc);
+    for (let index = 0; index < length; index++) this.#item(tables, index, items[index]);
+  }
+
+  override record(value: object): void {
+    const tables = this.#tablesAfter(1);
+    const keys = tables?.keys(this.writer, value);
+    if (tables === undefined || keys === undefined) return super.record(value);
+    const record = value as Record<string, unknown>; // only own keys are read
+    let index = 0;
+    // The runtimes read the fields fastest in `for…in`. Its keys differ if a getter deletes one.
+    for (const key in record) {
+      if (key !== keys[index]) break;
+      this.#item(tables, key, record[key]);
+      index++;
+    }
+    if (index === keys.length) return;
+    for (const key of keys.slice(index)) this.#item(tables, key, record[key]);
+  }
+
+  override buffer(value: ArrayBuffer | ArrayBufferView): void {
+    writeBuffer(this.writer, value, this.#isOutOfBand ? this.#outOfBand : undefined);
+  }
+
+  /** Counts some parts, and returns the tables once the value has turned out to be large. */
+  #tablesAfter(parts: number): TableWriter | undefined {
+    this.#partsLeft -= parts;
+    return this.#partsLeft < 0 ? this.#tables : undefined;
+  }
+
+  #item(tables: TableWriter, place: string | number, item: unknown): void {
+    if (typeof item === "string") tables.string(this.writer, item);
+    else if (!writeIfSimple(this.writer, item)) this.at(place, item);
+  }
+}
+
+/** Collects the large buffers of one value after another. Sending them apart saves a copy. */
+class LargeBuffers implements OutOfBand {
+  /** The buffers so far, in the order in which the value has them. The encoder takes them. */
+  buffers: Uint8Array[] | undefined = undefined;
+  readonly #minLength: number;
+  readonly #hasValueForms: boolean;
+
+  constructor(limits: CodecLimits, hooks: CodecHooks | undefined) {
+    this.#minLength = minLengthOf((hooks?.zeroCopy ?? LOCAL_RULES).mode, limits);
+    this.#hasValueForms = hooks?.hasValueForms === true;
+  }
+
+  takes({ length }: Uint8Array): boolean {
+    return length >= this.#minLength && this.buffers?.length !== MAX_BUFFERS;
+  }
+
+  write(writer: ByteWriter, kind: number, source: Uint8Array): void {
+    this.buffers ??= [];
+    writer.reserve(12);
+    const { view, position } = writer;
+    view.setUint8(position, 0xc7);
+    view.setUint8(position + 1, 9);
+    view.setUint8(position + 2, Ext.outOfBand);
+    view.setUint8(position + 3, kind !== NODE_BUFFER || this.#hasValueForms ? kind : UINT8_VIEW);
+    view.setUint32(position + 4, this.buffers.push(source) - 1);
+    view.setUint32(position + 8, source.length);
+    writer.position = position + 12;
+  }
+}
+
+/** The length from which buffers are sent beside the body; empty ones never are. */
+function minLengthOf(mode: ZeroCopyMode, { chunkThresholdBytes }: CodecLimits): number {
+  if (mode === "auto") return chunkThresholdBytes;
+  return mode === "force" ? 1 : Infinity;
+}

@@ -1,0 +1,130 @@
+/**
+ * How the encoder refuses a part of a value, and what it advises to send instead.
+ *
+ * It refuses objects whose data cannot be read from outside, such as a `Promise` or a `Blob`, and
+ * instances of undeclared classes that are more than their fields.
+ *
+ * @module
+ */
+
+import type { ClassRules } from "./codec_hooks.ts";
+import { zerocopy } from "./zero_copy.ts";
+
+/** The advice for a class of the user or of a library. */
+export const DECLARE_IT = "declare its class with valueClass()";
+
+/** The advice for classes that users try to send, by the name that the runtimes give them. */
+const ADVICE: Readonly<Record<string, string>> = {
+  AbortController: "pass its signal with $with({ signal })",
+  AbortSignal: "pass it with $with({ signal })",
+  ActorPool: "send its $members(), or make the pool where it is used",
+  Blob: "send its stream() or the result of its bytes()",
+  File: "send its name and its stream()",
+  FormData: "send a list of its entries: [...form]",
+  Headers: "send a list of its entries: [...headers]",
+  Promise: "await it first",
+  Request: "send its url, its method, its headers as a list and its body",
+  Response: "send its status, its headers as a list and its body",
+  SharedArrayBuffer: "send a typed array of it, which is copied",
+  TransformStream: "send a ReadableStream, or return one",
+  URL: "send its href",
+  URLSearchParams: "send it as a text: String(params)",
+  WeakMap: "send a Map",
+  WeakRef: "send what it refers to",
+  WeakSet: "send a Set",
+  WritableStream: "send a ReadableStream, or return one",
+};
+
+/** Says that a part of a value cannot be sent. The encoder catches it, and adds the place. */
+export class Refusal {
+  /** The part, such as "a function". */
+  readonly what: string;
+  /** What to do instead. */
+  readonly advice: string;
+  readonly cause: unknown;
+
+  constructor(what: string, advice: string, cause?: unknown) {
+    this.what = what;
+    this.advice = advice;
+    this.cause = cause;
+  }
+}
+
+/** Calls a function of the user. `what` names the value in the refusal, if it throws. */
+export function described(what: string, describe: () => unknown): unknown {
+  try {
+    return describe();
+  } catch (error) {
+    throw new Refusal(what, "see the cause", error);
+  }
+}
+
+/** What to do with an object that has no properties of its own. */
+export function adviceFor(value: object): string {
+  const name = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  if (name.startsWith("Temporal.")) return "send it as a text: String(value)";
+  if (/^(?:String|Number|Boolean|BigInt)$/.test(name)) return "send the result of its valueOf()";
+  const advice = Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined;
+  return advice ?? `send the data in it instead, or ${DECLARE_IT}`;
+}
+
+/**
+ * Refuses an instance whose class is more than its fields. A method or an accessor may read what is
+ * not sent, and a `toJSON` or the `toData` of a base class may hide a field that would be. A
+ * `[zerocopy]` method does not count, since the mode `"off"` asks for the fields instead.
+ *
+ * @param isLost Whether the prototype of an object is one that the receiver will lack.
+ */
+export function checkClass(
+  value: object,
+  classes: ClassRules | undefined,
+  isLost: (inheriting: object) => boolean = hasOwnClass,
+): void {
+  for (let level = value; isLost(level);) {
+    level = Object.getPrototypeOf(level);
+    const member = classes?.byPrototype.get(level)
+      ? "toData"
+      : Reflect.ownKeys(level).find((key) => key !== "constructor" && key !== zerocopy);
+    if (member !== undefined) throw wouldLose(value, String(member));
+  }
+}
+
+/** A subclass of `Date`, `Map`, `Set` or `RegExp` is sent as its base, so it must add nothing. */
+export function checkSubclass(value: object, classes: ClassRules | undefined): void {
+  if (!isOfSubclass(value)) return;
+  const [field] = Object.keys(value);
+  if (field !== undefined) throw wouldLose(value, field);
+  checkClass(value, classes, isOfSubclass);
+}
+
+/** A subclass of `Array` is sent as a list. */
+export function checkListClass(items: readonly unknown[], classes: ClassRules | undefined): void {
+  checkClass(items, classes, isOfListSubclass);
+}
+
+/** The name of an object's class, for an error. */
+export function nameOf(value: object): string {
+  return value.constructor?.name ?? "special object";
+}
+
+function wouldLose(value: object, member: string): Refusal {
+  const cure = Array.isArray(value) ? "send a plain list" : `send plain data, or ${DECLARE_IT}`;
+  const advice = `which would lose its "${member}": ${cure}`;
+  return new Refusal(`an instance of ${nameOf(value)}`, advice);
+}
+
+/** Whether an object has a prototype other than that of `Object`, in whichever realm. */
+function hasOwnClass(value: object): boolean {
+  const prototype: object | null = Object.getPrototypeOf(value);
+  return prototype !== null && !Object.hasOwn(prototype, "isPrototypeOf");
+}
+
+/** Whether an object's class extends another one than `Object`. */
+function isOfSubclass(value: object): boolean {
+  return Object.getPrototypeOf(Object.getPrototypeOf(value)) !== Object.prototype;
+}
+
+/** Whether an object's class extends `Array`, whose prototype is a list in every realm. */
+function isOfListSubclass(value: object): boolean {
+  return hasOwnClass(value) && !Array.isArray(Object.getPrototypeOf(value));
+}
