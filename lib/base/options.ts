@@ -153,6 +153,12 @@ export const nonEmptyText: Check<string> = {
   accepts: (value) => isText(value) && value !== "",
 };
 
+/** For a name that must not end inside an emoji, such as that of an event. */
+export const wellFormedText: Check<string> = {
+  expected: "a text that is not empty, and is well-formed",
+  accepts: (value) => isText(value) && value !== "" && value.isWellFormed(),
+};
+
 export const callback: Check = {
   expected: "a function",
   accepts: (value) => typeof value === "function",

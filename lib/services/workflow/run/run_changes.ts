@@ -8,7 +8,7 @@
  * @module
  */
 
-import { checkArgument, nonEmptyText } from "../../../base/options.ts";
+import { checkArgument, wellFormedText } from "../../../base/options.ts";
 import type { ParentLink } from "../children/child_commands.ts";
 import {
   cancelled,
@@ -60,7 +60,7 @@ export function addEvent(
   // names could block the run for ever.
   const isAwaited = () => !history.inbox.has(name) && history.waitingFor.includes(name);
   if (history.inboxSize >= MAX_EVENTS && !isAwaited()) throw tooManyEvents(label);
-  checkArgument("name", name, nonEmptyText);
+  checkArgument("name", name, wellFormedText);
   if (Math.max(name.length, id?.length ?? 0) > MAX_EVENT_TEXT) {
     throw tooLongEventText(label);
   }
