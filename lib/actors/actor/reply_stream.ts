@@ -9,6 +9,7 @@
  * @module
  */
 
+import { isDeclared } from "../../base/platform/declared_classes.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import {
   isNodeReadable,
@@ -346,7 +347,8 @@ export function isWebStream(value: unknown): value is ReadableStream<unknown> {
  * Returns the iterator of a value that is answered as a stream, not as a single value.
  *
  * These are sync and async generators, every other `AsyncIterable`, and `ReadableStream`. Arrays,
- * strings, maps and sets are single values, and so are their iterators.
+ * strings, maps and sets are single values, and so are their iterators and the instances of
+ * declared classes.
  *
  * The iterator's `return` ends a web stream or a `Readable` even while a `next` is pending.
  *
@@ -354,6 +356,7 @@ export function isWebStream(value: unknown): value is ReadableStream<unknown> {
  */
 export function iteratorOf(value: object): AsyncIterator<unknown> | Iterator<unknown> | undefined {
   if (isPlainWebStream(value)) return iterateWebStream(value);
+  if (isDeclared(value)) return undefined;
   if (isNodeReadable(value)) return iterateReadable(value);
   if (Symbol.asyncIterator in value) {
     return (value as AsyncIterable<unknown>)[Symbol.asyncIterator]();
@@ -366,7 +369,7 @@ export function iteratorOf(value: object): AsyncIterator<unknown> | Iterator<unk
  * stream.
  */
 export function isStream(value: object): boolean {
-  return Symbol.asyncIterator in value || isGenerator(value);
+  return (Symbol.asyncIterator in value || isGenerator(value)) && !isDeclared(value);
 }
 
 function isGenerator(value: object): value is Iterator<unknown> {

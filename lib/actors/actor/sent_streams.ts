@@ -9,6 +9,7 @@
  * @module
  */
 
+import { isDeclared } from "../../base/platform/declared_classes.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { isNodeReadable } from "../../base/platform/stream_iterators.ts";
 
@@ -84,6 +85,7 @@ function streamsIn(message: unknown): readonly object[] {
 }
 
 function isReadOnce(value: object): boolean {
+  if (isDeclared(value)) return false;
   if (Symbol.asyncIterator in value) {
     return "next" in value || "getReader" in value || isNodeReadable(value);
   }

@@ -94,7 +94,8 @@ export function errorOf(thrown: unknown): PlainError {
 
 /** Whether the answer to a call is a stream. */
 export function isStream(answer: unknown): answer is AsyncIterable<unknown> {
-  return typeof propertiesOf(answer)[Symbol.asyncIterator] === "function";
+  const isIterable = typeof propertiesOf(answer)[Symbol.asyncIterator] === "function";
+  return isIterable && classFormOf(answer) === undefined;
 }
 
 function plainObject(value: object, convert: (part: unknown) => unknown): unknown {

@@ -15,6 +15,10 @@ export class Amount {
   get value(): unknown {
     return this.#value;
   }
+  /** The declaration wins over this, which would make it a stream. */
+  async *[Symbol.asyncIterator](): AsyncGenerator<unknown> {
+    yield this.#value;
+  }
 }
 
 pul.valueClass(Amount, {

@@ -36,6 +36,14 @@ export const INSTANCE_CASES: readonly Case[] = [
     expected: shown(nested()),
   },
   {
+    name: "instances: one that could be read as a stream arrives as itself",
+    async act(scene) {
+      const subject = await scene.far(Subject);
+      return [await subject.echo(new Amount(1)), await subject.echoLater(new Amount(2))];
+    },
+    expected: [new Amount(1), new Amount(2)],
+  },
+  {
     name: "instances: one that occurs twice arrives as one",
     async act(scene) {
       const one = new Amount(1);
