@@ -18,7 +18,7 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from ._errors import PulsingError, protocol_violation
-from ._wire import Kind, Limits, varint
+from ._wire import Kind, Limits, text_of, varint
 
 _HEADER: Final = struct.Struct(">IB")
 _READ_BYTES: Final = 65_536
@@ -69,7 +69,7 @@ class Frame:
         return number | byte << shift
 
     def text(self) -> str:
-        return self.take(self.varint()).decode("utf-8", "surrogatepass")
+        return text_of(self.take(self.varint()))
 
     @property
     def body_bytes(self) -> int:

@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol
 from ._arrays import described_array, typed_array
 from ._encoder import EPOCH
 from ._errors import error_of, not_decodable
-from ._wire import MAX_BIGINT_BYTES, MAX_SAFE_INTEGER, Ext, Limits
+from ._wire import MAX_BIGINT_BYTES, MAX_SAFE_INTEGER, Ext, Limits, text_of
 
 _UINT8: Final = struct.Struct(">B")
 _UINT16: Final = struct.Struct(">H")
@@ -91,7 +91,7 @@ class _Decoder:
         if tag < 0xA0:
             return self._fill(self._remember([]), tag & 0x0F, depth)
         if tag < 0xC0:
-            return self._take(tag & 0x1F).decode("utf-8", "surrogatepass")
+            return text_of(self._take(tag & 0x1F))
         if tag >= 0xE0:
             return tag - 0x100
         if tag in _CONSTANTS:
@@ -101,7 +101,7 @@ class _Decoder:
         if tag in _FLOATS:
             return _whole(self._read(_FLOATS[tag]))
         if tag in _TEXTS:
-            return self._take(self._read(_TEXTS[tag])).decode("utf-8", "surrogatepass")
+            return text_of(self._take(self._read(_TEXTS[tag])))
         if tag in _LISTS:
             return self._fill(self._remember([]), self._read(_LISTS[tag]), depth)
         if tag in _MAPS:

@@ -19,7 +19,7 @@ from ._encoder import encode
 from ._errors import PulsingError, failure_of, not_decodable, protocol_violation
 from ._proxy import Proxy
 from ._streams import Producer, Receiver, Stream
-from ._wire import Flag, Kind, Limits, text_field, varint
+from ._wire import Flag, Kind, Limits, text_field, text_of, varint
 
 # The one target that Python calls: the node passes calls on to actors.
 _NODE: Final = b"\0" + text_field("node")
@@ -179,7 +179,7 @@ class Link:
     def _on_intern(self, frame: Frame) -> None:
         if frame.varint() != len(self._names) + 1:
             raise protocol_violation("a name has the wrong number")
-        self._names.append(frame.data[frame.position :].decode("utf-8", "surrogatepass"))
+        self._names.append(text_of(frame.data[frame.position :]))
 
     def _name(self, frame: Frame) -> str:
         number = frame.varint()

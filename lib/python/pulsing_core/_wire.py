@@ -93,6 +93,14 @@ def varint(number: int) -> bytes:
     return bytes(digits)
 
 
+def text_of(data: bytes | bytearray) -> str:
+    """Reads WTF-8, which keeps half of a surrogate pair. Other invalid bytes become U+FFFD."""
+    try:
+        return data.decode("utf-8", "surrogatepass")
+    except UnicodeDecodeError:
+        return data.decode("utf-8", "replace")
+
+
 def text_field(text: str) -> bytes:
     """Writes a text after its length."""
     data = text.encode("utf-8", "surrogatepass")
