@@ -16,7 +16,7 @@
 
 import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 import { type DesiredState, isCancel } from "../journal/child_table.ts";
-import type { StoredError } from "../journal/journal_records.ts";
+import type { RetryChoices, StoredError } from "../journal/journal_records.ts";
 import type { Tokens } from "../journal/tokens.ts";
 import type { RunAddress, RunState } from "../workflow_types.ts";
 
@@ -48,6 +48,8 @@ export interface ChildCommand extends ChildId {
   readonly wish: DesiredState;
   /** Whether the parent had cancelled the child before this round. */
   readonly wasCancelled?: boolean;
+  /** The options `keep` and `repeat` of the parent's retry, for the child's own. */
+  readonly choices?: RetryChoices | undefined;
   /**
    * Set after a retry of the parent, if the child may already have finished steps. `askedAt` is
    * when the parent first asked for the child, and `isCertain` whether the child has reported such

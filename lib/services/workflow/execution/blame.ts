@@ -16,7 +16,8 @@
  */
 
 import { causeChain } from "../journal/error_fields.ts";
-import { type Entry, hasEffects } from "../journal/history.ts";
+import type { Entry } from "../journal/history.ts";
+import { hasEffects } from "../journal/retry_rules.ts";
 import type { Plan } from "./run_context.ts";
 import type { Ending } from "./run_end.ts";
 import { Step } from "./step.ts";

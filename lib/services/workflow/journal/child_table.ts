@@ -11,6 +11,7 @@
  */
 
 import type { ChildState } from "../workflow_types.ts";
+import type { RetryChoices } from "./journal_records.ts";
 
 /**
  * The state that a parent desires of a child. `"forceRun"` forces the retry of a failed child. With
@@ -42,6 +43,8 @@ export interface Child {
    * let the cancelled child go on.
    */
   wasCancelled: boolean;
+  /** The options `keep` and `repeat` of the retry that has begun this round. */
+  choices?: RetryChoices | undefined;
   /** The state that the child has reported in this round. */
   phase: "unconfirmed" | "started" | "ended";
   /**

@@ -7,7 +7,7 @@
 
 import * as pul from "../../../../mod.ts";
 import { idInRound } from "../../../../lib/services/workflow/journal/rounds.ts";
-import { keyedId } from "../../../../lib/services/workflow/journal/step_keys.ts";
+import { entryId } from "../../../../lib/services/workflow/journal/step_keys.ts";
 import { type Clock, sleep } from "../../../../lib/base/platform/clock.ts";
 import { type Random, randomId, randomInteger } from "../../../../lib/base/platform/random.ts";
 import type { Trace } from "../trace.ts";
@@ -183,7 +183,7 @@ export class Errand {
   #entry(name: string, key: string | undefined): Entry {
     const count = (this.#counts.get(name) ?? 0) + 1;
     this.#counts.set(name, count);
-    const id = key === undefined ? `${name}#${count}` : keyedId(name, key);
+    const id = entryId(name, key, key === undefined ? count : 1);
     return { id: idInRound(id, this.#round), leg: this.#leg };
   }
 }
