@@ -113,9 +113,9 @@ test("a retry from a failed child with a key lets it go on, wherever it is in th
     for (const order of [["ann", "bob"], ["bob", "ann"]]) {
       await using shop = new Shop();
       const run = await shop.fail(loopOver(["ann", "bob"], { hasPages }));
-      await run.retry({ from: `order#=${order[0]}` });
+      await run.retry({ from: `order#=${order[0]}`, keep: ["page"] });
       await assert.rejects(run.result(), /declined/);
-      await run.retry({ from: `order#=${order[1]}` });
+      await run.retry({ from: `order#=${order[1]}`, keep: ["page"] });
       await run.result();
       assert.deepEqual(shop.charged, ["ann", "bob"]);
     }
@@ -147,7 +147,7 @@ test("an expired child in a loop is reported, and the advised retry repeats only
     const run = await shop.fail(loopOver(["ann", "bob"], { hasPages }));
     await shop.cluster.skip(2 * DAY);
     for (const from of ["order#=ann", "order#=bob"]) {
-      await run.retry(hasPages ? { from } : {});
+      await run.retry(hasPages ? { from, keep: ["page"] } : {});
       await assert.rejects(run.result(), { message: "declined" });
     }
     const advice = /"keepMs".*from: "order#=ann", force: true.*its finished steps again/;
@@ -155,9 +155,9 @@ test("an expired child in a loop is reported, and the advised retry repeats only
     assert.match(shop.logged.join(), /refused the retry.*order#=ann.*keepMs/);
     await assert.rejects(run.retry({ from: "order#=ann" }), advice);
     assert.deepEqual(shop.charged, ["ann", "bob"]);
-    await run.retry({ from: "order#=ann", force: true });
+    await run.retry({ from: "order#=ann", force: true, keep: ["page"] });
     await assert.rejects(run.result(), { message: "declined" });
-    await run.retry({ from: "order#=bob", force: true });
+    await run.retry({ from: "order#=bob", force: true, keep: ["page"] });
     await run.result();
     assert.deepEqual(shop.charged, ["ann", "bob", "ann", "bob"]);
   }

@@ -32,7 +32,7 @@ class Batch {
   readonly body: Body = async (run) => {
     const errors: unknown[] = [];
     for (const key of ["ann", "bob", "cy"]) {
-      await run.step("read", () => {});
+      await run.item(key).step("read", () => {});
       await this.item(run, key).catch((error) => {
         errors.push(error);
         return this.onFailed(run, key, error);
@@ -195,7 +195,7 @@ test("onlyItem repeats the finished later steps of its item under new ids, and n
     await rig.until("failed");
     assert.deepEqual(batch.calls, ["charge bob again", "note bob", "charge bob again"]);
     assert.equal(batch.effectsOf("note bob"), 2);
-    await batch.repair(rig, { from: "charge#=cy", onlyItem: true });
+    await batch.repair(rig, { from: "charge#=cy", onlyItem: true, keep: ["summary"] });
     assert.deepEqual(batch.calls.slice(3), ["charge cy again"]);
   }
 });

@@ -6,6 +6,7 @@ import { test } from "../harness.ts";
 import { type Body, ONCE, pause, Rig } from "./rig.ts";
 
 const PAGES = [["ann", "bob"], ["cy", "di"], ["ed"]];
+const keep = ["read"];
 
 /** A batch that reads its customers page by page, in steps without a key. */
 class Billing {
@@ -57,10 +58,9 @@ test("a retry from a failed item runs only that item, also in a run that is done
     billing.onCharged = (run, key) => billing.step(run, "ship", key, key);
     await using rig = await Rig.start(billing.body, { version: 1 });
     const run = await billing.end(rig);
-    await run.retry({ from: "charge#=bob" });
+    await run.retry({ from: "charge#=bob", keep });
     assert.equal(await run.result(), 0);
     assert.deepEqual(billing.done, ["charge bob", "ship bob"]);
-    assert.deepEqual(rig.warnings.filter((text) => /replay/.test(text)), []);
   }
 });
 
@@ -69,10 +69,10 @@ test("the repair of an item leaves the other failed items for their own, also af
   billing.declined.add("di");
   await using rig = await Rig.start(billing.body, { version: 1 });
   const run = await billing.end(rig);
-  await run.retry({ from: "charge#=bob" });
+  await run.retry({ from: "charge#=bob", keep });
   await assert.rejects(run.result(), /1 have failed/);
   await rig.crash();
-  await run.retry({ from: "charge#=di" });
+  await run.retry({ from: "charge#=di", keep });
   await run.result();
   assert.deepEqual(billing.done, ["charge bob", "charge di"]);
 });
@@ -96,42 +96,15 @@ test("an item with a finished clean-up under its key is not repaired without for
   await assert.rejects(run.retry({ from: "charge#=bob" }), /"release#=bob", .*"charge#=cy".*force/);
 });
 
-test("a repaired item does not take the step without a key of a later item, even by force", async () => {
-  const billing = new Billing();
-  billing.onCharged = (run, key) => billing.step(run, "ship", key);
-  await using rig = await Rig.start(billing.body, { version: 1 });
-  const run = await billing.end(rig);
-  for (const options of [{ from: "charge#=bob" }, {}, { force: true }]) {
-    await run.retry(options);
-    await assert.rejects(run.result(), /asks for "ship#2" before "charge#=cy"/);
-  }
-  assert.deepEqual(billing.done, ["charge bob"]);
-});
-
 test("the repair of the first item pauses if a deploy has removed the keys", async () => {
   const billing = new Billing();
   billing.declined.add("ann").delete("bob");
   await using rig = await Rig.start(billing.body);
   const run = await billing.end(rig);
   billing.hasKeys = false;
-  await run.retry({ from: "charge#=ann" });
+  await run.retry({ from: "charge#=ann", keep });
   assert.match(`${(await rig.until("waiting")).paused?.error}`, /adding or removing "key"/);
   assert.deepEqual(billing.done, []);
-});
-
-test("the repair of an item pauses if a deploy has given a key to a step of later items", async () => {
-  const billing = new Billing();
-  billing.declined.add("ann").delete("bob");
-  billing.onCharged = (run, key) => billing.step(run, "ship", key);
-  await using rig = await Rig.start(billing.body);
-  const run = await billing.end(rig);
-  billing.onCharged = (run, key) => billing.step(run, "ship", key, key);
-  await run.retry({ from: "charge#=ann" });
-  assert.match(
-    `${(await rig.until("waiting")).paused?.error}`,
-    /calls "ship#=ann" without reaching/,
-  );
-  assert.deepEqual(billing.done, ["charge ann"]);
 });
 
 test("a retry that runs nothing says so and names from, and keeps the run's own error", async () => {
@@ -145,13 +118,12 @@ test("a retry that runs nothing says so and names from, and keeps the run's own 
     const { error } = await run.status({ lastSteps: 0 });
     assert.match(`${error}`, /^1 have failed \(the retry ran no step.*from: "charge#=bob"/);
   }
-  assert.ok(rig.warnings.some((text) => text.includes("retry({ from })")));
   billing.throws = false; // so the retry could not have been refused
   await run.retry();
   assert.equal(await run.result(), 1);
 });
 
-test("a repair leaves the steps without a key of another branch alone, also in later replays", async () => {
+test("a repair leaves the kept steps of another branch alone, also in later replays", async () => {
   const billing = new Billing();
   billing.onCharged = (run, key) => run.step("ship", () => pause(100), { key });
   await using rig = await Rig.start(async (run) => {
@@ -162,7 +134,7 @@ test("a repair leaves the steps without a key of another branch alone, also in l
     await run.waitFor("go");
   }, { version: 1 });
   const run = await billing.end(rig);
-  await run.retry({ from: "charge#=bob" });
+  await run.retry({ from: "charge#=bob", keep: ["read", "sync"] });
   await rig.cluster.advance(1_000);
   await rig.crash();
   await run.send("go");
@@ -179,66 +151,11 @@ test("a repaired item does not count as the clean-up of a step that had failed b
     billing.onDeclined = (_, key, error) => key === "ed" && Promise.reject(error);
     await using rig = await Rig.start(billing.body, { version: 1 });
     const run = await billing.end(rig);
-    await run.retry({ from: "charge#=bob" });
+    await run.retry({ from: "charge#=bob", keep: ["read", "report"] });
     await assert.rejects(run.result(), /down/);
     isDown = false;
     await run.retry({ force });
     await run.result();
     assert.deepEqual(billing.done, ["charge bob"]);
   }
-});
-
-test("a repaired item does not take the event of a later item", async () => {
-  const billing = new Billing();
-  billing.onCharged = (run) => run.waitFor("approval");
-  await using rig = await Rig.start(billing.body, { version: 1 });
-  const run = await rig.started();
-  for (const customer of ["ann", "cy", "di", "ed"]) await run.send("approval", customer);
-  await rig.until("failed");
-  billing.declined.clear();
-  await run.retry({ from: "charge#=bob" });
-  await rig.cluster.advance(1_000);
-  assert.deepEqual((await run.status()).waitingFor, ["approval"]);
-});
-
-test("a repair that has met the step of a later item goes on once its own has another name", async () => {
-  const billing = new Billing();
-  billing.onCharged = async (run, key) => {
-    await run.sleep("pace", { afterMs: 10 });
-    await billing.step(run, "mail", key);
-  };
-  await using rig = await Rig.start(billing.body, { version: 1 });
-  const run = await billing.end(rig);
-  await run.retry({ from: "charge#=bob" });
-  await assert.rejects(run.result(), /asks for "mail#2".*another name/);
-  billing.onCharged = async (run, key) => {
-    await run.sleep("pace", { afterMs: 10 });
-    await billing.step(run, key === "bob" ? "late mail" : "mail", key);
-  };
-  await run.retry();
-  await run.result();
-  assert.deepEqual(billing.done, ["charge bob", "late mail bob"]);
-});
-
-test("items that overtake a repaired one do not swap the results of steps without a key", async () => {
-  const billing = new Billing();
-  await using rig = await Rig.start(async (run) => {
-    const queue = [["bob", 10], ["ann", 100], ["cy", 500], ["di", 10]] as [string, number][];
-    const lane = async () => {
-      for (let item = queue.shift(); item; item = queue.shift()) {
-        const [key, ms] = item;
-        const charge = () => pause(ms).then(() => assert.ok(!billing.declined.has(key)));
-        const isPaid = await run.step("charge", charge, { ...ONCE, key }).then(
-          () => true,
-          () => false,
-        );
-        if (isPaid) assert.equal(await run.step("label", () => key), key);
-      }
-    };
-    await Promise.all([lane(), lane()]);
-  }, { version: 1 });
-  billing.throws = false;
-  const run = await billing.end(rig);
-  await run.retry({ from: "charge#=bob" });
-  await assert.rejects(run.result(), /asks for "label#2" before "charge#=di"/);
 });

@@ -148,7 +148,7 @@ test("a retry from a step reaches only the last round, and gives a list its carr
   await run.result();
   answer = "right";
   await assert.rejects(run.retry({ from: "model#1" }), /no step "model#1"/);
-  await run.retry({ from: "model#2.1" });
+  await run.retry({ from: "model#2.1", keep: ["approve|reject"] });
   assert.deepEqual(await run.result(), ["right", { name: "reject", value: "ann" }]);
 });
 

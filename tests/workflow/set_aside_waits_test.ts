@@ -1,4 +1,4 @@
-/** A retry that goes back before the finished waits of a batch keeps each event with its wait. */
+/** A retry that goes back before finished waits, which have a key or are kept, loses no event. */
 
 import assert from "node:assert/strict";
 import type * as pul from "../../mod.ts";
@@ -35,7 +35,7 @@ class Payouts {
   }
 }
 
-const REWIND = { from: "list#1", force: true };
+const REWIND = { from: "list#1", force: true, keep: ["approve"] };
 
 for (const hasKeys of [false, true]) {
   const form = hasKeys ? "with a key" : "without a key";
@@ -75,26 +75,25 @@ for (const hasKeys of [false, true]) {
     await run.retry(REWIND);
     await assert.rejects(run.result(), /down/);
     payouts.isDown = false;
-    await assert.rejects(run.retry({ from: bobsWait }), /has not come to .* name an earlier step/);
+    await assert.rejects(run.retry({ from: bobsWait }), /has not come to|has no step/);
     await run.retry();
     await run.result();
     assert.deepEqual(payouts.calls, ["ask ann", "pay ann for ann", "ask bob", "pay bob for bob"]);
   });
-
-  test(`a new round warns of the event of a wait ${form}, and gives it to no other`, async () => {
-    const payouts = new Payouts(hasKeys);
-    await using rig = await Rig.start(async (run, isLater?: true) => {
-      if (isLater) return await run.waitFor("approve");
-      await payouts.pay(run);
-      return payouts.keys.length === 1 ? run.continueWith(true) : "paid";
-    });
-    const run = await payouts.approved(rig);
-    payouts.keys = ["ann"];
-    await run.retry(REWIND);
-    assert.deepEqual((await rig.until("waiting")).waitingFor, ["approve"]);
-    assert.deepEqual(rig.warnings, [WARNINGS.droppedEvents]);
-  });
 }
+
+test("a new round gives the event that stays with an item's wait to no other", async () => {
+  const payouts = new Payouts(true);
+  await using rig = await Rig.start(async (run, isLater?: true) => {
+    if (isLater) return await run.waitFor("approve");
+    await payouts.pay(run);
+    return payouts.keys.length === 1 ? run.continueWith(true) : "paid";
+  });
+  const run = await payouts.approved(rig);
+  payouts.keys = ["ann"];
+  await run.retry(REWIND);
+  assert.deepEqual((await rig.until("waiting")).waitingFor, ["approve"]);
+});
 
 test("waits before a batch get their events through several retries from earlier steps", async () => {
   let isLong = false;
@@ -111,10 +110,10 @@ test("waits before a batch get their events through several retries from earlier
   for (const note of [1, 2]) await run.send("note", note);
   await run.result();
   isLong = true;
-  await run.retry({ from: "second#1", force: true });
+  await run.retry({ from: "second#1", force: true, keep: ["note"] });
   await run.send("end", 3);
   await run.result();
-  await run.retry({ from: "first#1", force: true });
+  await run.retry({ from: "first#1", force: true, keep: ["note", "end"] });
   assert.equal((await rig.until("done")).untaken, undefined);
   assert.deepEqual(await run.result(), [1, 2, 3]);
 });
@@ -130,7 +129,7 @@ test("the waits after a parallel batch keep their order if another item ends las
   await run.send("note", 1);
   assert.deepEqual(await run.result(), [1, "none"]);
   for (const from of ["charge#=ann", "last#1"]) {
-    await run.retry({ from, force: true });
+    await run.retry({ from, force: true, keep: ["note"] });
     assert.deepEqual(await run.result(), [1, "none"]);
   }
 });

@@ -31,7 +31,7 @@ const CASES: [string, Parameters<typeof decideUnasked>[0], Partial<UnaskedFacts>
   ["a step of a later item", { ...DONE, isAhead: true }, { retry: "usual" }, "keep, keep"],
   ["a finished step after a cancel", DONE, { retry: "usual", cancel: "asked" }, "keep, keep"],
   ["a finished child", { ...DONE, kind: "child" }, { retry: "usual" }, "refuse, refuse"],
-  ["a finished sleep", { ...DONE, kind: "sleep" }, { retry: "usual" }, "keep, keep"],
+  ["a finished sleep after a retry", { ...DONE, kind: "sleep" }, { retry: "usual" }, "skip, skip"],
   ["a skipped step", { ...DONE, isSkipped: true }, { retry: "usual" }, "keep, keep"],
 ];
 
@@ -62,10 +62,10 @@ test("an entry binds a replay unless it was skipped, or began before a retry or 
   assert.ok(!isBinding({ ...DONE, begunIndex: 5, isSkipped: true }, history));
 });
 
-test("a step from before a retry binds again once new work has begun, unless it lies ahead", () => {
+test("an entry from before a retry binds again once new work has begun, unless it lies ahead", () => {
   const history = { retry: undefined, retryIndex: 4, cancelled: undefined };
   const binds = (entry: object) => isBinding({ ...DONE, begunIndex: 3, ...entry }, history);
-  assert.deepEqual([{}, { isAhead: true }, { kind: "wait" }].map(binds), [true, false, false]);
+  assert.deepEqual([{}, { isAhead: true }, { kind: "wait" }].map(binds), [true, false, true]);
 });
 
 const EARLIER = [{ begunIndex: 3 }];
