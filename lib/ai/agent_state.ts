@@ -15,7 +15,7 @@
  */
 
 import type { FinishReason, UIMessageChunk } from "ai";
-import { controlOf } from "../services/workflow/run_control.ts";
+import { controlOf, itemKeyOf } from "../services/workflow/run_control.ts";
 import type { WorkflowContext } from "../services/workflow/workflow_types.ts";
 import type { ModelRules } from "./model/model_step.ts";
 import type { RunStreams } from "./model/streamed_calls.ts";
@@ -24,13 +24,27 @@ import type { ChatClient } from "./tools/client_tools.ts";
 import { ExposedErrors } from "./tools/tool_errors.ts";
 import type { RunToolCalls } from "./tools/verdicts.ts";
 
-/** The state of the agent in one execution of a workflow. */
-export interface AgentState {
+/**
+ * The state of the agents of one `run.item`, or of those without an item. Items do not share it,
+ * since the ids of their tool calls and messages may be equal, and a retry runs one of them alone.
+ */
+export interface ItemState {
   /**
    * The tool calls that the model has made. `tools/verdicts.ts` adds them after each model step,
    * and a tool looks its call up here to learn whether it needs an approval.
    */
   readonly toolCalls: RunToolCalls;
+  /**
+   * The chunks of failed answers, by message id. If the app catches the failure and answers again
+   * under that id, for example with another model, the new message begins with these chunks.
+   */
+  readonly failedAnswers: Map<string, UIMessageChunk[]>;
+}
+
+/** The state of the agent in one execution of a workflow. */
+export interface AgentState {
+  /** The states of the items, by their keys. */
+  readonly items: Map<string | undefined, ItemState>;
   /** The failed tool calls whose errors a client may read. Tools write it for `readAnswer`. */
   readonly exposedErrors: ExposedErrors;
   /**
@@ -38,11 +52,6 @@ export interface AgentState {
    * `readAnswer` adds the chunks that it reads for that call.
    */
   readonly streams: RunStreams;
-  /**
-   * The chunks of failed answers, by message id. If the app catches the failure and answers again
-   * under that id, for example with another model, the new message begins with these chunks.
-   */
-  readonly failedAnswers: Map<string, UIMessageChunk[]>;
   /** What the SDK's telemetry hooks pass to the model's step, and how the SDK finds those hooks. */
   readonly telemetry: RunTelemetry;
   /**
@@ -69,6 +78,17 @@ export function agentOf(run: WorkflowContext): AgentState {
   return agent;
 }
 
+/** Returns the state of a context's item, and creates it at the first call. */
+export function itemOf(run: WorkflowContext): ItemState {
+  const { items } = agentOf(run);
+  const item = items.get(itemKeyOf(run)) ?? {
+    toolCalls: { unclaimed: [], toolsWithRules: new Set(), latest: [] },
+    failedAnswers: new Map(),
+  };
+  items.set(itemKeyOf(run), item);
+  return item;
+}
+
 /** Finds the state for code that has no `run`, by the result of `RunControl.currentCall`. */
 export function agentOfCall(call: object): AgentState | undefined {
   return agents.get(call);
@@ -76,10 +96,9 @@ export function agentOfCall(call: object): AgentState | undefined {
 
 function emptyState(): AgentState {
   return {
-    toolCalls: { unclaimed: [], toolsWithRules: new Set(), latest: [] },
+    items: new Map(),
     exposedErrors: new ExposedErrors(),
     streams: { calls: new Map(), readerCount: 0 },
-    failedAnswers: new Map(),
     telemetry: { objectCalls: [] },
   };
 }

@@ -25,7 +25,7 @@ import {
 } from "../base/options.ts";
 import { controlOf } from "../services/workflow/run_control.ts";
 import type { StepOptions, WorkflowContext } from "../services/workflow/workflow_types.ts";
-import { agentOf, agentOfCall, type AgentState } from "./agent_state.ts";
+import { agentOf, agentOfCall, type AgentState, itemOf } from "./agent_state.ts";
 import { type ApprovalContext, Approvals, type PolicyArgument } from "./tools/approvals.ts";
 import { durableModel } from "./model/model_step.ts";
 import { watchedOptions, watcher } from "./telemetry/operation.ts";
@@ -174,7 +174,7 @@ const OPTIONS = {
  * is not durable, and its call of a tool fails the run. So does an approval in `messages`. The
  * SDK's downloads are not durable.
  *
- * @param run The first argument of the workflow.
+ * @param run The first argument of the workflow, or `run.item(key)` for one agent of several.
  * @param options The model and the tools.
  * @throws {TypeError} An option is wrong, or names a tool that does not exist.
  *
@@ -215,7 +215,7 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   const given = options as unknown as DurableOptions<Record<string, ai.Tool>>;
   const { model, name = "model", steps: stepOptions = {}, exposeErrors = false } = given;
   const agent = agentOf(run);
-  const { client, toolCalls, exposedErrors, streams, telemetry } = agent;
+  const { client, exposedErrors, streams, telemetry } = agent;
   const isEmitting = given.emit ?? !isInToolOf(run);
   // In a chat, the client runs the tools without `execute`, and the run waits for their results.
   const onClient = isEmitting && client ? addClientTools(run, client, given.tools ?? {}) : {};
@@ -231,7 +231,7 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   const steps = new Steps(run, { isEmitting, clientTools });
   const approvals = new Approvals(steps, { tools, policy: given.toolApproval });
   const hasRule = (tool: string) => approvals.hasRule(tool);
-  const verdicts = new Verdicts(toolCalls, { tools, inWorkflow, hasRule });
+  const verdicts = new Verdicts(itemOf(run).toolCalls, { tools, inWorkflow, hasRule });
   const forAllTools = { steps, approvals, verdicts, exposeErrors, exposedErrors };
   const durableTools = Object.entries(tools).map(([name, tool]) => {
     const plan = { name, options: stepOptions[name], isInWorkflow: inWorkflow.includes(name) };

@@ -11,7 +11,7 @@
 
 import type { UIMessageChunk } from "ai";
 import { eitherSignal } from "../base/platform/when_aborted.ts";
-import type { InternalStepOptions } from "../services/workflow/run_control.ts";
+import { type InternalStepOptions, type Saved, SAVES } from "../services/workflow/run_control.ts";
 import type {
   StepContext,
   StepOptions,
@@ -54,18 +54,20 @@ export class Steps {
    * Runs a step that only emits chunks, since workflow code cannot emit by itself.
    *
    * If the last chunk has a tool's output, the step returns that output, for the dashboard.
+   *
+   * @param saves Tells a retry that the step has no effect, so it can be repeated without consent.
    */
   async emitInStep(
     name: string,
     chunks: readonly UIMessageChunk[],
-    options: InternalStepOptions = {},
+    saves: Saved = "result",
   ): Promise<void> {
     if (!this.isEmitting || this.run.signal.aborted) return;
     await this.runStep(name, async (_step, emitChunk) => {
       for (const chunk of chunks) await emitChunk(chunk);
       const last = chunks.at(-1);
       return last?.type === "tool-output-available" ? last.output ?? undefined : undefined;
-    }, options);
+    }, { [SAVES]: saves });
   }
 
   /**

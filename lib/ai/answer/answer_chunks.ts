@@ -11,9 +11,10 @@
  */
 
 import { asSchema, type UIMessageChunk, uiMessageChunkSchema } from "ai";
-import { controlOf, type EmittedItem } from "../../services/workflow/run_control.ts";
+import { givenKeyOf } from "../../services/workflow/journal/step_keys.ts";
+import { controlOf, type EmittedItem, itemKeyOf } from "../../services/workflow/run_control.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
-import type { AgentState } from "../agent_state.ts";
+import { type AgentState, itemOf } from "../agent_state.ts";
 import { isToolResult } from "./answer_message.ts";
 import type { RunStreams, StreamedCall } from "../model/streamed_calls.ts";
 import { isInToolOf } from "../tools/tool_step.ts";
@@ -33,24 +34,30 @@ export interface Reading {
  *
  * If the stream's calls were emitted, the chunks include the run's output since the last answer. A
  * sub-agent, which runs inside a tool and has a `readAnswer` of its own, gets only its own stream.
+ * Within `run.item`, the output of other items and of steps without a key is left out.
  */
 export async function chunksOf(
   id: string,
   { calls: own, failures }: Reading,
   { run, agent }: { readonly run: WorkflowContext; readonly agent: AgentState },
 ): Promise<UIMessageChunk[]> {
-  const { streams: { calls }, failedAnswers } = agent;
+  const { calls } = agent.streams;
+  const { failedAnswers } = itemOf(run);
+  const item = itemKeyOf(run);
+  const isOwn = (step: string) => item === undefined || givenKeyOf(step) === item;
   const streamed = own.flatMap(({ chunks }) => chunks);
   // An empty stream names no model call, so it may belong to any call that no `readAnswer` has
   // read. It counts as emitted if all of those calls were.
   const isEmitted = streamed.length === 0
-    ? calls.values().every((call) => call.isEmitted || call.reader !== undefined)
+    ? calls.entries().every(([step, call]) =>
+      !isOwn(step) || call.isEmitted || call.reader !== undefined
+    )
     : own.some((call) => call.isEmitted);
   if (!isEmitted || isInToolOf(run)) return streamed;
   const control = controlOf(run);
   // These are the ended steps whose output no earlier answer has taken. If all of them are streamed
   // model calls, the stream has everything, and the output need not be read.
-  const steps = control.stepsWithOutput();
+  const steps = control.stepsWithOutput().filter(isOwn);
   const isAllStreamed = steps.every((step) => calls.has(step));
   const items = isAllStreamed ? [] : await control.takeOutput(steps);
   // If an earlier answer with this id has failed, this one is its fallback and continues it.

@@ -69,15 +69,15 @@ const OPTIONS: OptionTable<ReadAnswerOptions> = { id: text, save: callback };
  * could end as if it had succeeded. This function throws instead.
  *
  * If a run has several answers, each has what the steps have emitted since the previous answer.
- * With `emit: false` or inside a tool, it has only its own stream. The text of a `streamText` that
- * is not read is in no message. After a cancel, the SDK's `onEnd` gets the partial text with the
- * `finishReason` `"error"`.
+ * With `run.item`, only the steps of that item count. With `emit: false` or inside a tool, it has
+ * only its own stream. The text of a `streamText` that is not read is in no message. After a
+ * cancel, the SDK's `onEnd` gets the partial text with the `finishReason` `"error"`.
  *
  * The SDK's timeout throws an `AbortError`, also in a replay. A timeout before the first model call
  * is recorded only once the SDK reaches that call. So take slow steps before `streamText`, not in
  * `onStart` or the first `prepareStep`.
  *
- * @param run The first argument of the workflow.
+ * @param run The first argument of the workflow, or the `run.item` that `durable` has got.
  * @param result What the SDK has returned for the settings of `durable`.
  * @param options The id of the message, and where it is stored.
  * @throws The error of the model, or the cancel of the run. `save` has run before.

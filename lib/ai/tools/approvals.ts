@@ -39,6 +39,9 @@ import type { StoredCall } from "./verdicts.ts";
 /** The step that evaluates a tool's approval rule has the tool's name with this suffix. */
 export const RULE_STEP_SUFFIX = ":approval";
 
+/** How much of a `stepId` the id of an approval has. The name of its event is limited. */
+const MAX_ID_LENGTH = 512;
+
 /** The `runtimeContext` of the SDK's call, as `toolApproval` gets it. */
 export type ApprovalContext = Record<string, unknown>;
 
@@ -152,14 +155,12 @@ export class Approvals {
       const isAutomatic = type !== "user-approval";
       const details = isAutomatic ? { isAutomatic } : { reason };
       for (const chunk of this.correctionOf(call)) await emitChunk(chunk);
-      await emitChunk({
-        type: "tool-approval-request",
-        approvalId: stepId,
-        toolCallId,
-        ...details,
-      });
+      // Only the key of an item can make the id too long, and a retry does not read that part.
+      const suffix = stepId.length > MAX_ID_LENGTH ? generateId() : "";
+      const approvalId = stepId.slice(0, MAX_ID_LENGTH) + suffix;
+      await emitChunk({ type: "tool-approval-request", approvalId, toolCallId, ...details });
       const input = plainInput(call.input);
-      const request = { input, toolCallId, approvalId: stepId, type, reason };
+      const request = { input, toolCallId, approvalId, type, reason };
       if (relay === undefined || isAutomatic) return request;
       // A sub-agent's `emitChunk` drops its chunks, so the step's own `emit` is needed.
       return { ...request, relayedId: await relayRequest(name, request, emit) };

@@ -19,7 +19,7 @@
 import type { ProviderMetadata, Tool, ToolExecutionOptions, UIMessageChunk } from "ai";
 import { PulsingRuntimeError } from "../../base/errors.ts";
 import { propertiesOf } from "../../base/properties.ts";
-import { type Callee, CALLS, controlOf, SAVES } from "../../services/workflow/run_control.ts";
+import { type Callee, CALLS, controlOf } from "../../services/workflow/run_control.ts";
 import type {
   StepContext,
   StepOptions,
@@ -31,7 +31,7 @@ import { withoutBackgroundCalls } from "./async_tools.ts";
 import { reportTool, reportToolAtOnce } from "../telemetry/operation.ts";
 import { plainData, plainInput } from "../plain_data.ts";
 import { modelOutputOf } from "../plain_forms.ts";
-import { type EmitChunk, type Steps, withSignal } from "../steps.ts";
+import { type EmitChunk, Steps, withSignal } from "../steps.ts";
 import {
   errorTextForClient,
   type ExposedErrors,
@@ -102,9 +102,10 @@ interface CallView {
  */
 const outerSteps = new AsyncScope<Steps>();
 
-/** Whether the caller is a tool in `inWorkflow` of this run, such as a sub-agent. */
+/** Whether the caller is a tool in `inWorkflow` of this run or its items, such as a sub-agent. */
 export function isInToolOf(run: WorkflowContext): boolean {
-  return outerSteps.get()?.run === run;
+  const outer = outerSteps.get();
+  return outer !== undefined && controlOf(outer.run) === controlOf(run);
 }
 
 /** Wraps the schema of a tool, and its `execute` if it has one. */
@@ -182,12 +183,12 @@ function relayedView(relay: Steps, toolCallId: string): CallView {
 }
 
 /**
- * Returns the outer agent's step runner, if the given one is that of a sub-agent that emits
- * nothing.
+ * Returns a step runner that emits as the outer agent's does, if the given one is that of a
+ * sub-agent that emits nothing. Its steps belong to the sub-agent's own item.
  */
 function relayOf({ run, isEmitting }: Steps): Steps | undefined {
   const outer = outerSteps.get();
-  return !isEmitting && outer?.run === run && outer.isEmitting ? outer : undefined;
+  return !isEmitting && isInToolOf(run) && outer?.isEmitting ? new Steps(run, outer) : undefined;
 }
 
 /**
@@ -203,10 +204,10 @@ async function emitError(
   const errorText = errorTextForClient(error, { exposeErrors });
   const chunk = { type: "tool-output-error", ...fields, errorText } as const;
   // If a timeout has aborted the tool, `retry()` of the run runs the tool again, so the step that
-  // has emitted this error must be dropped. `[SAVES]: "draft"` marks a step that only records the
+  // has emitted this error must be dropped. `"draft"` marks a step that only records the
   // state after a failure, and a retry drops such steps; see `run_control.ts` of workflows.
-  const options = controlOf(steps.run).isAbortReason(error) ? { [SAVES]: "draft" as const } : {};
-  await steps.emitInStep(`${name}:error`, [...before, chunk], options);
+  const saves = controlOf(steps.run).isAbortReason(error) ? "draft" : "result";
+  await steps.emitInStep(`${name}:error`, [...before, chunk], saves);
   exposedErrors.set(name, toolCallId, { exposeErrors });
   throw error;
 }

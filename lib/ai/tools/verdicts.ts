@@ -86,9 +86,9 @@ interface ToolRules {
 }
 
 /**
- * The tool calls of a run, as part of its agent's in-memory state (`../agent_state.ts`).
+ * The tool calls of a run or of one of its items, as part of its agent's in-memory state (`../agent_state.ts`).
  *
- * All calls of `durable` share it, since the model of one may call the tools of another; see
+ * All its calls of `durable` share it, since the model of one may call the tools of another; see
  * {@link Verdicts}.
  */
 export interface RunToolCalls {
@@ -96,7 +96,7 @@ export interface RunToolCalls {
   readonly unclaimed: StoredCall[];
   /** The names of the tools that have an approval rule in any call of `durable`. */
   readonly toolsWithRules: Set<string>;
-  /** The calls in the run's latest answer. */
+  /** The calls in the latest answer. */
   latest: readonly StoredCall[];
 }
 

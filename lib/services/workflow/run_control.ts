@@ -21,6 +21,9 @@ import type { StepOptions, WorkflowContext } from "./workflow_types.ts";
  */
 export const CONTROL: unique symbol = Symbol.for("pulsing.runControl");
 
+/** The key under which a context of `run.item` has the key of its item. */
+export const ITEM: unique symbol = Symbol.for("pulsing.item");
+
 /**
  * The key of a step option that marks a step as only saving a draft or a result. `retry` normally
  * refuses a failed run in which a step began after the failure, since that step may have undone
@@ -210,6 +213,11 @@ const WITHOUT_RUN: RunControl = {
   onStop: () => {},
   timeoutAfterResult: () => ({ record: () => {}, onLoopEnd: () => {} }),
 };
+
+/** Returns the key that `run.item` has given to a context; `undefined` for the whole run's. */
+export function itemKeyOf(run: WorkflowContext): string | undefined {
+  return Reflect.get(run, ITEM);
+}
 
 /** Returns the control behind the first argument of a workflow. */
 export function controlOf(run: WorkflowContext): RunControl {
