@@ -71,7 +71,7 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     name: "payouts under every kind of retry",
     promise:
       "no item gets the sleep, approval or result of another, nobody is charged twice, and " +
-      "a run ends right or stops and names the cause",
+      "every run ends right",
     cases: PAYOUT_CASES,
     run: async (trial) => assert.deepEqual(await underItemRepairs(trial), []),
   },

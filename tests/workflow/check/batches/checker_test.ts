@@ -5,19 +5,14 @@ import { Journal } from "../../../../lib/services/workflow/journal/journal.ts";
 import { RunController } from "../../../../lib/services/workflow/run/run_controller.ts";
 import { findIn, replaced } from "../../../entity/check/planting.ts";
 import { simulatorTest } from "../../../harness.ts";
-import { afterApplied } from "../journal_planting.ts";
+import { forcingRetriesFrom, leavingStale } from "../journal_planting.ts";
 import { underRepairs } from "./batches.ts";
 
 const CHARGED_TWICE = /^no finished step runs again: charge/;
 
 /** Each changes a class of the runtime until its result is disposed. */
 const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposable]>> = {
-  "a retry from a failed item that repeats the later ones": [CHARGED_TWICE, () => {
-    const { retryFrom } = RunController.prototype;
-    return replaced(RunController.prototype, "retryFrom", function (this: RunController, step) {
-      return retryFrom.call(this, step, "forced");
-    });
-  }],
+  "a retry from a failed item that repeats the later ones": [CHARGED_TWICE, forcingRetriesFrom],
   "a repair that starts a failed child anew": [CHARGED_TWICE, () => {
     const { add } = Journal.prototype;
     return replaced(Journal.prototype, "add", function (this: Journal, record) {
@@ -38,7 +33,7 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
   ],
   "a repaired item that takes the step of a later one": [
     /^each item gets its own result/,
-    () => afterApplied(({ repairs }) => repairs.splice(0)),
+    () => leavingStale(/receipt#\d+$/),
   ],
 };
 

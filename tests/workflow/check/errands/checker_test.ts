@@ -3,10 +3,14 @@
 import { History } from "../../../../lib/services/workflow/journal/history.ts";
 import { Journal } from "../../../../lib/services/workflow/journal/journal.ts";
 import { keyOf } from "../../../../lib/services/workflow/journal/step_keys.ts";
-import { RunController } from "../../../../lib/services/workflow/run/run_controller.ts";
 import { find, replaced } from "../../../entity/check/planting.ts";
 import { simulatorTest } from "../../../harness.ts";
-import { afterApplied, whenAdded } from "../journal_planting.ts";
+import {
+  afterApplied,
+  forcingRetriesFrom,
+  whenAdded,
+  whenRetriedFrom,
+} from "../journal_planting.ts";
 import { traceInMemory } from "../trace.ts";
 import { LAST } from "./errand.ts";
 import { errands } from "./errands.ts";
@@ -30,19 +34,17 @@ const PLANTED: Readonly<Record<string, readonly [promise: RegExp, () => Disposab
       add.call(this, record);
     });
   }],
-  "a retry from a step that needs no force": [/^no step gets a new stepId.*had finished/, () => {
-    const { retryFrom } = RunController.prototype;
-    return replaced(RunController.prototype, "retryFrom", function (this: RunController, step) {
-      return retryFrom.call(this, step, "forced");
-    });
-  }],
+  "a retry from a step that needs no force": [
+    /^no step gets a new stepId.*had finished/,
+    forcingRetriesFrom,
+  ],
   "a retry from a step that keeps the stepId": [
     /^no finished step runs again/,
     () => afterApplied(({ generations }) => generations.clear()),
   ],
   "a retry from a step that only says so": [
     /^a retry from a step runs it again/,
-    () => replaced(RunController.prototype, "retryFrom", () => Promise.resolve()),
+    () => whenRetriedFrom(() => undefined),
   ],
   "a forgotten wait that keeps its event": [
     /^no event is lost/,

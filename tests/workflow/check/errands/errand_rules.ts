@@ -128,21 +128,11 @@ function* lostEvents(story: Story): Iterable<string> {
     const [name = ""] = event.split(" ");
     const index = taken.findIndex(({ value }) => value === event);
     if (index < 0 && !story.untaken.includes(name)) yield event;
-    if (index >= 0 && isKeptByWait(story, taken[index]!)) continue;
     for (const { id, names, value } of index < 0 ? taken : taken.slice(0, index)) {
       const sendingAt = sendings.find((one) => one.event === value)?.at ?? 0;
       if (names?.includes(name) && at < sendingAt) yield `${id} took ${value} before ${event}`;
     }
   }
-}
-
-/** In a run with items, a retry leaves an event with the wait that had taken it before. */
-function isKeptByWait(story: Story, { id, value }: Got): boolean {
-  const lastRetryAt = Math.max(...retriesOf(story).map(({ at }) => at));
-  return story.trail.some((one) => one.id.includes("=")) &&
-    trailsOf(story).some(({ trail, at }) =>
-      at < lastRetryAt && trail.some((one) => one.id === id && one.value === value)
-    );
 }
 
 function hasRepeatedItem(story: Story): boolean {

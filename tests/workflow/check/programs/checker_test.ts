@@ -54,7 +54,7 @@ const IN_DEPLOYS: Planted = {
   ],
   "an older host that continues a newer run": [
     /^a run keeps its version/,
-    () => replaced(ReplayGate.prototype, "checkVersion", () => undefined),
+    () => replaced(ReplayGate.prototype, "checkStart", () => undefined),
   ],
   "a start that forgets its version": [
     /^a run keeps its version/,
