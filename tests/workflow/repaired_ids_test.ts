@@ -257,9 +257,9 @@ test("the item that ended last is repaired with onlyItem if a summary follows", 
   await using rig = await batch.fail();
   batch.faults.clear();
   await assert.rejects(rig.at().retry({ from: "charge#=cy" }), /add onlyItem: true/);
-  await rig.at().retry({ from: "charge#=cy", onlyItem: true });
+  await rig.at().retry({ from: "charge#=cy", onlyItem: true, keep: ["summary"] });
   await rig.until("failed");
-  await batch.repair(rig, { from });
+  await batch.repair(rig, { from, keep: ["summary"] });
   assert.deepEqual(batch.calls, ["charge cy again", "charge bob again"]);
 });
 

@@ -7,6 +7,8 @@ import { byName, reach, type Scene, type Stage, statusOf } from "../scene.ts";
 
 const CUSTOMERS = ["ann", "bob", "cy"];
 const from = "charge#=bob";
+const KEEP_READS = { keep: ["read"] };
+const NEW_APPROVALS = { repeat: ["approve"] };
 
 /** The runs of "charges", each with the release that it needs, and the retry that fails again. */
 const RETRIES: Readonly<Record<string, readonly [string, RetryOptions?]>> = {
@@ -68,6 +70,7 @@ export function declare(stage: Stage): Scene {
     return await Promise.all(all);
   }, options);
 
+  const hasChoices = stage.has("0.8.0");
   const approve = (id: string, key: string) => payouts.at(id).send(eventOf(id, key), key);
 
   return {
@@ -77,7 +80,7 @@ export function declare(stage: Stage): Scene {
         await assert.rejects(charges.at(id).result());
         const [, retry] = RETRIES[id]!;
         if (retry === undefined) continue;
-        await charges.at(id).retry(retry);
+        await charges.at(id).retry({ ...retry, ...(hasChoices && KEEP_READS) });
         await assert.rejects(charges.at(id).result());
       }
       for (const id of payoutIds) {
@@ -88,7 +91,7 @@ export function declare(stage: Stage): Scene {
       await mailings.start();
       await assert.rejects(mailings.result());
       isDown = false;
-      await payouts.at("retried").retry();
+      await payouts.at("retried").retry(hasChoices ? NEW_APPROVALS : {});
       await reach(payouts.at("retried"), ({ waitingFor }) => waitingFor.length > 0);
     },
 
@@ -98,11 +101,12 @@ export function declare(stage: Stage): Scene {
     }),
 
     async finish() {
-      await mailings.retry({ from });
-      await assert.rejects(mailings.result(), /"mail#2"/);
+      await assert.rejects(mailings.retry({ from }), /"mail#2"/);
+      await mailings.retry({ from, repeat: ["mail"] });
+      await mailings.result();
       // Only Bob is charged again. He keeps his last stepId, unless the bank has declined it.
       await Promise.all(chargeIds.map(async (id) => {
-        await charges.at(id).retry({ from });
+        await charges.at(id).retry({ from, ...KEEP_READS });
         await charges.at(id).result();
         const [call, ...others] = calls.filter((one) => one.startsWith(`${id}: `));
         assert.deepEqual([call?.split(": ")[1], others], ["bob", []]);
@@ -111,9 +115,17 @@ export function declare(stage: Stage): Scene {
         else assert.equal(call, last);
       }));
       await Promise.all(payoutIds.map(async (id) => {
-        if (id !== "retried") await payouts.at(id).retry();
+        const run = payouts.at(id);
+        if (id === "keyed") await run.retry();
+        if (id === "parallel") await run.retry({ keep: ["approve:ann", "approve:cy"] });
+        if (id === "in turn") await run.retry(NEW_APPROVALS);
         await approve(id, "bob");
-        // A retry before 0.7.0 has matched the waits by their count, and the run goes on like that.
+        if (id === "retried" && !hasChoices) {
+          await reach(run, ({ paused }) => paused?.error.includes("older release") === true);
+          await run.retry(NEW_APPROVALS);
+        }
+        if (id === "in turn" || id === "retried") await approve(id, "cy");
+        // A retry before 0.7.0 has matched the waits by their count, and has paid Bob for Cy's.
         const isByCount = id === "retried" && !stage.has("0.7.0");
         assert.deepEqual(
           await payouts.at(id).result(),
