@@ -8,9 +8,10 @@
 import { isPulsingError, PulsingActorError } from "../base/errors.ts";
 import { errorOf, plainValue } from "../operations/queries/plain_value.ts";
 import { escapeInLines } from "../base/platform/text_escaping.ts";
+import { namesToChoose } from "../services/workflow/errors.ts";
 import { outcomeOf } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";
-import { type Line, paint, textOf } from "./text/style.ts";
+import { choiceFlags, type Line, paint, textOf } from "./text/style.ts";
 
 /** The output of one command. Text that comes from the cluster cannot control the terminal. */
 export class Output {
@@ -89,10 +90,12 @@ export class Output {
    * Prints why the command has failed to the standard error: with a hint, or in JSON with facts.
    */
   error(thrown: unknown, hint: string | undefined, facts: object = {}): void {
+    const keepOrRepeat = namesToChoose(thrown);
     const error = {
       ...errorOf(thrown),
       ...(thrown instanceof PulsingActorError && { name: thrown.errorName }),
       ...(!isPulsingError(thrown) && { kind: outcomeOf(thrown) }),
+      ...(keepOrRepeat.length > 0 && { keepOrRepeat }),
       ...facts,
     };
     const code = error.code === undefined ? "" : ` (code ${error.code})`;
@@ -100,6 +103,7 @@ export class Output {
       ? `the actor threw ${thrown.errorName ?? "an error"}: `
       : "";
     const lines = [`pulsing: ${name}${error.message}${code}`, JSON.stringify(error.details), hint];
+    lines.push(choiceFlags(keepOrRepeat));
     const text = this.isJson ? JSON.stringify({ error }) : lines.filter(Boolean).join("\n");
     this.#terminal.writeError(`${escapeInLines(text)}\n`);
   }

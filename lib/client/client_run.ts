@@ -80,9 +80,9 @@ export function clientRun(host: CallHost, name: string, options: ClientCallOptio
     // With `force` or `from`, these are other operations, which a gateway exposes separately.
     cancel: (given) => asking(given?.force === true ? "forceCancel" : "cancel")(),
     retry: (given) =>
-      given?.from === undefined && !given?.onlyItem
-        ? asking(given?.force === true ? "forceRetry" : "retry")()
-        : asking("retryFrom")(given),
+      asking(given?.from ? "retryFrom" : given?.force === true ? "forceRetry" : "retry")(
+        given?.constructor === Object && given, // not the event in `button.onclick = run.retry`
+      ),
     output<T>(given?: { readonly from?: number }) {
       let rest = given;
       const open = () => begin("output", [rest]);

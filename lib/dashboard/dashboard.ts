@@ -14,7 +14,7 @@ import { APP_OPTIONS, type Hono, HttpApp, type RouteHandler } from "../http/http
 import { HttpError } from "../http/http_error.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
 import { BODY_LIMITS, readJson } from "../http/request_body.ts";
-import { callback, readOptions } from "../base/options.ts";
+import { callback, isText, readOptions } from "../base/options.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
 import { randomId, systemRandom } from "../base/platform/random.ts";
@@ -24,6 +24,7 @@ import { answerCall } from "./manual_call.ts";
 import { shell } from "./page/shell.ts";
 import { locationOf } from "./view_location.ts";
 import { carryOut, readCommand } from "./steering.ts";
+import { choiceForm } from "./views/run_buttons.ts";
 
 const OPTIONS = { identify: callback, allow: callback, system: APP_OPTIONS.system };
 
@@ -114,7 +115,9 @@ export function pageApp(
     if (!canSteer || !query.has("steer")) return await answerCall(req, { system, identity, allow });
     const command = readCommand(await readJson(req, BODY_LIMITS, hostOf(system).clock));
     const done = await carryOut(system, command).finally(() => systems.get(system)?.outdate());
-    return Response.json({ done }, { headers: HEADERS });
+    return Response.json(isText(done) ? { done } : { form: choiceForm(done).text }, {
+      headers: HEADERS,
+    });
   };
   app.route("/", { GET: show, HEAD: show, POST: call });
   return app.hono;

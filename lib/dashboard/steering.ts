@@ -15,16 +15,23 @@ import { badRequest, HttpError } from "../http/http_error.ts";
 import { checkShape } from "../http/shape_check.ts";
 import { isText } from "../base/options.ts";
 import { propertiesOf } from "../base/properties.ts";
-import { approvalStepOf, problemOfDecision } from "../operations/queries/agent_steps.ts";
+import { isApprovalEvent, problemOfDecision } from "../operations/queries/agent_steps.ts";
 import { cancelRunning } from "../operations/queries/causes.ts";
 import { parseKey } from "../operations/queries/entity_queries.ts";
 import { counted } from "../operations/queries/number_formats.ts";
-import { CANCEL_IS_KEPT, cancelRun, retryRun } from "../operations/queries/run_steering.ts";
+import {
+  CANCEL_IS_KEPT,
+  cancelRun,
+  namesForChildren,
+  retryRun,
+  type SteeredRun,
+} from "../operations/queries/run_steering.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import { subjectOf } from "../actors/system/holds/hold_list.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
+import { namesToChoose } from "../services/workflow/errors.ts";
 import { workflow } from "../services/workflow/workflow.ts";
-import type { WorkflowRun } from "../services/workflow/workflow_types.ts";
+import type { RetryOptions, WorkflowRun } from "../services/workflow/workflow_types.ts";
 
 const TIMEOUT_MS = 10_000;
 
@@ -41,15 +48,17 @@ interface HoldCommand extends HoldOptions {
   readonly kind: "hold" | "resume";
 }
 
-interface RunCommand {
+/** Retries or cancels a run. */
+export interface RunCommand extends RetryOptions {
   readonly kind: "cancelRun" | "retryRun";
   readonly workflow: string;
   /** The run's id, as the page shows it. */
   readonly id: string;
-  readonly force: boolean;
-  /** The step from which a retry goes on. */
-  readonly from?: string;
-  readonly onlyItem?: boolean;
+}
+
+/** A retry that goes on once the viewer has put each of the names into `keep` or `repeat`. */
+export interface OpenChoice extends RunCommand {
+  readonly names: readonly string[];
 }
 
 interface EventCommand extends Pick<RunCommand, "workflow" | "id"> {
@@ -91,11 +100,14 @@ export function readCommand(body: unknown): SteeringCommand {
 }
 
 /**
- * Carries out a command, and says what has happened.
+ * Carries out a command, and says what has happened or what the viewer has to choose first.
  *
  * @throws {HttpError} 409 with the cause, which the operator may see.
  */
-export async function carryOut(system: ActorSystem, command: SteeringCommand): Promise<string> {
+export async function carryOut(
+  system: ActorSystem,
+  command: SteeringCommand,
+): Promise<string | OpenChoice> {
   try {
     if (isForRun(command)) return await changeRun(system, command);
     if (isForHolds(command)) return await changeHolds(system, command);
@@ -122,8 +134,8 @@ async function changeHolds(system: ActorSystem, command: HoldCommand): Promise<s
   return `${kind === "hold" ? "Held" : "Resumed"} ${subjectOf(work)}.`;
 }
 
-async function changeRun(system: ActorSystem, command: RunCommand): Promise<string> {
-  const { kind, id, from, onlyItem = false } = command;
+async function changeRun(system: ActorSystem, command: RunCommand): Promise<string | OpenChoice> {
+  const { kind, id, from, onlyItem, keep, repeat } = command;
   const run = {
     workflow: command.workflow,
     id: parseKey(id),
@@ -131,9 +143,30 @@ async function changeRun(system: ActorSystem, command: RunCommand): Promise<stri
     timeoutMs: TIMEOUT_MS,
     signal: hostOf(system).ended,
   };
-  if (kind === "retryRun") return await retryRun(system, { ...run, from, onlyItem });
+  if (kind === "retryRun") {
+    const outcome = await retryOrAsk(system, { ...run, from, onlyItem, keep, repeat });
+    return isText(outcome) ? outcome : { ...command, names: outcome };
+  }
   const paused = await cancelRun(system, run);
   return `Cancelled run "${id}".${paused ? ` ${CANCEL_IS_KEPT}` : ""}`;
+}
+
+/**
+ * Retries a run and returns the outcome, or else the names that need `keep` or `repeat`. A child
+ * may refuse before this call ends or later, and then the next click asks for its names.
+ */
+async function retryOrAsk(system: ActorSystem, run: SteeredRun): Promise<string | string[]> {
+  const earlier = await namesForChildren(system, run);
+  if (earlier.length > 0) return earlier;
+  try {
+    const outcome = await retryRun(system, run);
+    const refused = await namesForChildren(system, run);
+    return refused.length > 0 ? refused : outcome;
+  } catch (error) {
+    const names = namesToChoose(error);
+    if (names.length === 0) throw error;
+    return names;
+  }
 }
 
 /**
@@ -151,7 +184,7 @@ async function sendEvent(system: ActorSystem, command: EventCommand): Promise<st
     throw new Error(`Cannot send "${event}" to run "${id}": it no longer waits for this event`);
   }
   await run.send(event, value);
-  if (approvalStepOf({ kind: "wait", name: event }) && typeof value === "boolean") {
+  if (isApprovalEvent(event) && typeof value === "boolean") {
     return value ? "Approved the call." : "Denied the call.";
   }
   return `Sent "${event}" to run "${id}".`;

@@ -72,6 +72,29 @@ test("an agent's run reads as a conversation, and its approval has buttons", asy
   assert.match(await viewer.text(place), /Answer true .* Result "sent"/);
 });
 
+test("the approvals of an item have their buttons, whatever its key and their count", async () => {
+  await using cluster = await TestCluster.start(2);
+  const paid: number[] = [];
+  const pay = tool({
+    inputSchema: z.object({ cents: z.number() }),
+    needsApproval: true,
+    execute: ({ cents }) => paid.push(cents),
+  });
+  const viewer = await viewRun(cluster, async (run) => {
+    const item = run.item("Zoë #1");
+    for (const cents of [100, 200]) await answer(item, [["pay", { cents }]], { pay });
+  });
+  for (const [count, cents] of [["", 100], ["2", 200]]) {
+    const wait = `pay:approval#${count}=Zoë %231 wait waiting .* Input { ?"cents": ?${cents}`;
+    assert.match(await viewer.text(RUN), new RegExp(wait));
+    assert.equal(await viewer.press(RUN, "Approve"), "Approved the call.");
+    await cluster.advance(5_000);
+  }
+  assert.deepEqual(paid, [100, 200]);
+  const step = new URLSearchParams({ step: "pay#2=Zoë %231" });
+  assert.match(await viewer.text(`${RUN}&${step}`), /"cents": ?200/);
+});
+
 test("pulsing workflow answers an approval only with a decision", async () => {
   await using system = await pul.actorSystem({
     storage: "memory",
@@ -325,8 +348,8 @@ test("an approval never shows the input of a request that has replaced its own",
   await cluster.run(run.retry({ force: true }));
   await cluster.advance(10_000);
   const text = await viewer.text(RUN);
-  assert.doesNotMatch(text, /bob"} Answer true/);
-  assert.match(text, /Answer true .* "to": "bob" } waits for an approval Approve/);
+  assert.doesNotMatch(text, /Answer true/);
+  assert.match(text, /"to": "bob" } waits for an approval Approve/);
 });
 
 test("open waits and paused children are named although their rows are not shown", async () => {

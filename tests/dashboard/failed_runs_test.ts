@@ -106,7 +106,7 @@ test("an item whose failure was noted under its key has a button that repeats on
   const page = "view=workflows&name=w&key=r";
   const run = await rig.started();
   await run.result();
-  const question = /keep all steps without its key\? That would run the finished step "note#=ann"/;
+  const question = /keep the other items\? That would run the finished step "note#=ann"/;
   assert.match(unescaped(await viewer.html(page)), question);
   await viewer.press(page, "Retry only this item");
   await run.result();

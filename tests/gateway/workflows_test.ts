@@ -9,6 +9,7 @@ import { ManualClock } from "../../lib/testing/mod.ts";
 import { systemClock } from "../../lib/base/platform/clock.ts";
 import { eventually, test } from "../harness.ts";
 import { NotedBatch } from "../workflow/noted_batch.ts";
+import { declareNotedOrders, PagedBatch, REPAIR } from "../workflow/paged_batch.ts";
 import { declareOrders } from "../workflow/paused_orders.ts";
 import { startRelay } from "./relay.ts";
 import { brief, by, byToken, startSite } from "./site.ts";
@@ -154,6 +155,44 @@ test("gateway: onlyItem needs from, and both retryFrom and forceRetry", async ()
   assert.deepEqual(batch.charged, ["bob", "ann"]);
 });
 
+test("gateway: keep and repeat need forceRetry, and malformed ones are refused", async () => {
+  await using site = await startEcho({ workflows: { echo: ["retry", "retryFrom"] } });
+  await using client = await connect(site.url);
+  for (const options of [{ keep: ["a"] }, { repeat: ["a"] }, REPAIR]) {
+    assert.equal(await site.call("r/retry", [options]), "403 forbidden");
+    await assert.rejects(client.workflow("echo").at("r").retry(options), { kind: "forbidden" });
+  }
+  const malformed = [{ keep: "a" }, { repeat: [7] }, { keep: ["a"], repeat: ["a"] }];
+  for (const options of [...malformed, { constructor: 1, from: "a#1" }]) {
+    assert.equal(await site.call("r/retry", [options]), "400 invalid-message");
+  }
+  assert.equal(await site.call("r/retry", [{ keep: [], repeat: [] }]), "409 wrong-state");
+  // As in `button.onclick = run.retry`.
+  const click = new Event("click") as pul.RetryOptions;
+  await assert.rejects(client.workflow("echo").at("r").retry(click), { kind: "wrong-state" });
+});
+
+test("gateway: keep and repeat reach the run, and do not force its retry", async () => {
+  const routes = ["retry", "retryFrom", "forceRetry"] as const;
+  await using site = await startSite({ workflows: { batch: routes, order: routes } });
+  await using client = await connect(site.url);
+  const batch = new PagedBatch();
+  const run = await batch.finish(site.system);
+  const { from, keep } = REPAIR;
+  const half = await brief(site.post("/workflows/batch/r/retryFrom", [{ from, keep }]));
+  assert.equal(half, "409 wrong-state");
+  assert.match(await brief(site.post("/workflows/batch/r/retryFrom", [REPAIR])), /^20/);
+  await batch.assertRepaired(run);
+
+  const order = declareNotedOrders(site.system).at("r");
+  await order.start();
+  await assert.rejects(order.result());
+  const remote = client.workflow("order").at("r");
+  await assert.rejects(remote.retry(), { kind: "wrong-state", cause: { keepOrRepeat: ["noted"] } });
+  await remote.retry({ repeat: ["noted"] });
+  await order.result();
+});
+
 test("gateway: a retry from a step needs retryFrom, and with force forceRetry too", async () => {
   const from = { from: "word#1" };
   const routes = ["retry", "forceRetry"] as const;
@@ -179,7 +218,7 @@ test("gateway: a retry from a step needs retryFrom, and with force forceRetry to
   await using client = await connect(site.url);
   const run = client.workflow("echo").at("r");
   await assert.rejects(run.retry(from), { kind: "wrong-state", message: /finished step/ });
-  await run.retry({ ...from, force: true });
+  await run.retry({ ...from, force: true, keep: ["word"] });
   assert.deepEqual(asked, ["retryFrom", "retryFrom", "forceRetry"]);
   await site.Echo.at("r").result();
   const output = await Array.fromAsync(site.Echo.at("r").output());

@@ -18,6 +18,7 @@ import {
 import {
   CANCEL_IS_KEPT,
   cancelRun,
+  namesForChildren,
   retryRun,
   type SteeredRun,
 } from "../../operations/queries/run_steering.ts";
@@ -40,8 +41,9 @@ import { wholeValuesOf } from "../input_values.ts";
 import { needsRunningApp, notInStorage, STORAGE_FLAG } from "../storage_flag.ts";
 import { familyCommands, sendCommands } from "../text/run_family.ts";
 import { runReport } from "../text/run_report.ts";
+import { choiceFlags } from "../text/style.ts";
 import { countTable, runTable, workflowTable } from "../text/workflow_tables.ts";
-import { bulkRequest, filterOf, FILTERS, runBulk } from "./workflow_bulk.ts";
+import { bulkRequest, choicesOf, filterOf, FILTERS, runBulk } from "./workflow_bulk.ts";
 import { holdOfRuns, knownHolds } from "../../operations/queries/holds.ts";
 import { storedHolds } from "./stored_status.ts";
 
@@ -61,7 +63,11 @@ interface Found extends Invocation {
 const ACTIONS = {
   send: { run: send, words: 2, flags: ["send", "value", "event-id"] },
   cancel: { run: cancel, words: 2, flags: ["cancel", "force", "yes"] },
-  retry: { run: retry, words: 2, flags: ["retry", "from", "only-item", "force", "yes"] },
+  retry: {
+    run: retry,
+    words: 2,
+    flags: ["retry", "from", "only-item", "keep", "repeat", "force", "yes"],
+  },
   delete: { run: remove, words: 2, flags: ["delete", "yes"] },
   counts: { run: count, words: 1, flags: ["counts", "prefix"], isReading: true },
   show: { run: show, words: 2, flags: ["limit", "full"], isReading: true },
@@ -109,7 +115,17 @@ export const workflow: Command = {
     },
     "only-item": {
       help:
-        "With --from and a failed step or child that has a key: run it again with the later steps of that key, even finished ones, and keep all others",
+        "With --from and a failed step or child that has a key: run it again with the later steps of that key, even finished ones, and keep the other items",
+    },
+    keep: {
+      value: "name",
+      help:
+        "With --retry: keep the results of this step, sleep, wait or child without a key, if the retry cannot change which of its calls is which; once for each name",
+    },
+    repeat: {
+      value: "name",
+      help:
+        "With --retry: run this step or child without a key anew, or let this wait take a new event; once for each name",
     },
     force: {
       help:
@@ -141,6 +157,8 @@ export const workflow: Command = {
       "workflow refund order-7 --send approval --value true",
     "Try the failed step of a run again": "workflow refund order-7 --retry",
     "Run an earlier step of a run again": "workflow refund order-7 --retry --from 'model#3'",
+    "Repair one item of a batch, and send its summary again":
+      "workflow payouts may --retry --from 'pay#=bob' --keep 'read page' --repeat summary",
     "Retry all runs that have failed": "workflow refund --retry --state failed",
     "Delete old runs from a script": "workflow refund --delete --older-than 30d --yes",
   },
@@ -202,6 +220,7 @@ function actionOf(invocation: Invocation): Action<Found>["run"] {
   if (args.has("only-item") && !args.has("from")) {
     throw new CommandError("usage", "Cannot use --only-item alone: name the failed item in --from");
   }
+  choicesOf(invocation);
   const verb = BULK_VERBS.find((one) => args.has(one));
   if (verb === undefined || words.length !== 1) {
     return chooseAction<Found>(ACTIONS, invocation, nouns).run;
@@ -262,6 +281,7 @@ async function show(found: Found): Promise<void> {
     ...sendCommands({ workflow: name, id: parseKey(id) }, status),
   ]);
   if (output.isJson) output.note(held);
+  output.note(choiceFlags(await namesForChildren(system, steered(found))));
 }
 
 /**
@@ -313,12 +333,15 @@ async function cancel(found: Found): Promise<void> {
 async function retry(found: Found): Promise<void> {
   const { id, output } = found;
   await statusOf(found);
-  const outcome = await retryRun(found.system, {
+  const run = {
     ...steered(found),
+    ...choicesOf(found),
     from: found.args.text("from"),
     onlyItem: found.args.has("only-item"),
-  });
+  };
+  const outcome = await retryRun(found.system, run);
   await output.result({ retried: parseKey(id) }, () => [[outcome]]);
+  output.note(choiceFlags(await namesForChildren(found.system, run)));
 }
 
 async function remove(found: Found): Promise<void> {

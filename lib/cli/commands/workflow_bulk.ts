@@ -14,7 +14,8 @@ import { RUN_STATES, runRows, type TypedFilter } from "../../operations/queries/
 import { changeListedRun, type Verb } from "../../operations/queries/run_steering.ts";
 import { findWorkflow, shownState } from "../../operations/queries/workflow_queries.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
-import type { ListedState, RunRow } from "../../services/workflow/workflow_types.ts";
+import { checkRetryOptions } from "../../services/workflow/run_handle.ts";
+import type { ListedState, RetryOptions, RunRow } from "../../services/workflow/workflow_types.ts";
 import type { Invocation } from "../command.ts";
 import { CommandError, UNCHANGED } from "../exit_codes.ts";
 import { linesOf } from "../input_values.ts";
@@ -30,7 +31,7 @@ const MAX_IN_FLIGHT = 64;
 
 const AFTER_ERRORS =
   "A change that has timed out may have been stored. Repeat the command for the rest, " +
-  "with --force if an error asks for that.";
+  "with --keep, --repeat or --force if an error asks for that.";
 
 /** Each verb's participle, and the states of the runs that it can change. */
 const VERBS: Record<Verb, { readonly done: string; readonly states: readonly ListedState[] }> = {
@@ -57,6 +58,14 @@ export function filterOf({ args, terminal: { clock, signal } }: Invocation): Bul
     .filter((one) => ageMs === 0 || !OPEN_STATES.includes(one));
   const endedBefore = ageMs === 0 ? undefined : Math.max(0, Math.floor(clock.wallTime() - ageMs));
   return { state, prefix: args.text("prefix"), paused, endedBefore, signal };
+}
+
+/** @throws {TypeError} A name is in both `--keep` and `--repeat`. */
+export function choicesOf({ args }: Invocation): Pick<RetryOptions, "keep" | "repeat"> {
+  const named = (flag: string) => args.has(flag) ? args.all(flag) : undefined;
+  const choices = { keep: named("keep"), repeat: named("repeat") };
+  checkRetryOptions(choices);
+  return choices;
 }
 
 /**
@@ -140,7 +149,8 @@ async function confirm(bulk: Bulk, rows: readonly RunRow[]): Promise<void> {
  */
 async function changeAll(bulk: Bulk, rows: readonly RunRow[], tally: Tally): Promise<void> {
   const { system, name, verb, filter, args, output, timeoutMs, terminal: { signal } } = bulk;
-  const change = { workflow: name, verb, filter, force: args.has("force"), timeoutMs };
+  const force = args.has("force");
+  const change = { workflow: name, verb, filter, force, ...choicesOf(bulk), timeoutMs };
   using progress = new Progress(bulk);
   const work = async (queue: Iterable<RunRow>) => {
     for (const row of queue) {

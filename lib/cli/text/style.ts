@@ -77,6 +77,13 @@ export function wrap(text: string, columns: number): readonly string[] {
   return text.match(new RegExp(`\\S.{0,${Math.max(0, columns - 1)}}(?= |$)|\\S+`, "g")) ?? [];
 }
 
+/** Lists the flags to paste for the names that a retry needs in `keep` or `repeat`, if any. */
+export function choiceFlags(names: readonly string[]): string | undefined {
+  if (names.length === 0) return undefined;
+  const lines = names.map(quoted).map((name) => `  --keep ${name}  or  --repeat ${name}`);
+  return ["Add one flag of each line to pulsing workflow --retry:", ...lines].join("\n");
+}
+
 /** A text as one word for a POSIX shell. */
 export function quoted(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;

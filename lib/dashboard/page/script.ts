@@ -11,7 +11,7 @@
 export const SCRIPT: string = String.raw`
 const POLL_MS = 1000, TYPING_MS = 250, TIMEOUT_MS = 15000, MAX_ITEMS = 500, MAX_ITEM_LENGTH = 100000;
 const OUTCOME_MS = 8000;
-const [content, offline, login, outcome] = ["content", "offline", "login", "outcome"]
+const [content, offline, login, outcome, choice] = ["content", "offline", "login", "outcome", "choice"]
   .map((id) => document.getElementById(id));
 const root = document.documentElement;
 const clock = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
@@ -205,17 +205,28 @@ function send({ dataset, elements }) {
   }
 }
 
+function choose(form) {
+  const { names, ...order } = JSON.parse(form.dataset.order);
+  for (const [at, option] of new FormData(form)) (order[option] ??= []).push(names[at]);
+  choice.close();
+  actions.steer({ dataset: { order: JSON.stringify(order) } });
+}
+
 const actions = {
   async steer({ dataset: { order, question } }) {
     if (outcome.className === "dim" || question && !confirm(question)) return; // one at a time
     tell("dim", "Working...");
     try {
-      tell("good", (await (await post({ steer: "" }, order)).json()).done);
+      const { done = "", form = "" } = await (await post({ steer: "" }, order)).json();
+      tell("good", done);
+      choice.innerHTML = form;
+      if (form) choice.showModal();
     } catch (error) {
       tell("bad", error.message);
     }
     schedule(0);
   },
+  close: () => choice.close(),
   refresh: () => schedule(0, { fresh: "" }),
   cancel: () => calling?.abort(),
   pause(button) {
@@ -253,6 +264,7 @@ addEventListener("input", ({ target }) => {
 addEventListener("submit", (event) => {
   event.preventDefault();
   if (event.target.matches(".send")) return send(event.target);
+  if (choice.contains(event.target)) return choose(event.target);
   if (event.target !== login) return call(event.target);
   sessionStorage.pulsingToken = login.elements.token.value.trim();
   schedule(0);

@@ -36,6 +36,7 @@ export function shell(nonce: string): string {
   <button class="primary">Open</button>
 </form>
 <div id="content"></div>
+<dialog id="choice" class="card" aria-label="Keep or repeat"></dialog>
 <p id="outcome" aria-live="polite"></p>
 <noscript><p class="empty">This page needs JavaScript.</p></noscript>
 <script type="module" nonce="${nonce}">${SCRIPT}</script>

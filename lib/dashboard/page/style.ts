@@ -56,6 +56,12 @@ nav a[aria-current=page] { border-color: var(--accent); color: var(--text); }
 #outcome { position: fixed; inset: auto 16px 20px; width: fit-content; max-width: min(640px, 100vw - 32px);
   margin: auto; padding: 10px var(--pad); border: 1px solid; border-radius: var(--radius);
   background: var(--card); box-shadow: 0 4px 24px #0003; overflow-wrap: anywhere; }
+#choice { width: 520px; margin: auto; padding: var(--pad); overflow: auto; color: inherit; overflow-wrap: anywhere; }
+#choice::backdrop { background: #0007; }
+#choice form { display: grid; gap: 12px; }
+#choice div, #choice label { display: flex; align-items: center; gap: 6px; }
+#choice b { flex: 1; font-weight: 550; }
+#choice label { flex: none; padding: 4px 0 4px 10px; cursor: pointer; }
 footer { padding: 20px 0 28px; color: var(--muted); font-size: 12px; text-align: center; }
 footer button { border: 0; background: none; color: var(--accent); }
 
@@ -152,6 +158,7 @@ h3 { padding: 4px 0; color: var(--muted); font-size: 12px; font-weight: 500; }
 .stage .name { font-weight: 550; overflow-wrap: anywhere; }
 .stage:has(> button) .name { grid-area: 1 / 1; padding-right: 120px; }
 .stage > button { grid-area: 1 / 1; justify-self: end; padding: 0 8px; font-size: 12px; color: var(--muted); }
+.stage > button + button { grid-area: auto / 1; justify-self: start; order: 2; margin-top: 6px; }
 .stage p { margin-top: 4px; max-height: 9em; overflow: auto; overflow-wrap: anywhere; }
 .tokens { grid-column: 3 / -1; align-self: start; margin-top: 4px; font-size: 12px; }
 .passages:not(:empty) { padding: 0 var(--pad) 14px; font-size: 13px; }

@@ -14,7 +14,7 @@ import { isOpenWait } from "../../operations/queries/workflow_queries.ts";
 import type { RunStatus } from "../../services/workflow/workflow_types.ts";
 import { type Html, markup, type Part } from "../page/html.ts";
 import { button } from "../page/parts.ts";
-import type { SteeringCommand } from "../steering.ts";
+import type { OpenChoice, SteeringCommand } from "../steering.ts";
 import type { Scene } from "../view.ts";
 
 /**
@@ -58,11 +58,32 @@ export function retryFromButton({ location }: Scene, step: InspectedStep): Part 
   const usual = button("Retry from here", command, `Run "${from}" again, with ${scope}?${more}`);
   if (retryFrom.onlyItem === undefined) return usual;
   const question =
-    `Run "${from}" again, and keep all steps without its key? That would run ${retryFrom.onlyItem.text}.`;
+    `Run "${from}" again, and keep the other items? That would run ${retryFrom.onlyItem.text}.`;
   return [
     usual,
     button("Retry only this item", { ...command, force: false, onlyItem: true }, question),
   ];
+}
+
+/**
+ * The form in which the viewer chooses `keep` or `repeat` for each name of a refused retry. Nothing
+ * is preselected, since either may be wrong. The script adds the choices to the command.
+ */
+export function choiceForm(choice: OpenChoice): Html {
+  const rows = choice.names.map((name, at) =>
+    markup`<div role="radiogroup" aria-label="${name}"><b>${name}</b>
+      <label><input type="radio" name="${at}" value="keep" required>Keep</label>
+      <label><input type="radio" name="${at}" value="repeat" required>Repeat</label>
+    </div>`
+  );
+  return markup`<form data-order="${JSON.stringify(choice)}">
+    <h2>Retry ${choice.workflow} / ${choice.id}</h2>
+    <p>These began after the point that the retry goes back to. Choose for each one.</p>
+    ${rows}
+    <p class="dim">Keep reuses the stored results and events. Choose it only if the retry cannot change which call is which, as with the pages of a fixed list.</p>
+    <p class="dim">Repeat runs a step or child again, with its effects. A wait then needs a new event.</p>
+    <p class="buttons"><button type="button" data-action="close">Close</button><button class="primary">Retry</button></p>
+  </form>`;
 }
 
 /** A forced cancel is offered only when the usual one has not ended the run. */

@@ -7,15 +7,16 @@
  */
 
 import { propertiesOf } from "../../base/properties.ts";
+import { keyOf } from "../../services/workflow/journal/step_keys.ts";
 import { type Tokens, tokensOf } from "../../services/workflow/journal/tokens.ts";
 import type { StepStatus } from "../../services/workflow/workflow_types.ts";
 
 /**
  * An approval is a person's permission for a tool call. It takes a step that asks for it, and a
  * wait for the event with the decision. That event is named `approval:<id>/<step>`, and this
- * pattern captures the id of the step.
+ * pattern captures the id of the step, up to its key.
  */
-const APPROVAL_EVENT = /^approval:[^/]+\/(.+:approval#[\d.]+)$/s;
+const APPROVAL_EVENT = /^approval:[^/]+\/(.+:approval#(?:[\d.]+$|[\d.]*=))/s;
 
 /** The parts of a stream that only frame or repeat its content. */
 const FRAMING = /-(start|end)$|^(tool-input-delta|response-metadata|finish)$/;
@@ -66,9 +67,15 @@ export function modelAnswerIn(value: unknown): ModelAnswer | undefined {
  * The id of the step that has asked for an approval, if the argument is the wait for that approval.
  */
 export function approvalStepOf(
-  { kind, name }: Pick<StepStatus, "kind" | "name">,
+  { kind, name, step }: Pick<StepStatus, "kind" | "name" | "step">,
 ): string | undefined {
-  return kind === "wait" ? APPROVAL_EVENT.exec(name)?.[1] : undefined;
+  const asker = kind === "wait" ? APPROVAL_EVENT.exec(name)?.[1] : undefined;
+  // Within `run.item`, both have one key, which the name of the event spells in ASCII.
+  return asker && asker + (keyOf(step) ?? "");
+}
+
+export function isApprovalEvent(event: string): boolean {
+  return APPROVAL_EVENT.test(event);
 }
 
 /**
@@ -78,7 +85,7 @@ export function approvalStepOf(
 export function problemOfDecision(event: string, value: unknown): string | undefined {
   const isDecision = typeof value === "boolean" ||
     typeof propertiesOf(value)["approved"] === "boolean";
-  if (isDecision || !APPROVAL_EVENT.test(event)) return undefined;
+  if (isDecision || !isApprovalEvent(event)) return undefined;
   return `Cannot answer the approval with ${JSON.stringify(value)}: expected true, false or ` +
     '{"approved": false, "reason": "…"}';
 }

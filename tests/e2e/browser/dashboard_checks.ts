@@ -19,6 +19,9 @@ import { Desk } from "../../cli/desk.ts";
 import { asProcess, type RunningCommand } from "../../cli/running_command.ts";
 import { declareSupport } from "../../dashboard/support_agent.ts";
 import { eventually } from "../../harness.ts";
+import { NotedBatch } from "../../workflow/noted_batch.ts";
+import { PAGE, PagedBatch, SUMMARY } from "../../workflow/paged_batch.ts";
+import { SCREENSHOTS } from "./shared_browser.ts";
 import { tokenOf } from "../../dashboard/fetch_page.ts";
 
 /** The page asks once a second, for content that may be a second old, and then draws it. */
@@ -119,7 +122,7 @@ function shows(page: Page, selector: string, hasText: string | RegExp): Promise<
   return page.locator(selector, { hasText }).first().waitFor();
 }
 
-/** In this order: the last one ends processes. The last two work in an empty shop. */
+/** In this order: the last one ends processes. The last three work in an empty shop. */
 export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<string | void>>> = {
   async "searching keeps the focus, and an actor's calls are followed over the nodes"(
     { page, url },
@@ -291,6 +294,43 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
     await press(resume, "Resumed all work.");
     await resume.waitFor({ state: "detached" });
     assert.deepEqual(held(), []);
+  },
+
+  async "a refused retry goes on once each name is kept or repeated"({ page, url, system }) {
+    const batch = new PagedBatch();
+    const run = await batch.finish(system);
+    const form = page.getByRole("dialog");
+    const open = async () => {
+      page.once("dialog", (question) => question.accept());
+      await page.locator(".stage", { hasText: "charge#=ann" }).getByText("Retry from here").click();
+      await form.waitFor();
+    };
+    const choose = (name: string, option: string) =>
+      form.getByRole("radiogroup", { name }).getByLabel(option).check();
+    await page.goto(`${url}?view=workflows&name=batch&key=r`);
+    await open();
+    await choose(PAGE, "Repeat");
+    await form.getByRole("button", { name: "Close" }).click();
+    await open();
+    assert.equal(await form.locator(":checked").count(), 0);
+    await choose(PAGE, "Keep");
+    await form.getByRole("button", { name: "Retry" }).click();
+    assert.equal(await form.locator("input:invalid").count(), 2);
+    await choose(SUMMARY, "Repeat");
+    if (SCREENSHOTS) await saveThemes(page, join(SCREENSHOTS, "keep-or-repeat"));
+    await form.getByRole("button", { name: "Retry" }).click();
+    await shows(page, "#outcome", 'Run "r" continues.');
+    await batch.assertRepaired(run);
+
+    const noted = pul.workflow("noted", new NotedBatch().body, { system }).at("r");
+    await noted.start();
+    await noted.result();
+    await page.goto(`${url}?view=workflows&name=noted&key=r`);
+    // Neither of an item's two buttons covers the other.
+    for (const text of ["Retry from here", "Retry only this item"]) {
+      await page.getByText(text).first().click({ trial: true });
+    }
+    if (SCREENSHOTS) await saveThemes(page, join(SCREENSHOTS, "only-item"));
   },
 
   async "buttons retry, remove and cancel, but only with the token"({ page, url, system }) {

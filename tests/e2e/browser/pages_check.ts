@@ -25,7 +25,7 @@ for (const runtime of isLong ? ["deno", "bun"] as const : ["deno"] as const) {
     shop.page.on("pageerror", (error) => errors.push(error));
     return shop;
   });
-  for (const [name, run] of Object.entries(DASHBOARD_CHECKS).slice(isLong ? 0 : -2)) {
+  for (const [name, run] of Object.entries(DASHBOARD_CHECKS).slice(isLong ? 0 : -3)) {
     check(name, async (shop) => {
       const figures = await run(shop);
       assertNoPageErrors(errors);

@@ -8,13 +8,14 @@
  * @module
  */
 
-import { runAgain } from "../errors.ts";
+import { namesToChoose, runAgain } from "../errors.ts";
 import type { Entry, History } from "../journal/history.ts";
 import type { JournalRecord, StoredError } from "../journal/journal_records.ts";
 import {
   cleanUpsOf,
   isFailedItem,
   isGoneItem,
+  isModelOfItem,
   isRepair,
   repeatedAfter,
   repeatedOf,
@@ -79,6 +80,8 @@ export interface DetailQuery {
   readonly args: boolean;
   /** Whether to compute {@link StepDetails.retryFrom} for each of the chosen steps. */
   readonly retries?: boolean;
+  /** Asks for {@link RunDetails.keepOrRepeat}, of all children or of the one with the id `of`. */
+  readonly refusals?: { readonly of: string | undefined };
   readonly steps: readonly { step: string; input: boolean; value: boolean }[];
 }
 
@@ -99,6 +102,8 @@ export interface StepDetails {
 /** The answer to a {@link DetailQuery}. */
 export interface RunDetails extends Pick<RunStatus, "args" | "user"> {
   readonly steps: readonly StepDetails[];
+  /** The names that the next retry needs in `keep` or `repeat`, for children that have refused. */
+  readonly keepOrRepeat?: readonly string[];
   readonly stack?: string | undefined;
 }
 
@@ -147,6 +152,7 @@ export async function detailsOf(
     ...(Array.isArray(args) && { args }),
     ...(start?.user !== undefined && { user: JSON.parse(start.user) }),
     stack: stackOf(end?.error),
+    ...(query.refusals && { keepOrRepeat: await refusals(query.refusals.of, history, source) }),
     steps: chosen.map(({ step, entry }, at) => ({
       step,
       input: inputs[at],
@@ -157,6 +163,28 @@ export async function detailsOf(
   };
 }
 
+/**
+ * Returns the names that children have asked about when they refused a retry. It adds the names
+ * that this retry had given them, since a child remembers nothing of a retry that it has refused.
+ */
+async function refusals(
+  of: string | undefined,
+  { entries, children }: History,
+  source: ValueSource,
+): Promise<string[]> {
+  const retried = entries.values().flatMap(({ step, end }) => {
+    const child = end?.kind === "failed" && (of ?? step) === step && children?.get(step);
+    return child && child.round !== child.birth ? [{ index: end.index, ...child.choices }] : [];
+  }).toArray();
+  const errorOf = (record: JournalRecord) => "error" in record ? record.error?.bytes : undefined;
+  const errors = await readValues(retried.map(({ index }) => index), source, errorOf);
+  const names = retried.flatMap(({ keep = [], repeat = [] }, at) => {
+    const asked = namesToChoose(errors[at]);
+    return asked.length > 0 ? [...keep, ...repeat, ...asked] : [];
+  });
+  return [...new Set(names)];
+}
+
 function repetitionFrom(entry: Entry, history: History): Repetition {
   if (isRepair(entry, history)) {
     // A repair repeats no finished work, unless it has to start a child anew that was deleted.
@@ -164,7 +192,7 @@ function repetitionFrom(entry: Entry, history: History): Repetition {
     return { ...repetitionOf(repeated), isRepair: true };
   }
   const all = repetitionOf(repeatedAfter(entry, history));
-  if (all.count === 0 || !isFailedItem(entry)) return all;
+  if (all.count === 0 || !(isFailedItem(entry) || isModelOfItem(entry))) return all;
   return { ...all, onlyItem: repetitionOf(repeatedOfItem(entry, history)) };
 }
 

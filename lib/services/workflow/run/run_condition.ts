@@ -6,11 +6,12 @@
  * @module
  */
 
+import type { RetryChoices } from "../journal/journal_records.ts";
 import type { RunState } from "../workflow_types.ts";
 import { pauseOf, type RunSummary } from "./run_fields.ts";
 
 /** The argument of the remote method `changeIf`. */
-export interface ConditionalChange {
+export interface ConditionalChange extends RetryChoices {
   readonly verb: "retry" | "cancel" | "delete";
   readonly force: boolean;
   readonly condition: RunCondition;

@@ -49,10 +49,11 @@ export async function withValues(
 export async function readValues(
   indexes: readonly (number | undefined)[],
   { journal, values }: ValueSource,
+  bytesOf: (record: JournalRecord) => Uint8Array | undefined = payloadOf,
 ): Promise<unknown[]> {
   const valueAt = async (index: number | undefined) => {
     const record = index === undefined ? undefined : await journal.at(index);
-    return record && values.decode(payloadOf(record));
+    return record && values.decode(bytesOf(record));
   };
   const found: unknown[] = [];
   for (let from = 0; from < indexes.length; from += BATCH) {
