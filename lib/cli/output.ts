@@ -8,7 +8,7 @@
 import { isPulsingError, PulsingActorError } from "../base/errors.ts";
 import { errorOf, plainValue } from "../operations/queries/plain_value.ts";
 import { escapeInLines } from "../base/platform/text_escaping.ts";
-import { namesToChoose } from "../services/workflow/errors.ts";
+import { namesToChoose } from "../services/workflow/run_handle.ts";
 import { outcomeOf } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";
 import { choiceFlags, type Line, paint, textOf } from "./text/style.ts";

@@ -29,7 +29,7 @@ import {
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import { subjectOf } from "../actors/system/holds/hold_list.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
-import { namesToChoose } from "../services/workflow/errors.ts";
+import { namesToChoose } from "../services/workflow/run_handle.ts";
 import { workflow } from "../services/workflow/workflow.ts";
 import type { RetryOptions, WorkflowRun } from "../services/workflow/workflow_types.ts";
 

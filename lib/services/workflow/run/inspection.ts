@@ -8,7 +8,7 @@
  * @module
  */
 
-import { namesToChoose, runAgain } from "../errors.ts";
+import { runAgain } from "../errors.ts";
 import type { Entry, History } from "../journal/history.ts";
 import type { JournalRecord, StoredError } from "../journal/journal_records.ts";
 import {
@@ -23,6 +23,7 @@ import {
   restOfItem,
 } from "../journal/retry_rules.ts";
 import type { Tokens } from "../journal/tokens.ts";
+import { namesToChoose } from "../run_handle.ts";
 import type { RunStatus, StepStatus } from "../workflow_types.ts";
 import { payloadOf, readValues, type ValueSource } from "./status_values.ts";
 
