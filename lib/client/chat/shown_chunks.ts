@@ -161,9 +161,26 @@ export class ShownChunks {
 
   #drop(step: string, from: number): Chunk[] {
     const { length } = this.#tail;
-    this.#tail = this.#tail.filter((emitted, index) => index < from || emitted.step !== step);
+    this.#tail = keptOf(this.#tail, (emitted, index) => index < from || emitted.step !== step);
     return this.#tail.length === length ? [] : this.rewrite();
   }
+}
+
+/**
+ * Filters chunks, and also removes those about a call or an approval that is then missing. The SDK
+ * would throw at them, and a retry of the run takes back their steps only one by one.
+ */
+function keptOf(all: Emitted[], isKept: (one: Emitted, index: number) => boolean): Emitted[] {
+  const kept = all.filter(isKept);
+  const left = new Set(kept.flatMap(idsBegunBy));
+  const lost = new Set(all.flatMap(idsBegunBy).filter((id) => !left.has(id)));
+  if (lost.size === 0) return kept;
+  return keptOf(kept, ({ chunk }) => !lost.has(chunk.toolCallId) && !lost.has(chunk.approvalId));
+}
+
+function idsBegunBy({ chunk: { type, toolCallId, approvalId } }: Emitted): unknown[] {
+  if (type === "tool-approval-request") return [approvalId];
+  return type.startsWith("tool-input-") ? [toolCallId] : [];
 }
 
 function chunkOf(value: unknown, step: string): Chunk {
