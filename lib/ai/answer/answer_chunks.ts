@@ -11,8 +11,7 @@
  */
 
 import { asSchema, type UIMessageChunk, uiMessageChunkSchema } from "ai";
-import { givenKeyOf } from "../../services/workflow/journal/step_keys.ts";
-import { controlOf, type EmittedItem, itemKeyOf } from "../../services/workflow/run_control.ts";
+import { controlOf, type EmittedItem, isWithin } from "../../services/workflow/run_control.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import { type AgentState, itemOf } from "../agent_state.ts";
 import { isToolResult } from "./answer_message.ts";
@@ -43,8 +42,7 @@ export async function chunksOf(
 ): Promise<UIMessageChunk[]> {
   const { calls } = agent.streams;
   const { failedAnswers } = itemOf(run);
-  const item = itemKeyOf(run);
-  const isOwn = (step: string) => item === undefined || givenKeyOf(step) === item;
+  const isOwn = (step: string) => isWithin(run, step);
   const streamed = own.flatMap(({ chunks }) => chunks);
   // An empty stream names no model call, so it may belong to any call that no `readAnswer` has
   // read. It counts as emitted if all of those calls were.

@@ -11,6 +11,7 @@
 
 import { asSchema, type Tool, type ToolExecutionOptions } from "ai";
 import { PulsingBusinessError } from "../../base/errors.ts";
+import { IS_CALL } from "../../services/workflow/run_control.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import { withSignal } from "../steps.ts";
 
@@ -49,8 +50,8 @@ export function addClientTools(run: WorkflowContext, client: ChatClient, tools: 
 
 function waitingTool(run: WorkflowContext, tool: Tool): Tool {
   async function execute(_: unknown, { toolCallId, abortSignal }: ToolExecutionOptions<unknown>) {
-    const event = outputEvent(toolCallId);
-    const result = await run.waitFor<ClientResult | undefined>(event, withSignal({}, abortSignal));
+    const options = { ...withSignal({}, abortSignal), [IS_CALL]: true };
+    const result = await run.waitFor<ClientResult | undefined>(outputEvent(toolCallId), options);
     const { output, errorText } = result ?? {};
     if (errorText !== undefined) throw clientError(errorText);
     const checked = tool.outputSchema && await asSchema(tool.outputSchema).validate?.(output);

@@ -13,6 +13,7 @@ import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import { type Clock, systemClock, type Timer } from "../../base/platform/clock.ts";
 import type { LogFields } from "../../base/platform/logger.ts";
+import { givenKeyOf } from "./journal/step_keys.ts";
 import type { StepOptions, WorkflowContext } from "./workflow_types.ts";
 
 /**
@@ -37,6 +38,12 @@ export const SAVES: unique symbol = Symbol.for("pulsing.saves");
  * cancel. A retry drops the step that saved a draft, so that the step runs again.
  */
 export type Saved = "draft" | "result";
+
+/**
+ * The key of an option that marks a wait as the call of a tool that a client runs. The client
+ * answers again whenever it is asked, so a retry treats such a wait like a step.
+ */
+export const IS_CALL: unique symbol = Symbol.for("pulsing.isCall");
 
 /** The key of the step option that holds a {@link StepWatcher}. */
 export const WATCHER: unique symbol = Symbol.for("pulsing.stepWatcher");
@@ -217,6 +224,11 @@ const WITHOUT_RUN: RunControl = {
 /** Returns the key that `run.item` has given to a context; `undefined` for the whole run's. */
 export function itemKeyOf(run: WorkflowContext): string | undefined {
   return Reflect.get(run, ITEM);
+}
+
+/** Whether a step belongs to the item of a context. All steps belong to the whole run's context. */
+export function isWithin(run: WorkflowContext, step: string): boolean {
+  return itemKeyOf(run) === undefined || itemKeyOf(run) === givenKeyOf(step);
 }
 
 /** Returns the control behind the first argument of a workflow. */
