@@ -10,7 +10,7 @@ import type { UIMessage } from "ai";
 import { check, checkArgument, isText } from "../../base/options.ts";
 import { controlOf } from "../../services/workflow/run_control.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
-import { agentOf } from "../agent_state.ts";
+import { itemOf } from "../agent_state.ts";
 import { sizeOf } from "../history/json.ts";
 import { toModelMessages } from "../history/model_outputs.ts";
 import { isRefusedForGood } from "../model/model_errors.ts";
@@ -97,7 +97,7 @@ async function summarizeOnce(
     const text = await summarize(silenced(run), { ...cut, messages });
     return checkArgument("summary", text, SUMMARY).toWellFormed();
   } finally {
-    agentOf(run).failedAnswers.clear(); // or the answer would continue a failed summary's chunks
+    itemOf(run).failedAnswers.clear(); // or the answer would continue a failed summary's chunks
   }
 }
 
