@@ -8,6 +8,9 @@
  * The scenario of payouts draws sleeps and waits inside items and between them, with and without
  * keys, and a bank that charges once for each `stepId` and loses answers.
  *
+ * The scenario of forking paths has the strictest check of retries. Each result decides what the
+ * workflow asks for next, so any stale result is noticed.
+ *
  * Two scenarios run drawn programs with races, clean-ups, aborts and children. In one the code
  * never changes, so no run may pause. In the other, hosts are updated, given broken code, rolled
  * back and updated again. `tests/workflow/check/programs/referee.ts` checks each commit, and prints
@@ -22,6 +25,8 @@ import { underRepairs } from "../../workflow/check/batches/batches.ts";
 import { BATCH_CASES } from "../../workflow/check/batches/repairer.ts";
 import { ERRAND_CASES } from "../../workflow/check/errands/errand_rules.ts";
 import { errands } from "../../workflow/check/errands/errands.ts";
+import { PATH_CASES } from "../../workflow/check/paths/operator.ts";
+import { onForkingPaths } from "../../workflow/check/paths/paths.ts";
 import { PAYOUT_CASES } from "../../workflow/check/payouts/cases.ts";
 import { underItemRepairs } from "../../workflow/check/payouts/payouts.ts";
 import { DEPLOY_CASES, UNCHANGED_CASES } from "../../workflow/check/programs/cases.ts";
@@ -74,6 +79,13 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
       "every run ends right",
     cases: PAYOUT_CASES,
     run: async (trial) => assert.deepEqual(await underItemRepairs(trial), []),
+  },
+  {
+    name: "forking paths under retries in a row",
+    promise: "no call gets the result of another, and finished work runs again only if the retry " +
+      "says so",
+    cases: PATH_CASES,
+    run: async (trial) => assert.deepEqual(await onForkingPaths(trial), []),
   },
   {
     name: "workflows in a rolling restart",
