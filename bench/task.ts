@@ -36,6 +36,7 @@ const BENCHES: NamedCommands = {
   lists: script("bench/stored_lists.ts", "appends, wakes and backups at a million messages"),
   workflows: script("bench/workflows/run.ts", "steps, output and memory, beside Restate and DBOS"),
   rounds: script("bench/rounds.ts", "the first and the last round of a run with 100 000 events"),
+  repairs: script("bench/repairs.ts", "the retry of one item, among 1 000 and among 10 000"),
   answers: script("bench/answers/run.ts", "streamed answers, beside the plain AI SDK and DBOS"),
   distant: script("bench/distant/run.ts", "a database 10 ms away, beside a plain route and DBOS"),
   "run-page": script("bench/run_page.ts", "opening a large run on the dashboard"),
