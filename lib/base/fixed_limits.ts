@@ -174,3 +174,9 @@ export const MAX_JOB_STATE_BYTES = 268_435_456;
 
 /** The `size` of a pool. A larger one is a `RangeError`. */
 export const MAX_POOL_SIZE = 4_096;
+
+/**
+ * The most names in the option `keep` or `repeat` of a workflow's retry. The run stores them, and
+ * sends them to each child.
+ */
+export const MAX_RETRY_CHOICES = 1_000;

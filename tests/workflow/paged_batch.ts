@@ -8,7 +8,7 @@ export const PAGE = "read page, Ann's";
 export const SUMMARY = 'mail "<b>summary</b>"';
 
 /** The options that repair Ann's charge. */
-export const REPAIR = { from: "charge#=ann", keep: [PAGE], repeat: [SUMMARY] } as const;
+export const REPAIR: pul.RetryOptions = { from: "charge#=ann", keep: [PAGE], repeat: [SUMMARY] };
 
 /** Each page has one customer. Ann's charge fails until Bob's has succeeded. */
 export class PagedBatch {
@@ -60,7 +60,7 @@ export function declareNotedOrders(system: pul.ActorSystem): pul.Workflows<[isPa
         });
       }
       const ship = () => assert.ok(tried.size === tried.add(`${run.id}`).size, "no van");
-      await run.step("ship", ship, { attempts: 1 }).catch(async (error) => {
+      return await run.step("ship", ship, { attempts: 1 }).catch(async (error) => {
         await run.waitFor("noted", { timeoutMs: 1 }).catch(() => {});
         throw error;
       });
