@@ -45,7 +45,9 @@ export const Research = pul.workflow("research", async (run, topic: string) => {
   });
   const questions = plan.output.questions.slice(0, QUESTIONS);
   const answers = await Promise.allSettled(
-    questions.map((question, at) => run.item(`${at}`).child("ask", Researcher, { args: [question] })),
+    questions.map((question, at) =>
+      run.item(`${at}`).child("ask", Researcher, { args: [question] })
+    ),
   );
   const findings = answers.filter((one) => one.status === "fulfilled").map(({ value }) => value);
   const report = await generateText({
