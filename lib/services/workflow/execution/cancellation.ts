@@ -22,7 +22,8 @@ import { currentEnvelope, runInEnvelope } from "../../../actors/actor/current_ca
 import { abortAndWatch } from "../../../base/platform/watched_abort.ts";
 import { Attempt } from "../attempt/attempt.ts";
 import { cancelled, ended } from "../errors.ts";
-import { type Entry, nameOf } from "../journal/history.ts";
+import type { Entry } from "../journal/history.ts";
+import { nameOf } from "../journal/step_keys.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 import { WARNINGS } from "../warnings.ts";
 import type { OwnOutput } from "./own_output.ts";

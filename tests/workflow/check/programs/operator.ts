@@ -1,7 +1,7 @@
 /** Starts programs and calls their runs. It looks only at commits, since a call could wake a run. */
 
 import * as pul from "../../../../mod.ts";
-import { nameOf } from "../../../../lib/services/workflow/journal/history.ts";
+import { nameOf } from "../../../../lib/services/workflow/journal/step_keys.ts";
 import { sleep } from "../../../../lib/base/platform/clock.ts";
 import type { Trial } from "../../../robustness/simulation/trial.ts";
 import { Programs } from "./interpreter.ts";
