@@ -109,8 +109,8 @@ export interface Limits {
    */
   readonly turnMessages: number;
   /**
-   * Bytes of one message on the wire, its buffers included. A larger message fails. Between two
-   * nodes, the lower of their limits holds.
+   * Bytes of one message on the wire, with its buffers and the keys of all its objects. A larger
+   * message fails. Between two nodes, the lower of their limits holds.
    *
    * @default 1_073_741_824 (1 GiB), and on a node with a network at most a quarter of the
    * process's memory limit

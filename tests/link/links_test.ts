@@ -109,6 +109,13 @@ test("a message above maxMessageBytes fails alone and says what to do", async ()
   assert.equal(await both.subject.echo(1), 1);
 });
 
+test("rows count towards maxMessageBytes with the keys of each, though these are sent once", async () => {
+  await using both = await pair({ maxMessageBytes: 100_000 });
+  const rows = (length: number) => Array.from({ length }, () => ({ ["k".repeat(60)]: 1 }));
+  await assert.rejects(both.subject.echo(rows(2_000)), { kind: "limit-exceeded" });
+  assert.deepEqual(await both.subject.echo(rows(1_500)), rows(1_500));
+});
+
 test("a message above the maxMessageBytes of its receiver names that limit, and keeps the link", async () => {
   const transport = bytesOnly(pul.memory(new pul.MemoryNetwork(pul.systemClock)));
   const options = { addr: "127.0.0.1:0", transport };

@@ -19,7 +19,7 @@ const NOT_IN_PYTHON: Readonly<Record<string, readonly RegExp[]>> = {
     /^(?:forms|classes|answers):/,
     /^values: (?:regular expressions|messages that name their type)/,
     /^errors: that of an unknown method/,
-    /^errors: (?:a text|a record|nothing), thrown/,
+    /^errors: (?:a text|a record|a record with a message|nothing), thrown/,
     /^references: as items of streams/,
   ],
   "values change as the table in the manual says; values_test.ts checks that": [

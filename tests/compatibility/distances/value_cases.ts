@@ -31,6 +31,14 @@ const VALUES: Readonly<Record<string, () => unknown>> = {
   ],
   "texts: empty, of all planes, with zeros":
     () => ["", "a\0b", "grün", "漢字", "👩‍👩‍👧", "x".repeat(300)],
+  "rows that repeat their keys, with short and long texts, bytes and a shared list": () => {
+    const tags = ["new", "größe"];
+    return Array.from({ length: 200 }, (_, id) => ({
+      id,
+      [`key${id % 150}`]: "é😀".repeat(id).slice(0, id),
+      more: { tags, bytes: id === 100 ? Uint8Array.of(1) : null },
+    }));
+  },
   "big integers of any size": () => [0n, -1n, 2n ** 63n, -(2n ** 64n), 7n ** 500n, -(3n ** 999n)],
   "dates, one that is none included": () => [new Date(0), new Date(-1), new Date(NaN)],
   "regular expressions": () => [/a/, /b+(?<n>c)/giu, /[/]/s],

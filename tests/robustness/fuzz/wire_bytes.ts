@@ -134,6 +134,25 @@ const record: Maker = (dice, depth) => {
   return [0x80 | length(dice, count) & 0x0f, ...fields.flat()];
 };
 
+/** An object with a new list of keys, or with the number of an earlier one. */
+const listedRecord: Maker = (dice, depth) => {
+  const values = items(dice, depth, 3);
+  if (dice.onceIn(4)) return [0xc1, 0x80 + dice.below(2), ...values.flat()];
+  const keys = values.flatMap(() => text(dice));
+  return [0xc1, 0xff, length(dice, values.length) & 0xff, ...keys, ...values.flat()];
+};
+
+/** Objects that repeat their keys and have their texts in blocks, with those blocks. */
+function tabledBody(dice: Dice): number[] {
+  const texts = Array.from({ length: 1 + dice.below(5) }, () => dice.of(TEXTS) || "a");
+  const rows = texts.map((one, index) => [
+    ...index === 0 ? [0xc1, 0xff, 2, ...text(dice), ...text(dice)] : [0xc1, 0x80],
+    ...[0xc1, length(dice, one.length) & 0x7f, ...value(dice, DEEPEST - 1)],
+  ]);
+  const blocks = (dice.onceIn(2) ? texts : [texts.join("")]).flatMap((one) => textOf(dice, one));
+  return [...list(dice, rows), ...blocks, ...big(length(dice, blocks.length), 4)];
+}
+
 /** An instance of a class, with data that fits it or with any value. */
 const instance: Maker = (dice, depth) => {
   const [name, fitting] = dice.of(INSTANCES);
@@ -152,6 +171,7 @@ const SIMPLE: readonly Maker[] = [
   (dice) => [0xca, ...dice.bytes(4)],
   text,
   text,
+  (dice) => [0xa4, 0x61, 0xed, ...dice.bytes(2)], // now and then half of a surrogate pair
   () => [0xd4, 1, 0],
   (dice) => extension(dice, 3, [dice.below(2), ...dice.bytes(dice.below(20))]),
   (dice) => extension(dice, 4, float64(dice.number())),
@@ -170,6 +190,7 @@ const NESTED: readonly Maker[] = [
   (dice, depth) => list(dice, items(dice, depth)),
   record,
   record,
+  listedRecord,
   instance,
   (dice) => extension(dice, 5, list(dice, [text(dice), text(dice)].slice(dice.below(2)))),
   (dice, depth) => extension(dice, 6, list(dice, items(dice, depth, 7))),
@@ -198,6 +219,7 @@ const NESTED: readonly Maker[] = [
 export function value(dice: Dice, depth = 0): number[] {
   if (dice.onceIn(200)) return dice.bytes(dice.below(12));
   if (depth === 0 && dice.onceIn(12)) return [CLONED_BODY];
+  if (depth === 0 && dice.onceIn(8)) return tabledBody(dice);
   const isNested = depth < DEEPEST && dice.below(10) < (depth === 0 ? 8 : 4);
   return dice.of(isNested ? NESTED : SIMPLE)(dice, depth);
 }
