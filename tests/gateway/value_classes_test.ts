@@ -158,6 +158,62 @@ test("gateway: a field that toJSON hides reaches no client", async () => {
   await assert.rejects(async () => await source["refuse"]!(), isHidden);
 });
 
+class Money {
+  currency = "EUR";
+  readonly #cents = 250;
+  get cents() {
+    return this.#cents;
+  }
+}
+
+test("gateway: an instance that would lose data is not written as JSON", async () => {
+  await using site = await serving({ total: new Money() }, { exposeErrors: true });
+  const answer = await brief(site.post("/actors/source/result"));
+  assert.match(answer, /^500 .*not-encodable/);
+});
+
+test("JSON refuses what a message refuses, and names the class, the place and both cures", () => {
+  class Zoned extends Date {
+    zone = "Europe/Oslo";
+  }
+  class Counts extends Map {
+    add() {}
+  }
+  class Tagged extends Set {
+    tag = 1;
+  }
+  const cures = String.raw`: send plain data, or declare its class with valueClass\(\)`;
+  for (const value of [new Money(), new Zoned(), new Counts(), new Tagged()]) {
+    const message = new RegExp(
+      String.raw`of ${value.constructor.name} at value\.rows\[1\]\.cell, .*${cures}`,
+    );
+    for (const write of [toJson, encodeValue, encode]) {
+      const refusal = { kind: "not-encodable", message };
+      assert.throws(() => write({ first: [{}], rows: [{}, { cell: value }] }), refusal);
+    }
+  }
+  class Sorted extends Array {
+    first() {}
+  }
+  for (const value of [new Sorted(), Promise.resolve(1), new Blob(["a"])]) {
+    assert.throws(() => toJson([value]), { kind: "not-encodable" });
+  }
+});
+
+test("JSON takes an instance that has only fields, or whose class has a toJSON", () => {
+  class Price {
+    cents = 250;
+  }
+  class Day extends Date {
+    override toJSON() {
+      return "Monday";
+    }
+  }
+  const values = [new Price(), new User(), new Day(), new Date(0), Object.create(null)];
+  const json = '[{"cents":250},{"name":"Ann"},"Monday","1970-01-01T00:00:00.000Z",{}]';
+  assert.equal(toJson(values), json);
+});
+
 test("client: an instance is refused as an argument, unless its class has only fields", async () => {
   class Price {
     cents = 250;

@@ -5,7 +5,9 @@
  * @module
  */
 
-import { classFormOf } from "../../actors/wire/class_rules.ts";
+import { classFormOf, DECLARED_CLASSES } from "../../actors/wire/class_rules.ts";
+import { checkClass, checkListClass, checkSubclass, Refusal } from "../../actors/wire/refusals.ts";
+import { ZeroCopyDescriptor } from "../../actors/wire/zero_copy.ts";
 import { checkPlain } from "../../client/protocol/values.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import { asError, PulsingRuntimeError } from "../../base/errors.ts";
@@ -21,7 +23,8 @@ type Replace = (value: unknown, json: unknown) => unknown;
  *
  * Where JSON has no form, `undefined` is `null`, a bigint a string, bytes are base64, a map is a
  * list of pairs, and sets and other typed arrays are lists. An error has only its known fields. An
- * instance of a declared class is written as its plain form, even if it has a `toJSON`.
+ * instance of a declared class is written as its plain form, even if it has a `toJSON`. Any other
+ * instance is refused as in a message, unless its class has a `toJSON`.
  *
  * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
  */
@@ -35,16 +38,26 @@ export function toExposedJson(value: unknown): string {
 }
 
 function stringify(value: unknown, replace: Replace): string {
+  const places = new Map<unknown, string>();
+  let place = "";
   function replacer(this: Record<string, unknown>, key: string, json: unknown): unknown {
-    return replaceInstance(this[key], json, replace);
+    const part = this[key];
+    if (typeof part !== "object") return replace(part, json);
+    const outer = places.get(this);
+    place = outer === undefined ? "value" : outer + (Array.isArray(this) ? `[${key}]` : `.${key}`);
+    const written = replaceInstance(part, json, replace);
+    places.set(written, place);
+    return written;
   }
   try {
     // A replacer makes `JSON.stringify` several times slower (`bench/gateway_bench.ts`).
     return (isSimple(value, 4) ? JSON.stringify(value) : JSON.stringify(value, replacer)) ?? "null";
   } catch (cause) {
-    throw new PulsingRuntimeError(`Cannot write the result as JSON: ${asError(cause)}`, {
+    const isRefusal = cause instanceof Refusal;
+    const why = isRefusal ? `it holds ${cause.what} at ${place}, ${cause.advice}` : asError(cause);
+    throw new PulsingRuntimeError(`Cannot write the result as JSON: ${why}`, {
       kind: "not-encodable",
-      cause,
+      ...(!isRefusal && { cause }),
     });
   }
 }
@@ -62,7 +75,8 @@ export function errorJson({ body, isExposed }: HttpError): string {
 /** Whether a value has only JSON's own types, within a number of levels. */
 function isSimple(value: unknown, levels: number): boolean {
   if (typeof value !== "object" || value === null) return typeof value !== "bigint";
-  const isPlain = Array.isArray(value) || Object.getPrototypeOf(value) === Object.prototype;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  const isPlain = prototype === Array.prototype || prototype === Object.prototype;
   return isPlain && levels > 0 && Object.values(value).every((part) => isSimple(part, levels - 1));
 }
 
@@ -91,5 +105,18 @@ function replace(value: unknown, json: unknown): unknown {
   }
   const isList = value instanceof Map || value instanceof Set || ArrayBuffer.isView(value) ||
     isCollectionIterator(value);
+  if (!ArrayBuffer.isView(value) && !isCollectionIterator(value)) checkInstance(value, isList);
   return isList ? [...value as Iterable<unknown>] : json; // all of these can be iterated
+}
+
+/** Refuses an instance that would lose data, unless its own `toJSON` says what to write. */
+function checkInstance(value: object, isCollection: boolean): void {
+  const { toJSON } = propertiesOf(value);
+  if (isCollection || toJSON === Date.prototype.toJSON) {
+    return checkSubclass(value, DECLARED_CLASSES);
+  }
+  if (typeof toJSON === "function") return;
+  if (Array.isArray(value)) return checkListClass(value, DECLARED_CLASSES);
+  const isCarried = value instanceof Error || value instanceof ZeroCopyDescriptor;
+  if (!isCarried) checkClass(value, DECLARED_CLASSES);
 }
