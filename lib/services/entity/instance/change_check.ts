@@ -16,6 +16,7 @@ import type { Clock } from "../../../base/platform/clock.ts";
 import { classFormOf } from "../../../actors/wire/class_rules.ts";
 import { bytesOf } from "../../../actors/wire/zero_copy.ts";
 import { InstanceChecks } from "./instance_check.ts";
+import { contentsOf, isBuffer, isObject, isPlain } from "./object_contents.ts";
 
 type Fields = Record<string, unknown>;
 
@@ -193,16 +194,6 @@ function isSame(one: unknown, other: unknown): boolean {
   return (one === other && one !== 0) || Object.is(one, other);
 }
 
-/** The direct contents of an object that is no list. */
-function contentsOf(value: object): readonly unknown[] {
-  if (value instanceof Set) return [...value];
-  if (value instanceof Map) return [...value.keys(), ...value.values()];
-  if (isBuffer(value) || value instanceof Date) return [];
-  const contents: unknown[] = value instanceof Error ? [value.message, value.cause] : [];
-  for (const name in value) contents.push(name, Reflect.get(value, name));
-  return contents;
-}
-
 /** Splits a list that has, for each object: itself, the length of its contents, then those. */
 function* groupsOf(flat: readonly unknown[]): Generator<[object, unknown[]]> {
   for (let at = 0; at < flat.length;) {
@@ -261,18 +252,4 @@ function refill(value: object, contents: readonly unknown[]): void {
 
 function areSame(now: readonly unknown[], before: readonly unknown[]): boolean {
   return now.length === before.length && before.every((item, at) => isSame(item, now[at]));
-}
-
-function isBuffer(value: object): value is ArrayBuffer | ArrayBufferView {
-  return ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === "object" && value !== null;
-}
-
-/** Whether an object is a plain one, and not an instance of a class. */
-export function isPlain(value: object): value is Fields {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return prototype === Object.prototype || prototype === null;
 }

@@ -13,7 +13,8 @@ import { refOfProxy } from "../../../actors/actor/classes/proxy.ts";
 import { currentEnvelope } from "../../../actors/actor/current_call.ts";
 import type { EntityScope } from "../../../actors/actor/entity_context.ts";
 import { classFormOf } from "../../../actors/wire/class_rules.ts";
-import { isPlain, Snapshot } from "./change_check.ts";
+import { Snapshot } from "./change_check.ts";
+import { isPlain } from "./object_contents.ts";
 
 /** The methods that change each kind of value. Freezing alone stops only those of lists. */
 const DATE_CHANGES = Object.getOwnPropertyNames(Date.prototype).filter((name) => /^set/.test(name));

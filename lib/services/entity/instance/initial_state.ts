@@ -10,7 +10,7 @@
 
 import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import { sleep } from "../../../base/platform/clock.ts";
-import { isPlain } from "./change_check.ts";
+import { isPlain } from "./object_contents.ts";
 import type { EntityCell } from "./entity_cell.ts";
 import type { WorkingState } from "./working_state.ts";
 

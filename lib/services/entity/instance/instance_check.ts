@@ -18,6 +18,7 @@ import type { ClassForm } from "../../../actors/wire/codec_hooks.ts";
 import { bytesOf } from "../../../actors/wire/zero_copy.ts";
 import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import type { Part } from "./change_check.ts";
+import { contentsOf, isBuffer, isObject, isPlain } from "./object_contents.ts";
 
 /** Tells whether a part of an instance's data is as it was. */
 type Check = (now: unknown) => boolean;
@@ -99,16 +100,12 @@ function partsOf(value: object): readonly unknown[] | undefined {
   const form = classFormOf(value);
   if (form !== undefined) return [form.compareBy(value)];
   if (Array.isArray(value)) return Array.from(value);
-  if (value instanceof Set) return [...value];
-  if (value instanceof Map) return [...value.keys(), ...value.values()];
   if (value instanceof Date) return [value.getTime()];
   if (value instanceof RegExp) return [String(value)];
-  if (value instanceof Error) return [value.message, value.cause, ...Object.values(value)];
   const fields = refRecordOf(value) ?? value;
-  const names = Object.keys(fields);
-  const prototype: unknown = Object.getPrototypeOf(fields);
-  const isHidden = names.length === 0 && prototype !== Object.prototype && prototype !== null;
-  return isHidden ? undefined : [...names, ...Object.values(fields)];
+  const contents = contentsOf(fields);
+  const mayBeEmpty = isPlain(fields) || value instanceof Set || value instanceof Map;
+  return contents.length > 0 || mayBeEmpty ? contents : undefined;
 }
 
 function isLike(value: unknown, model: object): value is object {
@@ -116,10 +113,5 @@ function isLike(value: unknown, model: object): value is object {
 }
 
 function isBytes(value: unknown): value is ArrayBuffer | ArrayBufferView {
-  const isBuffer = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
-  return isBuffer && classFormOf(value) === undefined;
-}
-
-function isObject(value: unknown): value is object {
-  return typeof value === "object" && value !== null;
+  return isBuffer(value) && classFormOf(value) === undefined;
 }

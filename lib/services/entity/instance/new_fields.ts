@@ -12,7 +12,7 @@
 
 import type { EntityClass } from "../entity_types.ts";
 import type { RecordContent } from "../storage/record_codec.ts";
-import { isPlain } from "./change_check.ts";
+import { isPlain } from "./object_contents.ts";
 
 type Fields = Record<string, unknown>;
 
