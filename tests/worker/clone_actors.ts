@@ -6,7 +6,7 @@ import * as pul from "../../mod.ts";
 class MirrorActor {
   readonly #seen: unknown[] = [];
   switchClones(isOn: boolean): void {
-    cloning.isOn = isOn;
+    switchClones(isOn);
   }
   echo(value: unknown): unknown {
     return value;
@@ -29,11 +29,11 @@ export const Mirror: pul.RemoteClass<typeof MirrorActor> = pul.remote(MirrorActo
   module: import.meta.url,
 });
 
-/** Switches the clones of this thread on or off, until the result is disposed. */
+/** Lets this thread clone values of any size, or none, until the result is disposed. */
 export function switchClones(isOn: boolean): Disposable {
-  const wasOn = cloning.isOn;
-  cloning.isOn = isOn;
-  return { [Symbol.dispose]: () => void (cloning.isOn = wasOn) };
+  const { minBytes } = cloning;
+  cloning.minBytes = isOn ? 0 : Infinity;
+  return { [Symbol.dispose]: () => void (cloning.minBytes = minBytes) };
 }
 
 /** Starts a system with one worker, and switches the clones of both threads. */

@@ -35,9 +35,9 @@ export function distancesTo(runtime: Runtime): readonly Distance[] {
 /** All distances whose ends are of this runtime. */
 export const SAME_RUNTIME: readonly Distance[] = [...NEAR, ...distancesTo(ownRuntime)];
 
-/** Opens the distance to a worker, with or without clones, whatever the runtime would choose. */
-export async function openWorker(hasClones: boolean): Promise<Place> {
-  const place = await systemWithClones(hasClones);
+/** Opens the distance to a worker, to which all plain data is cloned on any runtime. */
+export async function openCloningWorker(): Promise<Place> {
+  const place = await systemWithClones(true);
   return { ...place, placement: "worker" };
 }
 

@@ -1,13 +1,12 @@
 /** One proxy, one suite: what is done with actors ends the same over every distance. */
 
 import assert from "node:assert/strict";
-import { cloning } from "../../../lib/actors/wire/plain_copy.ts";
 import { longTest, runtime, test } from "../../harness.ts";
 import { isLong } from "../../tools/test_length.ts";
 import { otherRuntime } from "../../tools/other_runtime.ts";
 import { behave, CASES, mistakesIn } from "./behaviour.ts";
 import { DIFFERENCES } from "./differences.ts";
-import { distancesTo, IN_ISOLATE, NEAR, openWorker, SAME_RUNTIME } from "./distances.ts";
+import { distancesTo, IN_ISOLATE, NEAR, openCloningWorker, SAME_RUNTIME } from "./distances.ts";
 import { shown } from "./outcome.ts";
 import type { Case, Distance } from "./scene.ts";
 
@@ -28,8 +27,8 @@ for (const distance of NEAR.filter((one) => one !== IN_ISOLATE)) {
   });
 }
 
-test("worker: every case ends the same with clones switched on or off", async () => {
-  await check({ name: "worker", open: () => openWorker(!cloning.isOn) });
+longTest("worker: every case ends the same if even small values are cloned", async () => {
+  await check({ name: "worker", open: () => openCloningWorker() });
 }, { timeoutMs: TIMEOUT_MS, tier: "slow" });
 
 // Deno and Bun both run this file. In the short form, each takes half of the cases over each link.
