@@ -60,23 +60,9 @@ export class NodeDecoder extends Decoder {
     }
   }
 
-  override value(): unknown {
-    const head = this.#reader.byte();
-    if (head !== TABLE_HEAD || this.#tables === undefined) return this.tagged(head);
-    const keys = this.#tables.read(this.#reader);
-    if (typeof keys === "string") return keys;
-    return this.#listed(keys);
-  }
-
-  #listed(keys: readonly string[]): Record<string, unknown> {
-    const record: Record<string, unknown> = {};
-    this.remember(record);
-    this.deeper();
-    for (let index = 0; index < keys.length; index++) {
-      record[keys[index] as string] = this.value(); // in range
-    }
-    this.depth--;
-    return record;
+  override tagged(head: number): unknown {
+    if (head !== TABLE_HEAD || this.#tables === undefined) return super.tagged(head);
+    return this.#fromTable(this.#tables);
   }
 
   override fill(record: Record<string, unknown>, count: number): void {
@@ -104,6 +90,23 @@ export class NodeDecoder extends Decoder {
       default:
         return super.extension(type, end);
     }
+  }
+
+  #fromTable(tables: TableReader): unknown {
+    const reader = this.#reader;
+    const keys = tables.read(reader);
+    if (typeof keys === "string") return keys;
+    const record: Record<string, unknown> = {};
+    this.remember(record);
+    this.deeper();
+    for (let index = 0; index < keys.length; index++) {
+      // Most fields are in the tables too, and skip the search for their kind.
+      const isInTable = reader.bytes[reader.position] === TABLE_HEAD;
+      if (isInTable) reader.skip(1);
+      record[keys[index] as string] = isInTable ? this.#fromTable(tables) : this.value(); // in range
+    }
+    this.depth--;
+    return record;
   }
 
   #outOfBand(): unknown {

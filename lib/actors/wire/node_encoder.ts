@@ -28,6 +28,9 @@ const FEW_PARTS = 16;
  */
 const MAX_BUFFERS = 4_096;
 
+/** The most floats for which room is made at once, since the list may go on with other items. */
+const MAX_LEADING_FLOATS = 65_536;
+
 /** Writes values for other nodes and threads, and for storage. */
 export class NodeEncoder extends Encoder {
   /** The bytes of the keys that the last value has not repeated. */
@@ -79,7 +82,8 @@ export class NodeEncoder extends Encoder {
     const tables = this.#tablesAfter(length);
     if (tables === undefined) return super.items(items);
     writeCount(this.writer, length, 0x90, 0xdc);
-    for (let index = 0; index < length; index++) this.#item(tables, index, items[index]);
+    const start = length > FEW_PARTS ? writeLeadingFloats(this.writer, items) : 0;
+    for (let index = start; index < length; index++) this.#item(tables, index, items[index]);
   }
 
   override record(value: object): void {
@@ -112,6 +116,23 @@ export class NodeEncoder extends Encoder {
     if (typeof item === "string") tables.string(this.writer, item);
     else if (!writeIfSimple(this.writer, item)) this.at(place, item);
   }
+}
+
+/** Writes the fractions with which a list begins, as in an embedding, and counts them. */
+function writeLeadingFloats(writer: ByteWriter, items: readonly unknown[]): number {
+  if (typeof items[0] !== "number" || Number.isInteger(items[0])) return 0;
+  const length = Math.min(items.length, MAX_LEADING_FLOATS);
+  writer.reserve(9 * length);
+  const { view, position } = writer;
+  let count = 0;
+  for (; count < length; count++) {
+    const item = items[count];
+    if (typeof item !== "number" || Number.isInteger(item)) break;
+    view.setUint8(position + 9 * count, 0xcb);
+    view.setFloat64(position + 9 * count + 1, item);
+  }
+  writer.position = position + 9 * count;
+  return count;
 }
 
 /** Collects the large buffers of one value after another. Sending them apart saves a copy. */

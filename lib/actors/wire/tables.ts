@@ -15,11 +15,12 @@
  * @module
  */
 
+import { isTestedRuntime } from "../../base/platform/runtime.ts";
 import { uint32At } from "./big_endian.ts";
 import type { ByteWriter } from "./byte_writer.ts";
 import { FastReader } from "./fast_reader.ts";
 import { malformed } from "./malformed.ts";
-import { writeString } from "./primitive_writers.ts";
+import { writeLongString, writeString } from "./primitive_writers.ts";
 
 /** Begins each use of a table. MessagePack never uses this byte. */
 export const TABLE_HEAD = 0xc1;
@@ -55,6 +56,18 @@ interface KeyList {
   readonly bytes: number;
 }
 
+interface BufferClass {
+  readonly prototype: { utf8Write?(this: Uint8Array, text: string, start: number): number };
+}
+
+/** On Bun it takes half the time of `TextEncoder`, since it needs no view. It is not documented. */
+const utf8Write = "Bun" in globalThis && isTestedRuntime()
+  ? (globalThis as { readonly Buffer?: BufferClass }).Buffer?.prototype.utf8Write
+  : undefined;
+
+const writeUtf8 = utf8Write &&
+  ((bytes: Uint8Array, text: string, start: number) => utf8Write.call(bytes, text, start));
+
 const { hasOwnProperty } = Object.prototype;
 
 /** Writes strings and keys for one value after another. */
@@ -69,7 +82,8 @@ export class TableWriter {
   /** Writes a string. */
   string(writer: ByteWriter, text: string): void {
     const { length } = text;
-    if (length >= FIRST_LIST || length === 0) return writeString(writer, text);
+    if (length >= FIRST_LIST) return writeLongString(writer, text, writeUtf8);
+    if (length === 0) return writeString(writer, text);
     writeHead(writer, length);
     if (this.#block.length + length <= MAX_BLOCK_LENGTH) this.#block += text;
     else {
@@ -103,8 +117,8 @@ export class TableWriter {
   end(writer: ByteWriter): number {
     if (this.#block === "") return this.#savedBytes;
     const mark = writer.pending;
-    for (const block of this.#blocks) writeString(writer, block);
-    writeString(writer, this.#block);
+    for (const block of this.#blocks) writeLongString(writer, block, writeUtf8);
+    writeLongString(writer, this.#block, writeUtf8);
     writer.reserve(4);
     writer.view.setUint32(writer.position, writer.pending - mark);
     writer.position += 4;
@@ -162,6 +176,7 @@ export class TableReader {
     this.#room = this.#maxBytes - length;
     if (buffers.length > 0) { for (const buffer of buffers) this.#room -= buffer.length; }
     if (this.#lists.length > 0) this.#lists = [];
+    if (this.#blocks === undefined) return;
     this.#blocks = undefined;
     this.#block = "";
     this.#next = 0;

@@ -78,6 +78,14 @@ test("strings of every length arrive, also if they meet as halves of a pair", ()
   assertKept(list(600, (length) => "\ude00".padEnd(length, "é").slice(0, length) + "\ud83d"));
 });
 
+test("a list that begins with fractions arrives, whatever follows them", () => {
+  const fractions = list(70_000, (index) => index + 0.5);
+  for (const rest of [1, -0, NaN, "a", { a: 0.5 }]) {
+    assertKept([...fractions.slice(-20), rest, 0.5]);
+  }
+  assertKept(fractions);
+});
+
 test("a getter runs once, and may delete or add a field", () => {
   let runs = 0;
   const changing = () => ({
