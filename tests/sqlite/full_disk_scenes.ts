@@ -49,6 +49,13 @@ const Report = pul.workflow("report", async (run, _file: Uint8Array, steps: numb
   }
 }, { version: 1, keepMs: 100 });
 
+const Part = pul.workflow("part", (_run, _file: Uint8Array) => {});
+
+const Whole = pul.workflow("whole", async (run) => {
+  await run.child("part", Part, { args: [fileOf(100_000)] });
+  await run.waitFor("go");
+}, { keepMs: 1_000 });
+
 function fileOf(bytes: number) {
   return new Uint8Array(bytes).fill(1);
 }
@@ -193,6 +200,16 @@ const SCENES: Record<string, () => Promise<void>> = {
     await Promise.all(runs.map((run) => run.start(fileOf(200_000))));
     await Promise.all(runs.map((run) => run.send("go", true).then(() => run.result())));
     await leaveFree(MIB / 2);
+    await until("the expiry", () => freeBytes() > 8 * MIB);
+  },
+
+  async parents() {
+    const runs = Array.from({ length: 60 }, (_, id) => Whole.at(`${id}`));
+    await Promise.all(runs.map((run) => run.start()));
+    await until("the children", async () => (await Part.counts()).done === runs.length);
+    await Promise.all(runs.map((run) => run.send("go", true).then(() => run.result())));
+    await leaveFree(MIB / 4);
+    await runs[0]!.$delete();
     await until("the expiry", () => freeBytes() > 8 * MIB);
   },
 

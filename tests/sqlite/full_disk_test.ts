@@ -77,6 +77,10 @@ test("finished runs expire on a disk that another program has filled", async () 
   await play("expiry");
 });
 
+test("runs with children are deleted on a disk that another program has filled", async () => {
+  await play("parents");
+});
+
 test("the runs that have filled the disk finish and expire", async () => {
   await play("runs");
 });

@@ -58,8 +58,15 @@ const PAGE_BYTES = 4_096;
 export interface Growth {
   readonly kind: "backlog" | "key" | "progress" | "note";
   readonly bytes: number;
-  /** The stored run that grows, and whether it has ended with this write. */
-  readonly run?: { readonly key: string; readonly hasEnded: boolean } | undefined;
+  readonly run?: GrowingRun | undefined;
+}
+
+/** A stored run, as a write leaves it. */
+interface GrowingRun {
+  readonly key: string;
+  readonly hasEnded: boolean;
+  /** A run with children stores that it is being deleted, before it can free any room. */
+  readonly isDeleted: boolean;
 }
 
 /**
@@ -156,8 +163,8 @@ export class DiskReserve {
    * Whether a run may take more than its share. Each finisher may go deeper than all later ones, so
    * they cannot take the room that it needs to end, however long it waits in between.
    */
-  #admitsRun({ key, hasEnded }: NonNullable<Growth["run"]>, room: number): boolean {
-    if (hasEnded) return room >= LEAST_SHARE * this.#reserve;
+  #admitsRun({ key, hasEnded, isDeleted }: GrowingRun, room: number): boolean {
+    if (hasEnded) return isDeleted || room >= LEAST_SHARE * this.#reserve;
     const finishers = this.#finishers;
     const place = finishers.includes(key) ? finishers.indexOf(key) : finishers.length;
     const kept = KEPT_SHARE.note - (KEPT_SHARE.note - LEAST_SHARE) / (place + 1);

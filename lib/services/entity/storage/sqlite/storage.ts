@@ -276,8 +276,9 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
     const { name } = this.#opening;
     if (!name.startsWith(WORKFLOW_PREFIX)) return undefined;
     try {
-      const { endedAt } = propertiesOf(codec.decode(codec.fromRecord(record, name).state));
-      return { key, hasEnded: typeof endedAt === "number" };
+      const state = propertiesOf(codec.decode(codec.fromRecord(record, name).state));
+      const { endedAt, deletion } = state;
+      return { key, hasEnded: typeof endedAt === "number", isDeleted: deletion !== undefined };
     } catch {
       return undefined; // an error would fail all writes of the transaction
     }
