@@ -182,27 +182,22 @@ test("readAnswer: a cancel keeps the text of a node that has died, and only its 
   assert.deepEqual(saved.map(outline), [["Second"]]);
 });
 
-test("readAnswer: a cancel during the save of a whole answer comes too late", async () => {
-  const { answer } = agentOf([["Whole"]]);
-  await using rig = await Rig.start((run) => answer(run, {}, () => pause(5_000)));
-  const run = await rig.started();
-  await rig.cluster.advance(1_000);
-  await run.cancel();
-  await rig.crash();
-  assert.deepEqual(outline(await run.result() as ai.UIMessage), ["Whole"]);
-});
-
-test("durable: a cancel during a last model call that is not cancellable comes too late", async () => {
-  const { model } = scripted(() => [() => pause(5_000), "Whole"]);
-  await using rig = await Rig.start(async (run) => {
-    const settings = durable(run, { model, steps: { model: { cancellable: false } } });
-    return (await ai.generateText({ ...settings, prompt: "Hi" })).text;
+for (const call of ["generateText", "streamText"] as const) {
+  test(`durable: a run whose ${call} a late cancel has cut short is not done`, async () => {
+    const { model } = scripted(() => [() => pause(5_000), ["look"]]);
+    await using rig = await Rig.start(async (run) => {
+      const steps = { model: { cancellable: false } };
+      const settings = durable(run, { model, tools: { look: toolOf(() => 1) }, steps });
+      const limits = { abortSignal: run.signal, timeout: 60_000, stopWhen: ai.isStepCount(9) };
+      try {
+        return await (await ai[call]({ ...settings, ...limits, prompt: "Hi" })).text;
+      } catch {
+        return "a part";
+      }
+    });
+    await stopped(rig);
   });
-  const run = await rig.started();
-  await rig.cluster.advance(1_000);
-  await run.cancel();
-  assert.equal(await run.result(), "Whole");
-});
+}
 
 test("readAnswer: a turn with only reasoning or white space is left out", async () => {
   const { answer, saved } = agentOf([[...THOUGHT, ...begun("\n"), never]]);

@@ -1,7 +1,7 @@
 /** How a run ends whose function returns although the run was cancelled. */
 
 import assert from "node:assert/strict";
-import type * as pul from "../../mod.ts";
+import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { DAY, fail, never, ONCE, pause, Rig } from "./rig.ts";
 import { Kid, Team } from "./team.ts";
@@ -15,20 +15,6 @@ const book = (run: pul.WorkflowContext) => run.step("book", () => pause(1_000), 
 
 const ENDINGS: Record<string, [pul.RunState, Code]> = {
   "returns after its last step": ["done", book],
-  "has checked run.signal only before its last step": ["done", async (run) => {
-    run.signal.throwIfAborted();
-    await book(run);
-  }],
-  "has removed its listener from run.signal": ["done", async (run) => {
-    const listener = () => {};
-    run.signal.addEventListener("abort", listener);
-    run.signal.removeEventListener("abort", listener);
-    await book(run);
-  }],
-  "looks at run.signal only inside a step": ["done", async (run) => {
-    await book(run);
-    await run.step("note", () => run.signal.aborted, FIRM);
-  }],
   "catches the cancel": ["cancelled", (run) => run.step("book", never).catch(() => {})],
   "leaves a loop because of run.signal": ["cancelled", async (run) => {
     const { signal } = run;
@@ -43,6 +29,13 @@ const ENDINGS: Record<string, [pul.RunState, Code]> = {
     run.signal.onabort = () => isStopped = true;
     while (!isStopped) await book(run);
   }],
+  "leaves a loop because of a signal that is derived from run.signal": [
+    "cancelled",
+    async (run) => {
+      const signal = AbortSignal.any([run.signal, new AbortController().signal]);
+      while (!signal.aborted) await book(run);
+    },
+  ],
   "loses a step to a signal that is derived from run.signal": ["cancelled", async (run) => {
     const signal = AbortSignal.any([run.signal]);
     await book(run);
@@ -84,6 +77,30 @@ test("a cancel between the last step and the return comes too late", async () =>
   returning.resolve("booked");
   assert.equal(await run.result(), "booked");
   assert.deepEqual(await rig.steps(), ["book#1 done 1"]);
+});
+
+test("a saga that uses run.signal is done or undone, however late its cancel comes", async () => {
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
+  const booked = new Set<number>();
+  const Trip = pul.workflow("trip", async (run, ticks: number) => {
+    run.signal.throwIfAborted();
+    try {
+      await run.step("book", async () => {
+        booked.add(ticks);
+        await pause(1);
+        Trip.at(run.id).cancel().catch(() => {}); // it aborts its own caller
+        for (let tick = 0; tick < ticks; tick++) await undefined;
+      });
+    } catch (error) {
+      await run.step("undo", () => booked.delete(ticks), FIRM);
+      throw error;
+    }
+  }, { system });
+  for (let ticks = 0; ticks < 40; ticks++) {
+    await Trip.at(`${ticks}`).start(ticks);
+    const isDone = await Trip.at(`${ticks}`).result().then(() => true, () => false);
+    assert.equal(isDone, booked.has(ticks), `after ${ticks} ticks`);
+  }
 });
 
 test("a late cancel ends a run as cancelled that has a round or a forgotten step left", async () => {

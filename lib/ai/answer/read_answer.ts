@@ -129,8 +129,7 @@ export async function readAnswer<Tools extends ToolSet, Message extends UIMessag
   };
   // The first failure is thrown, since a retry has to continue there.
   if (save) await run.step("save", saveStep, stepOptions).catch((error) => failures.push(error));
-  // A cancel that arrives while the whole answer is being saved is left to the next step.
-  if (isDraft) run.signal.throwIfAborted();
+  run.signal.throwIfAborted();
   if (failures.length > 0) throw asLive(run, failures[0]);
   return message;
 }

@@ -78,13 +78,12 @@ export class Report {
    * operation ends with `onAbort` instead, which closes them all.
    */
   end(span: Span, hook: Hook, event: EndEvent): void {
-    // The signal comes last, since a run that has looked at its aborted signal ends as cancelled.
-    const { signal } = this.#run;
-    const isCancelled = span !== "model" && this.#starts.has("model") && signal.aborted;
+    const { aborted, reason } = this.#run.signal;
+    const isCancelled = aborted && span !== "model" && this.#starts.has("model");
     if (!isCancelled) return this.#end(span, hook, event);
     if (span !== "operation" || !this.#starts.has(span)) return;
     const { callId, functionId, steps = [] } = event;
-    this.#end(span, "onAbort", { callId, functionId, steps, reason: signal.reason });
+    this.#end(span, "onAbort", { callId, functionId, steps, reason });
   }
 
   #end(span: Span, hook: Hook, event: object): void {

@@ -10,17 +10,14 @@
  * 3. When the workflow returns or throws, the run still waits for its cancelled children, and for
  *    its steps with `cancellable: false`, which the end of the run would abort.
  *
- * A cancel comes too late if it has rejected no entry, and the workflow returns without having
- * noticed that `run.signal` has aborted. The workflow has then done all its work and undone none of
- * it, so the run ends as if there had been no cancel.
+ * A cancel comes too late if the workflow returns and cannot have learned of it. The workflow has
+ * then done all its work and undone none of it, so the run ends as if there had been no cancel.
  *
  * @module
  */
 
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
-import { currentEnvelope, runInEnvelope } from "../../../actors/actor/current_call.ts";
-import { abortAndWatch } from "../../../base/platform/watched_abort.ts";
-import { Attempt } from "../attempt/attempt.ts";
+import { runInEnvelope } from "../../../actors/actor/current_call.ts";
 import { cancelled, ended } from "../errors.ts";
 import type { Entry } from "../journal/history.ts";
 import { nameOf } from "../journal/step_keys.ts";
@@ -53,23 +50,26 @@ export class Cancellation {
   readonly #endedNames = new Set<string>();
   #heldEnding: Ending | undefined = undefined;
   #isAnnounced = false;
-  #isAborted = false;
-  /** Whether the workflow's own code may have acted on the abort of `run.signal`. */
-  #isNoticed = false;
+  #isSignalTaken = false;
 
   constructor(run: ReplayableRun, target: CancelTarget) {
     this.#run = run;
     this.#target = target;
   }
 
-  /** The signal that the workflow gets as `run.signal`. */
-  get signal(): AbortSignal {
+  /** Gives the workflow its `run.signal`. */
+  readonly takeSignal = (): AbortSignal => {
+    this.#isSignalTaken = true;
     return this.#controller.signal;
-  }
+  };
 
-  /** Whether the cancel was thrown into the workflow, or the workflow has noticed it. */
+  /**
+   * Whether the workflow may have learned of the cancel. Whoever has taken the signal may have
+   * derived another from it, as with `AbortSignal.any`, and no use of that one can be observed.
+   */
   get hasReached(): boolean {
-    return this.#isNoticed || this.#run.journal.history.cancel === "thrown";
+    if (this.#run.journal.history.cancel === "thrown") return true;
+    return this.#isSignalTaken && this.#controller.signal.aborted;
   }
 
   /**
@@ -120,13 +120,12 @@ export class Cancellation {
   /** Aborts `run.signal` if {@link abortsSignal} holds for the entry that is being settled. */
   onSettled({ step, end }: Entry): void {
     if (end?.kind === "cancelled") this.#endedNames.add(nameOf(step));
-    const cancelIndex = this.#run.journal.history.cancelled?.index;
-    if (cancelIndex === undefined || end === undefined) return;
-    // The option `signal` of an entry may be derived from `run.signal`.
-    if (this.#isAborted) this.#isNoticed ||= end.kind === "aborted";
-    else if (abortsSignal(end, { cancelIndex, stillPending: this.#target.pending.size })) {
-      this.#abortSignal();
-    }
+    const { journal, env } = this.#run;
+    const { pending, envelope } = this.#target;
+    const cancelIndex = journal.history.cancelled?.index;
+    if (cancelIndex === undefined || end === undefined || this.#controller.signal.aborted) return;
+    if (!abortsSignal(end, { cancelIndex, stillPending: pending.size })) return;
+    runInEnvelope(envelope, () => this.#controller.abort(cancelled(env.label)));
   }
 
   /**
@@ -152,19 +151,6 @@ export class Cancellation {
       if (child !== undefined) this.#target.reject(child, "aborted", ended(this.#run.env.label));
     }
     if (this.#isCleaningUp) this.#heldEnding = ending;
-  }
-
-  /**
-   * Aborts `run.signal`, and watches whether the workflow listens to it or looks at it. A look from
-   * inside a step does not count, since a replay skips the code of steps.
-   */
-  #abortSignal(): void {
-    const reason = cancelled(this.#run.env.label);
-    const onNoticed = () => {
-      this.#isNoticed ||= !(currentEnvelope()?.payload instanceof Attempt);
-    };
-    this.#isAborted = true;
-    runInEnvelope(this.#target.envelope, () => abortAndWatch(this.#controller, reason, onNoticed));
   }
 
   /** Whether a cancelled child has not ended, or a step is pending that a cancel does not abort. */
