@@ -16,7 +16,7 @@
  */
 
 import { causeChain } from "../journal/error_fields.ts";
-import type { Entry } from "../journal/history.ts";
+import type { Entry } from "../journal/entry.ts";
 import { hasEffects } from "../journal/retry_rules.ts";
 import type { Plan } from "./run_context.ts";
 import type { Ending } from "./run_end.ts";
@@ -42,7 +42,7 @@ export class Blame {
   /**
    * The journal index at which a signal first aborted an entry since the workflow's last result.
    * The workflow may have aborted such entries only because it is failing, as in a `finally`. So a
-   * retry can undo these aborts, and the entries then go on; see `#retry` in `journal/history.ts`.
+   * retry can undo these aborts, and the entries then go on; see `journal/retry_rules.ts`.
    */
   #abortIndex: number | undefined = undefined;
 

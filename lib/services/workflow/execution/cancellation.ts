@@ -19,7 +19,7 @@
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
 import { runInEnvelope } from "../../../actors/actor/current_call.ts";
 import { cancelled, ended } from "../errors.ts";
-import type { Entry } from "../journal/history.ts";
+import type { Entry } from "../journal/entry.ts";
 import { nameOf } from "../journal/step_keys.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 import { WARNINGS } from "../warnings.ts";

@@ -13,7 +13,7 @@
  * @module
  */
 
-import type { Entry } from "../journal/history.ts";
+import type { Entry } from "../journal/entry.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 import type { OpenWaits } from "./open_waits.ts";
 import type { Step } from "./step.ts";

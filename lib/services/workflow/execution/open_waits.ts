@@ -11,7 +11,8 @@
  * @module
  */
 
-import { type Entry, eventsOf, type History, type PendingEvent } from "../journal/history.ts";
+import { type Entry, eventsOf } from "../journal/entry.ts";
+import type { History, PendingEvent } from "../journal/history.ts";
 import { PriorityQueue } from "./priority_queue.ts";
 
 /**

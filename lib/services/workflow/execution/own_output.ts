@@ -9,7 +9,7 @@
  * @module
  */
 
-import type { Entry } from "../journal/history.ts";
+import type { Entry } from "../journal/entry.ts";
 import type { StoredOutput } from "../journal/journal_records.ts";
 import type { EmittedItem } from "../run_control.ts";
 import type { ReplayableRun } from "../owning_run.ts";

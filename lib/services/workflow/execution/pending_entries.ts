@@ -16,7 +16,7 @@
  */
 
 import { timedOut } from "../errors.ts";
-import type { Entry } from "../journal/history.ts";
+import type { Entry } from "../journal/entry.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 import type { Blame } from "./blame.ts";
 import { OpenSteps } from "./open_steps.ts";

@@ -7,14 +7,14 @@
  * calls `advance` whenever the step may be able to go on.
  *
  * The step's `Entry` is what the journal has recorded of it, such as its attempts and its `deaths`
- * (the attempts that died with their process). `journal/history.ts` explains its fields.
+ * (the attempts that died with their process). `journal/entry.ts` explains its fields.
  *
  * @module
  */
 
 import type { Attempt, StepCode } from "../attempt/attempt.ts";
 import { died } from "../errors.ts";
-import type { Entry } from "../journal/history.ts";
+import type { Entry } from "../journal/entry.ts";
 import { StepThrottle } from "../rates/step_throttle.ts";
 import type { ReplayableRun } from "../owning_run.ts";
 import { SHORT_PAUSE_MS } from "../step_options.ts";

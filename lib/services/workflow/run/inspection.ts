@@ -9,14 +9,14 @@
  */
 
 import { runAgain } from "../errors.ts";
-import type { Entry, History } from "../journal/history.ts";
+import type { Entry } from "../journal/entry.ts";
+import type { History } from "../journal/history.ts";
 import type { JournalRecord, StoredError } from "../journal/journal_records.ts";
 import {
   cleanUpsOf,
-  isFailedItem,
   isGoneItem,
-  isModelOfItem,
   isRepair,
+  isRepairable,
   repeatedAfter,
   repeatedOf,
   repeatedOfItem,
@@ -193,7 +193,7 @@ function repetitionFrom(entry: Entry, history: History): Repetition {
     return { ...repetitionOf(repeated), isRepair: true };
   }
   const all = repetitionOf(repeatedAfter(entry, history));
-  if (all.count === 0 || !(isFailedItem(entry) || isModelOfItem(entry))) return all;
+  if (all.count === 0 || !isRepairable(entry)) return all;
   return { ...all, onlyItem: repetitionOf(repeatedOfItem(entry, history)) };
 }
 

@@ -12,7 +12,8 @@ import { childKey } from "../children/child_commands.ts";
 import type { Outcome } from "../execution/run_end.ts";
 import { type Digest, digestOf } from "../journal/digest.ts";
 import { withStacks } from "../journal/error_stacks.ts";
-import { type Entry, History } from "../journal/history.ts";
+import { type Entry, stepStatusOf } from "../journal/entry.ts";
+import { History } from "../journal/history.ts";
 import {
   type JournalRecord,
   type StoredOutput,
@@ -235,7 +236,7 @@ export class RunReader {
   }
 
   #describe(history: History, entry: Entry): StepStatus {
-    const status = history.describe(entry);
+    const status = stepStatusOf(entry, history.end);
     const child = entry.kind === "child" ? history.children?.get(entry.step) : undefined;
     if (child === undefined) return status;
     return { ...status, workflow: child.workflow, id: childKey(this.env.entity.key, entry.step) };
