@@ -168,6 +168,5 @@ function mayRepeat(
   const fromKey = from && keyOf(from.step);
   if (from !== undefined && names.includes(from.name) && key === fromKey) return true;
   if (keep.includes(name)) return false;
-  if (key === undefined) return force === true;
   return onlyItem ? key === fromKey : force === true;
 }

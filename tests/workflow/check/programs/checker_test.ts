@@ -36,7 +36,11 @@ const IN_UNCHANGED_CODE: Planted = {
 const IN_DEPLOYS: Planted = {
   "a replay that goes on without its stored steps": [
     /^code that does not fit changes nothing: "(rename|remove|insert)"/,
-    () => afterApplied((history) => Object.assign(history, { retryIndex: Infinity })),
+    () =>
+      afterApplied((history) => {
+        history.retryIndex = Infinity;
+        for (const entry of history.entries.values()) entry.isAhead = true;
+      }),
   ],
   "a bug in new code that fails a waiting run": [
     /^code that does not fit changes nothing: "throw"/,
