@@ -76,7 +76,7 @@ for (const hasKeys of [false, true]) {
     await assert.rejects(run.result(), /down/);
     payouts.isDown = false;
     await assert.rejects(run.retry({ from: bobsWait }), /has not come to|has no step/);
-    await run.retry();
+    await run.retry(hasKeys ? {} : { keep: ["approve"] });
     await run.result();
     assert.deepEqual(payouts.calls, ["ask ann", "pay ann for ann", "ask bob", "pay bob for bob"]);
   });

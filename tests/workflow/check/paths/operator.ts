@@ -111,10 +111,7 @@ export class Operator {
       ...(from?.state === "failed" && trial.int(1, 3) === 1 && { onlyItem: true }),
       ...(trial.int(1, 3) === 1 && { keep: [PAGE, SUMMARY] }),
     };
-    // A kept wait has put its event back, where `repeat` does not reach it.
-    const isKept = (name: string) =>
-      (name === PAGE && this.#plan.page === "wait") ||
-      ([PAGE, SUMMARY].includes(name) && trial.int(1, 3) > 1);
+    const isKept = (name: string) => [PAGE, SUMMARY].includes(name) && trial.int(1, 3) > 1;
     const retry = (one: pul.RetryOptions) => this.#tryRetry(one, from);
     try {
       this.#onAccepted(await retryWithChoices(retry, options, isKept), from);
