@@ -174,6 +174,8 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/wire/codec_hooks.ts",
     "lib/actors/wire/decoder.ts",
     "lib/actors/wire/full_errors.ts",
+    "lib/actors/wire/refusals.ts",
+    "lib/actors/wire/zero_copy.ts",
     "lib/services/entity/entity.ts",
     "lib/services/entity/errors.ts",
     "lib/services/entity/key.ts",
