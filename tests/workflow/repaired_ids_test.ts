@@ -214,7 +214,7 @@ test("the refusal says that an item which its clean-up has undone needs a new st
   const batch = new Batch();
   batch.onFailed = (run, key) => batch.step(run, "refund", key);
   await using rig = await batch.fail();
-  await assert.rejects(rig.at().retry({ from }), /with force if a clean-up has undone only this/);
+  await assert.rejects(rig.at().retry({ from }), /if a clean-up has undone .* add force/);
   await batch.repair(rig, { from, onlyItem: true, force: true });
   assert.equal(batch.effectsOf("charge bob") - batch.effectsOf("refund bob"), 1);
 });

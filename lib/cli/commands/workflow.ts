@@ -165,8 +165,10 @@ export const workflow: Command = {
   async run(invocation) {
     const { words: [name, id = ""], output, terminal: { signal }, timeoutMs, visit } = invocation;
     const action = actionOf(invocation);
-    const repeated = ["send", "value"].find((flag) => invocation.args.all(flag).length > 1);
-    if (repeated) throw new CommandError("usage", `Cannot use --${repeated} twice: send one event`);
+    const repeated = ["send", "value", "from"].find((flag) => invocation.args.all(flag).length > 1);
+    if (repeated) {
+      throw new CommandError("usage", `Cannot use --${repeated} twice: run the command for each`);
+    }
     // An event without a value would decline an approval.
     if (invocation.args.has("send") && !invocation.args.has("value")) {
       throw new CommandError("usage", "Cannot use --send alone: add --value, such as true or null");
