@@ -19,7 +19,10 @@ const HOOKS = { classes: DECLARED_CLASSES };
 
 /** A declared class that takes any data. */
 class Box {
-  constructor(readonly data: unknown) {}
+  readonly data: unknown;
+  constructor(data: unknown) {
+    this.data = data;
+  }
 }
 valueClass(Box, {
   name: DECLARED_NAME,
@@ -29,7 +32,10 @@ valueClass(Box, {
 
 /** It has only a field, so it arrives as a record. */
 class Undeclared {
-  constructor(readonly data: unknown) {}
+  readonly data: unknown;
+  constructor(data: unknown) {
+    this.data = data;
+  }
 }
 
 /** Values in which objects and instances occur several times. */
