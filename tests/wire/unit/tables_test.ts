@@ -43,7 +43,7 @@ function list<T>(length: number, make: (index: number) => T): T[] {
   return Array.from({ length }, (_, index) => make(index));
 }
 
-test("any value arrives as it does without the tables", () => {
+test("any value arrives as it does without the tables", async () => {
   const unit = fc.constantFrom("a", "é", "订", "😀", "\ud83d", "\ude00", "\ufeff", "x".repeat(61));
   const key = fc.constantFrom("a", "b", "", "0", "7", "constructor", "\ud83d", "k".repeat(65));
   const values = [fc.string({ unit }), fc.double(), fc.integer(), fc.constantFrom(null, undefined)];
@@ -55,7 +55,7 @@ test("any value arrives as it does without the tables", () => {
     withNullPrototype: true,
     ...kinds,
   });
-  fc.assert(fc.property(fc.array(anything), (all) => assertKept([all, all.toReversed()])));
+  await fc.assert(fc.property(fc.array(anything), (all) => assertKept([all, all.toReversed()])));
 });
 
 test("keys are sent once, whatever else the value has", () => {
