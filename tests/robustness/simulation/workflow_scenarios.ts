@@ -23,6 +23,7 @@
 import assert from "node:assert/strict";
 import { underRepairs } from "../../workflow/check/batches/batches.ts";
 import { BATCH_CASES } from "../../workflow/check/batches/repairer.ts";
+import { MAX_THINK_MS } from "../../workflow/check/errands/errand.ts";
 import { ERRAND_CASES } from "../../workflow/check/errands/errand_rules.ts";
 import { errands } from "../../workflow/check/errands/errands.ts";
 import { PATH_CASES } from "../../workflow/check/paths/operator.ts";
@@ -64,6 +65,7 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
     async run(trial) {
       const subject = errands(traceInMemory(), (name) => trial.reach(name));
       assert.deepEqual((await underFaults(trial, subject)).slice(0, 5), []);
+      await trial.wait(MAX_THINK_MS); // a step that was left behind ignores its signal
     },
   },
   {

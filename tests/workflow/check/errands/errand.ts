@@ -42,6 +42,8 @@ export const NAMES = ["no", "yes"] as const;
 export const LAST = "last";
 /** Begins the message of a run that has failed as planned. Its trail follows as JSON. */
 export const DECLINED = "declined after ";
+/** How long the longest step may take. */
+export const MAX_THINK_MS = 4_000;
 
 const PATIENT = { attempts: 1_000, minBackoffMs: 20, maxBackoffMs: 200 };
 const ITEMS = ["ann", "bob", "cem"];
@@ -101,7 +103,7 @@ export class Errand {
 
   /** Long enough to meet a move or an outage. */
   think(): Promise<void> {
-    return this.#step("think", { maxMs: 4_000 });
+    return this.#step("think", { maxMs: MAX_THINK_MS });
   }
 
   gamble(): Promise<void> {
