@@ -120,7 +120,7 @@ test("a child goes on past a clean-up that its parent's retry names, with its fi
   });
   const run = await payouts.fail(rig);
   await run.retry({ from: "payout#=bob" });
-  await assert.rejects(run.result(), /each of \["alert"\].*without "from"/);
+  await assert.rejects(run.result(), /put \["alert"\].*without "from"/);
   await run.retry({ from: "payout#=bob", repeat: ["alert"] });
   await run.result();
   assert.deepEqual(payouts.done, ["mail bob"]);
