@@ -17,6 +17,12 @@ class MirrorActor {
   *seen(): Generator<unknown> {
     yield* this.#seen;
   }
+  /** Sends some items, and at the same time reads as many. Its last item is their total length. */
+  async *swap(items: readonly string[], given: AsyncIterable<string>): AsyncGenerator<unknown> {
+    const read = Array.fromAsync(given);
+    yield* items;
+    yield (await read).join("").length;
+  }
   /** Returns an object that it changes as soon as it can. */
   changing(): { count: number } {
     const result = { count: 1 };

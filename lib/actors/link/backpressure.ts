@@ -57,9 +57,11 @@ export class Backpressure {
    * Otherwise a peer that asks and does not read the answers would fill the memory of this node. A
    * node with calls of its own to the peer keeps reading up to `maxHeldBytes`: the peer may have
    * stopped reading until its own answers are taken, and both would wait forever.
+   *
+   * Large messages do not count, cloned or not. Each side may send one without being asked.
    */
   pauseReadIfFull(): void {
-    const { frameBytes } = this.#outbox;
+    const frameBytes = this.#outbox.frameBytes - this.#outbox.largeCloneBytes;
     if (frameBytes < this.#limits.outboxCapacityBytes) return;
     if (frameBytes < this.#limits.maxHeldBytes && this.#isCalling()) return;
     this.#isReadPaused = true;
