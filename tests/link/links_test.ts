@@ -178,6 +178,15 @@ test("names beyond maxInternedNames travel in full", async () => {
   assert.equal((await both.subject.state()).produced, 0);
 });
 
+test("a name keeps half of a surrogate pair, interned or in full", async () => {
+  const method = "😀".slice(0, 1);
+  for (const limits of [{}, { maxInternedNames: 1 }]) {
+    await using both = await pair(limits);
+    const ref = await both.client.resolve("subject");
+    await assert.rejects(ref.asAny()[method]!(), { method });
+  }
+});
+
 test("two nodes that dial each other at once end with calls both ways", async () => {
   for (let round = 0; round < 20; round++) {
     const transport = pul.memory(new pul.MemoryNetwork(pul.systemClock));

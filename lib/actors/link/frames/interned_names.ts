@@ -5,7 +5,7 @@
  * @module
  */
 
-import { encodeWtf8 } from "../../../base/platform/wtf8.ts";
+import { decodeWtf8, encodeWtf8 } from "../../../base/platform/wtf8.ts";
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Limits } from "../../../base/limits.ts";
 import { FrameKind } from "../../wire/frame.ts";
@@ -65,7 +65,6 @@ export class SentNames {
 export class ReceivedNames {
   readonly #limits: Limits;
   readonly #names: string[] = [];
-  readonly #decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
   constructor(limits: Limits) {
     this.#limits = limits;
@@ -88,7 +87,7 @@ export class ReceivedNames {
         { kind: "protocol-violation" },
       );
     }
-    this.#names.push(this.#decoder.decode(text));
+    this.#names.push(decodeWtf8(text));
   }
 
   /**
@@ -98,7 +97,7 @@ export class ReceivedNames {
    */
   read(head: HeadReader): string {
     const number = head.varint();
-    if (number === IN_FULL) return this.#decoder.decode(head.run(head.varint()));
+    if (number === IN_FULL) return decodeWtf8(head.run(head.varint()));
     const name = this.#names[number - 1];
     if (name !== undefined) return name;
     throw new PulsingRuntimeError(`Cannot read name number ${number}: it was never interned`, {
