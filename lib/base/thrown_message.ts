@@ -10,6 +10,8 @@ import { propertiesOf } from "./properties.ts";
 /** The most parts of a value that are shown. Lists that share their items can have billions. */
 const MAX_PARTS = 200;
 
+const NO_TEXT = "an object without a text form";
+
 /** Returns a value's `message`, or else its own text, or else its JSON. It never throws. */
 export function messageOf(thrown: unknown): string {
   try {
@@ -18,11 +20,12 @@ export function messageOf(thrown: unknown): string {
     const hasText = toString !== Object.prototype.toString && !Array.isArray(thrown);
     if (hasText || thrown === undefined) return String(thrown);
     let left = MAX_PARTS;
-    return JSON.stringify(thrown, (_key, part: unknown) => {
+    const json: string | undefined = JSON.stringify(thrown, (_key, part: unknown) => {
       if (left-- <= 0) return undefined;
       return typeof part === "bigint" ? `${part}` : part;
     });
+    return json ?? NO_TEXT; // its `toJSON` may return nothing
   } catch {
-    return "an object without a text form";
+    return NO_TEXT;
   }
 }

@@ -208,6 +208,7 @@ test("asError takes an object's message, or else its own text, or else its JSON"
     [undefined, "undefined"],
     [Symbol("why"), "Symbol(why)"],
     [cycle, "an object without a text form"],
+    [{ toJSON() {} }, "an object without a text form"],
   ];
   for (const [thrown, message] of cases) assert.equal(errors.asError(thrown).message, message);
 });
