@@ -1,8 +1,8 @@
 /**
  * How the names and keys that users choose are stored in PostgreSQL.
  *
- * They are stored as `bytea`, in WTF-8. A `text` cannot hold NUL or a lone surrogate, and its order and its
- * characters depend on how the database was made.
+ * They are stored as `bytea`, in WTF-8. A `text` cannot hold NUL or a lone surrogate, and its
+ * order and its characters depend on how the database was made.
  *
  * @module
  */

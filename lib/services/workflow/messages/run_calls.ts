@@ -28,7 +28,7 @@ const MAX_BATCH_BYTES = 262_144;
 /** The id of a run, in a form that survives messages and storages. */
 export interface ExactId {
   readonly id: EntityKey;
-  /** The id as JSON, only if it has half of a surrogate pair, which the codec would replace. */
+  /** The id as JSON, only if it has half of a surrogate pair, which releases up to 0.7.0 lose. */
   readonly idJson?: string | undefined;
 }
 
