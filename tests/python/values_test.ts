@@ -176,6 +176,43 @@ plainPythonTest(
   },
 );
 
+plainPythonTest("a refusal in Python names the place and the cure", async () => {
+  await using rig = await start(BARE_PYTHON);
+  const place = String.raw`value\[0\]\['rows'\]\[1\]`;
+  for (const value of [/a/, new Date(NaN), new Set([{}]), new Set([1, true]), new Map([[[], 1]])]) {
+    const message = new RegExp(
+      `${place} is a ${value.constructor.name}|${place} is a Map or a Set`,
+    );
+    await assert.rejects(rig.values.echo({ rows: [0, value] }), { message });
+    await assert.rejects(rig.values.echo(value), /; send /);
+  }
+  const renamed = /value\['rows'\]\[0\] has a key "__proto__"; rename it/;
+  await assert.rejects(rig.values.evaluate('{"rows": [{"__proto__": 1}]}'), renamed);
+});
+
+plainPythonTest("keys that would arrive from Python as one are refused", async () => {
+  await using rig = await start(BARE_PYTHON);
+  const id = 'module("uuid").UUID(int=1)';
+  const day = 'module("datetime").date(2020, 1, 2)';
+  const merging = [
+    [id, `str(${id})`],
+    [day, '"2020-01-02"'],
+    ['module("decimal").Decimal("1.5")', '"1.5"'],
+    ['module("datetime").timedelta(seconds=2)', "2"],
+    ['module("enum").Enum("Size", "SMALL").SMALL', "1"],
+    ['float("nan")', 'float("nan")'],
+  ];
+  const message = /value\['a'\] has .* equal in JavaScript; convert them/;
+  for (const [one, other] of merging) {
+    for (const code of [`{${one}: 1, ${other}: 2}`, `{${one}, ${other}}`]) {
+      const refusal = { kind: "not-encodable", message };
+      await assert.rejects(rig.values.evaluate(`{"a": ${code}}`), refusal);
+    }
+  }
+  const distinct = `{${id}, ${day}, "a", None, True, 2, 2.5, (1,), (2,), b"a"}`;
+  assert.equal((await rig.values.evaluate(distinct) as Set<unknown>).size, 10);
+});
+
 if (isTurnOf("deno")) {
   plainPythonTest("Python reads the wire vectors, and survives a second of fuzzing", async () => {
     for (const [script, ...args] of [["vectors.py"], ["fuzz.py", "--seconds=1", "--seed=1"]]) {

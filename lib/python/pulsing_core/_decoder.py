@@ -2,13 +2,13 @@
 
 import math
 import struct
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import timedelta
 from typing import Any, Final, Protocol
 
 from ._arrays import described_array, typed_array
 from ._encoder import EPOCH
-from ._errors import error_of, not_decodable
+from ._errors import Refusal, error_of, not_decodable
 from ._wire import MAX_BIGINT_BYTES, MAX_SAFE_INTEGER, Ext, Limits, text_of
 
 _UINT8: Final = struct.Struct(">B")
@@ -24,7 +24,10 @@ _EXTENSIONS: Final = {0xC7: _UINT8, 0xC8: _UINT16, 0xC9: _UINT32}
 _TEXTS: Final = {0xD9: _UINT8, 0xDA: _UINT16, 0xDB: _UINT32}
 _LISTS: Final = {0xDC: _UINT16, 0xDD: _UINT32}
 _MAPS: Final = {0xDE: _UINT16, 0xDF: _UINT32}
-_WITHOUT_EQUIVALENT: Final = {5: "a RegExp", 13: "a typed message"}
+_WITHOUT_EQUIVALENT: Final = {
+    5: ("is a RegExp", "send its source and its flags"),
+    13: ("is a typed message", "send its payload"),
+}
 _REFERENCE_FIELDS: Final = 6
 
 
@@ -49,11 +52,13 @@ def decode(
     decoder = _Decoder(data, start, buffers, limits, attacher)
     try:
         value = decoder.value(0)
+    except Refusal as refusal:
+        raise not_decodable(refusal.with_place()) from None
     except IndexError, struct.error:
         raise not_decodable("it is truncated") from None
     except RecursionError:
         raise not_decodable("it is nested too deeply") from None
-    except (TypeError, ValueError, OverflowError) as error:  # such as a list in a set
+    except (TypeError, ValueError, OverflowError) as error:
         raise not_decodable(str(error)) from None
     if decoder.position != len(data):
         raise not_decodable("bytes are left over")
@@ -146,7 +151,7 @@ class _Decoder:
         if ext == Ext.STREAM:
             return self._remember(self._stream(_whole(self._read(_FLOAT64))))
         if ext in _WITHOUT_EQUIVALENT:
-            raise not_decodable(f"{_WITHOUT_EQUIVALENT[ext]} has no equivalent")
+            raise Refusal(*_WITHOUT_EQUIVALENT[ext])
         # All others hold a list. A map exists before its items, which may refer to it.
         number = len(self._seen)
         mapping = self._remember({} if ext == Ext.MAP else None)
@@ -156,10 +161,9 @@ class _Decoder:
 
     def _of_items(self, ext: int, items: list[Any], mapping: Any) -> Any:
         if ext == Ext.MAP:
-            mapping.update(zip(items[::2], items[1::2], strict=True))
-            return _without_loss(mapping, len(items) // 2)
+            return _filled(mapping, zip(items[::2], items[1::2], strict=True), len(items) // 2)
         if ext == Ext.SET:
-            return _without_loss(set(items), len(items))
+            return _filled(set(), items, len(items))
         if ext == Ext.ERROR:
             return error_of(items[0])
         if ext == Ext.REFERENCE:
@@ -179,8 +183,12 @@ class _Decoder:
 
     def _fill(self, items: list[Any], length: int, depth: int) -> list[Any]:
         self._check(length, depth)
-        for _ in range(length):
-            items.append(self.value(depth + 1))
+        try:
+            for _ in range(length):
+                items.append(self.value(depth + 1))
+        except Refusal as refusal:
+            refusal.keys.append(len(items))
+            raise
         return items
 
     def _record(self, length: int, depth: int) -> dict[Any, Any]:
@@ -190,7 +198,11 @@ class _Decoder:
             key = self.value(depth + 1)
             if type(key) not in (str, int, float):
                 raise not_decodable("a key is no text")
-            record[key] = self.value(depth + 1)
+            try:
+                record[key] = self.value(depth + 1)
+            except Refusal as refusal:
+                refusal.keys.append(key)
+                raise
         return record
 
     def _list_length(self) -> int:
@@ -206,7 +218,8 @@ class _Decoder:
         try:
             return EPOCH + timedelta(milliseconds=milliseconds)
         except ValueError, OverflowError:
-            raise not_decodable("a Date is invalid, or not in the years 1 to 9999") from None
+            what = "is a Date that is invalid, or not in the years 1 to 9999"
+            raise Refusal(what, "send null or its getTime()") from None
 
     def _buffer_beside(self) -> Any:
         view = self._read(_UINT8)
@@ -256,7 +269,14 @@ def _whole(number: float) -> int | float:
     return int(number) if is_safe and not is_minus_zero else number
 
 
-def _without_loss(collection: Any, count: int) -> Any:
+def _filled(collection: Any, entries: Iterable[Any], count: int) -> Any:
+    """Puts the entries of a `Map` or a `Set` into an empty `dict` or `set`, without losing any."""
+    try:
+        collection.update(entries)
+    except TypeError:
+        what = "is a Map or a Set with a key that Python cannot hash, such as an object"
+        raise Refusal(what, "send an array of its entries") from None
     if len(collection) != count:
-        raise not_decodable("a Map or a Set has keys that are equal here, such as 1 and true")
+        what = "is a Map or a Set with keys that are equal in Python, such as 1 and true"
+        raise Refusal(what, "send an array of its entries")
     return collection

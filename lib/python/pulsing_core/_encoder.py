@@ -9,7 +9,7 @@ from datetime import UTC, date, datetime, time, timedelta
 from typing import Any, Final
 
 from ._arrays import UINT8_VIEW, Array, array_of, has_masked_items, item_of
-from ._errors import ErrorRecord, PulsingError, error_record, not_encodable
+from ._errors import ErrorRecord, PulsingError, Refusal, error_record, not_encodable
 from ._wire import MAX_BIGINT_BYTES, MAX_SAFE_INTEGER, Ext, Limits, Reference
 
 EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -46,9 +46,8 @@ def encode(value: Any, limits: Limits) -> list[Any]:
     encoder = _Encoder(limits)
     try:
         encoder.value(value, 0)
-    except _Refusal as refusal:
-        where = "".join(f"[{key!r}]" for key in reversed(refusal.keys))
-        raise not_encodable(f"value{where} {refusal}") from None
+    except Refusal as refusal:
+        raise not_encodable(refusal.with_place()) from None
     except PulsingError:
         raise
     except Exception as error:  # of the value's own code, or of the interpreter's recursion limit
@@ -61,14 +60,6 @@ def encode(value: Any, limits: Limits) -> list[Any]:
 def encode_stream(stream_id: int) -> list[Any]:
     """The body of an answer that opens a stream."""
     return [_FLOAT_EXT(0xD7, Ext.STREAM, stream_id)]
-
-
-class _Refusal(Exception):
-    """A value has no equivalent. `keys` lead to it, the innermost first."""
-
-    def __init__(self, what: str, advice: str) -> None:
-        super().__init__(f"{what}; {advice}")
-        self.keys: list[int | str] = []
 
 
 class _Encoder:
@@ -119,6 +110,7 @@ class _Encoder:
         elif isinstance(value, Mapping):
             self._mapping(value, depth)
         elif isinstance(value, (set, frozenset)):
+            _check_distinct(value)
             self._list_ext(Ext.SET, value, depth)
         elif isinstance(value, datetime) and not _is_missing(value):
             # Not `value.astimezone`, which pandas refuses for a timestamp without a time zone.
@@ -137,7 +129,7 @@ class _Encoder:
         elif (array := array_of(value)) is not None:
             if has_masked_items(value):
                 what = "is a masked array, whose gaps would look like data"
-                raise _Refusal(what, "send its tolist() or filled(nan)")
+                raise Refusal(what, "send its tolist() or filled(nan)")
             self._array(array, depth)
         else:
             self._replace(value, _equivalent_of(value), depth)
@@ -172,22 +164,23 @@ class _Encoder:
         for index, item in enumerate(items):
             try:
                 self.value(item, depth + 1)
-            except _Refusal as refusal:
+            except Refusal as refusal:
                 refusal.keys.append(index)
                 raise
 
     def _mapping(self, mapping: Mapping[Any, Any], depth: int) -> None:
         if not all(isinstance(key, str) for key in mapping):
+            _check_distinct(mapping)
             self._list_ext(Ext.MAP, [part for entry in mapping.items() for part in entry], depth)
             return
         if "__proto__" in mapping:
-            raise not_encodable('a key is "__proto__"')
+            raise Refusal('has a key "__proto__"', "rename it")
         self._begin(0x80, 0xDF, len(mapping), depth)
         for key, item in mapping.items():
             self._out += _text(key)
             try:
                 self.value(item, depth + 1)
-            except _Refusal as refusal:
+            except Refusal as refusal:
                 refusal.keys.append(key)
                 raise
 
@@ -262,6 +255,36 @@ class _Buffer:
     data: memoryview
 
 
+def _check_distinct(keys: Collection[Any]) -> None:
+    """Refuses keys that a `Map` or a `Set` would merge, such as a `UUID` and its `str`."""
+    if set(map(type, keys)) <= {str, int}:
+        return
+    seen: dict[Any, Any] = {}
+    for key in keys:
+        primitive = _primitive_of(key)
+        if primitive in seen:
+            what = f"has {seen[primitive]!r} and {key!r}, which are equal in JavaScript"
+            raise Refusal(what, "convert them to distinct strings")
+        seen[primitive] = key
+
+
+def _primitive_of(key: Any) -> Any:
+    """What JavaScript compares for a key. An object arrives as a new one, which equals no other."""
+    if _is_instance(key, "numpy", "generic"):
+        key = item_of(key, sys.modules["numpy"])
+    if key is None or isinstance(key, str):
+        return key
+    if isinstance(key, (int, float)):
+        is_bigint = isinstance(key, int) and abs(key) > MAX_SAFE_INTEGER
+        return (isinstance(key, bool), is_bigint, key if key == key else "NaN")
+    if isinstance(key, (tuple, frozenset, bytes, datetime)) and not _is_missing(key):
+        return object()
+    try:
+        return _primitive_of(_equivalent_of(key))
+    except Refusal:
+        return object()
+
+
 def _equivalent_of(value: Any) -> Any:
     """What is sent for a value whose type the protocol does not have."""
     if _is_instance(value, "pydantic", "BaseModel"):
@@ -280,7 +303,7 @@ def _equivalent_of(value: Any) -> Any:
         return str(value)
     name = type(value).__name__
     how = 'to_dict("records")' if name == "DataFrame" else "str() or list()"
-    raise _Refusal(f'has the type "{name}"', f"convert it first, for example with {how}")
+    raise Refusal(f'has the type "{name}"', f"convert it first, for example with {how}")
 
 
 def _is_instance(value: Any, module: str, class_name: str) -> bool:

@@ -68,6 +68,18 @@ def not_encodable(why: str) -> PulsingError:
     return PulsingError(f"Cannot encode value in Python: {why}", "not-encodable")
 
 
+class Refusal(Exception):
+    """A value has no equivalent on the other side. `keys` lead to it, the innermost first."""
+
+    def __init__(self, what: str, advice: str) -> None:
+        super().__init__(f"{what}; {advice}")
+        self.keys: list[int | str] = []
+
+    def with_place(self) -> str:
+        where = "".join(f"[{key!r}]" for key in reversed(self.keys))
+        return f"value{where} {self}"
+
+
 def failure_record(error: BaseException, actor: str | None) -> dict[str, Any]:
     """The record that a caller gets for what the code of an actor has raised."""
     record = error_record(error)
