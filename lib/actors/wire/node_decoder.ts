@@ -8,7 +8,7 @@
 
 import type { CodecLimits } from "../../base/codec_limits.ts";
 import { type CodecHooks, Ext, NO_BUFFERS, type RefRecord } from "./codec_hooks.ts";
-import { Decoder } from "./decoder.ts";
+import { Decoder, makeSparse } from "./decoder.ts";
 import { FastReader } from "./fast_reader.ts";
 import { malformed } from "./malformed.ts";
 import { ShapeCache } from "./shapes.ts";
@@ -97,6 +97,7 @@ export class NodeDecoder extends Decoder {
     const keys = tables.read(reader);
     if (typeof keys === "string") return keys;
     const record: Record<string, unknown> = {};
+    if (tables.hasFarIndex) makeSparse(record);
     this.remember(record);
     this.deeper();
     for (let index = 0; index < keys.length; index++) {

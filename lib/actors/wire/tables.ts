@@ -18,6 +18,7 @@
 import { isTestedRuntime } from "../../base/platform/runtime.ts";
 import { uint32At } from "./big_endian.ts";
 import type { ByteWriter } from "./byte_writer.ts";
+import { isFarIndex } from "./decoder.ts";
 import { FastReader } from "./fast_reader.ts";
 import { malformed } from "./malformed.ts";
 import { writeLongString, writeString } from "./primitive_writers.ts";
@@ -155,10 +156,12 @@ export class TableWriter {
 export class TableReader {
   /** The bytes of the keys that the current value has not repeated. */
   savedBytes = 0;
+  /** Whether the keys that were read last have one for which {@link isFarIndex} holds. */
+  hasFarIndex = false;
   readonly #maxBytes: number;
   /** The most bytes that the current value may save. */
   #room = 0;
-  #lists: KeyList[] = [];
+  #lists: (KeyList & { readonly hasFarIndex: boolean })[] = [];
   /** Reads the blocks at the end of the body, from the first string on that is in one. */
   #blocks: FastReader | undefined = undefined;
   #block = "";
@@ -191,6 +194,7 @@ export class TableReader {
     if (list === undefined) throw malformed("a list of keys is missing");
     this.savedBytes += list.bytes;
     if (this.savedBytes > this.#room) throw malformed('its keys exceed "maxMessageBytes"');
+    this.hasFarIndex = list.hasFarIndex;
     return list.keys;
   }
 
@@ -217,7 +221,8 @@ export class TableReader {
     if (this.#lists.length === MAX_LISTS || !isListable(keys)) {
       throw malformed("a list of keys is not allowed");
     }
-    this.#lists.push({ keys, bytes: reader.position - start });
+    this.hasFarIndex = keys.some((key) => isFarIndex(key, count));
+    this.#lists.push({ keys, bytes: reader.position - start, hasFarIndex: this.hasFarIndex });
     return keys;
   }
 }

@@ -29,7 +29,8 @@ test("a shape keeps only its eight newest branches", () => {
 
 test("the cache holds about a thousand keys at most, and goes on learning", () => {
   const shapes = new ShapeCache();
-  const all = Array.from({ length: 4_096 }, (_, index) => [...index.toString(8).padStart(4, "0")]);
+  const digitsOf = (index: number) => [...index.toString(8).padStart(4, "0")];
+  const all = Array.from({ length: 4_096 }, (_, index) => digitsOf(index).map((one) => `k${one}`));
   for (const keys of all) {
     shapes.learn(keys);
     assert.ok(knows(shapes, keys));
@@ -37,9 +38,10 @@ test("the cache holds about a thousand keys at most, and goes on learning", () =
   assert.ok(all.filter((keys) => knows(shapes, keys)).length <= 1_024);
 });
 
-test("long keys and objects with many keys are not kept", () => {
+test("long keys, numbers and objects with many keys are not kept", () => {
   const shapes = new ShapeCache();
-  for (const keys of [["k".repeat(32)], Array.from({ length: 65 }, (_, index) => `k${index}`)]) {
+  const many = Array.from({ length: 65 }, (_, index) => `k${index}`);
+  for (const keys of [["k".repeat(32)], ["1000"], many]) {
     shapes.learn(keys);
     assert.ok(!knows(shapes, keys));
   }

@@ -1,6 +1,7 @@
 /** The tables of a link change no value, and give a peer no way around the limits. */
 
 import assert from "node:assert/strict";
+import process from "node:process";
 import { ByteWriter } from "../../../lib/actors/wire/byte_writer.ts";
 import { DECLARED_CLASSES } from "../../../lib/actors/wire/class_rules.ts";
 import { Decoder, decodeValue, Encoder, encodeValue } from "../../../lib/actors/wire/codec.ts";
@@ -140,6 +141,20 @@ const DAMAGED: Readonly<Record<string, readonly number[]>> = {
 for (const [what, bytes] of Object.entries(DAMAGED)) {
   test(`a decoder refuses ${what}`, () => assert.throws(() => decode(bytes), MALFORMED));
 }
+
+test("a key that is a large number makes no room for the numbers below it", () => {
+  const rows = list(20_000, () => JSON.parse('{"1000":1,"2000":2,"a":3}'));
+  const tabled = encode(rows);
+  const plain = encodeValue(rows);
+  for (const read of [() => decode(tabled), () => decodeValue(plain)]) {
+    const before = process.memoryUsage().heapUsed;
+    const kept = read();
+    assert.ok(process.memoryUsage().heapUsed - before < 100_000_000 && kept); // 24 KB each: 480 MB
+  }
+  const edges = { 7: 1, 1000: 2, [2 ** 32 - 2]: 3, [2 ** 32]: 4, "1e3": 5 };
+  assertKept([edges, { ...edges }, { 1000: 1 }]);
+  assert.deepEqual(decodeValue(encodeValue(edges)), edges);
+});
 
 test("objects whose keys were left out count towards all limits", () => {
   const rows = encode(list(2_000, () => ({ ["k".repeat(64)]: [] })));
