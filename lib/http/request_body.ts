@@ -76,11 +76,12 @@ export async function readJson(
   limits: BodyLimits,
   clock: Clock,
   shares: BodyShares = {},
+  parse: typeof parseJson = parseJson,
 ): Promise<unknown> {
   const bytes = await readBytes(request, limits, clock, shares);
   const text = readText(() => decodeText(bytes));
   if (bytes.length > LARGE_BODY_BYTES) freeBytes(new Uint8Array(bytes.buffer)); // `readAll` made it
-  return text === "" ? undefined : parseJson(text, limits, shares.held);
+  return text === "" ? undefined : parse(text, limits, shares.held);
 }
 
 /** Does what {@link readJson} does, for a request that has not come through Hono. */

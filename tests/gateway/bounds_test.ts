@@ -34,7 +34,7 @@ test("gateway: values that are costly to decode are refused, also before the use
   ];
   for (const value of values) await assert.rejects(desk.note(value), { kind: "invalid-message" });
   using connection = await RawConnection.open(site.app, { version: 1, more: /a/ });
-  assert.match(`${connection.failure()?.message}`, /expected only JSON values/);
+  assert.match(`${connection.failure()?.message}`, /it holds a RegExp/);
 });
 
 test('gateway: JSON with a key "__proto__" does not reach an actor', async () => {

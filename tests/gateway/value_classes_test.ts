@@ -13,7 +13,7 @@ import {
   FrameReader,
   VERSION,
 } from "../../lib/client/protocol/frames.ts";
-import { decode, encode } from "../../lib/client/protocol/values.ts";
+import { decode, encode, encodingWith } from "../../lib/client/protocol/values.ts";
 import { toJson } from "../../lib/gateway/plain/json.ts";
 import { test } from "../harness.ts";
 import { arrived, declareBox } from "../wire/declared_classes.ts";
@@ -187,7 +187,7 @@ test("JSON refuses what a message refuses, and names the class, the place and bo
     const message = new RegExp(
       String.raw`of ${value.constructor.name} at value\.rows\[1\]\.cell, .*${cures}`,
     );
-    for (const write of [toJson, encodeValue, encode]) {
+    for (const write of [toJson, encodingWith({ classes: DECLARED_CLASSES })]) {
       const refusal = { kind: "not-encodable", message };
       assert.throws(() => write({ first: [{}], rows: [{}, { cell: value }] }), refusal);
     }
@@ -197,6 +197,58 @@ test("JSON refuses what a message refuses, and names the class, the place and bo
   }
   for (const value of [new Sorted(), Promise.resolve(1), new Blob(["a"])]) {
     assert.throws(() => toJson([value]), { kind: "not-encodable" });
+  }
+});
+
+test("JSON refuses what it would leave out or write as an empty object", () => {
+  class Id {
+    readonly #value = 1;
+    static read(id: Id) {
+      return id.#value;
+    }
+  }
+  const cases: [unknown, string][] = [
+    [new Id(), "a Id without fields of its own"],
+    [() => {}, "a function"],
+    [Symbol(), "a symbol"],
+    [/a/, "a RegExp"],
+  ];
+  for (const [cell, what] of cases) {
+    const message = new RegExp(String.raw`holds ${what} at value\.rows\[0\]\.cell, send `);
+    assert.throws(() => toJson({ rows: [{ cell }] }), { kind: "not-encodable", message });
+    assert.throws(() => toJson(cell), { kind: "not-encodable" });
+  }
+  assert.equal(toJson([{ toJSON: () => 1 }, {}, NaN, Infinity]), "[1,{},null,null]");
+});
+
+test("gateway: an integer that would be rounded is refused with its place", async () => {
+  await using site = await serving(undefined);
+  const post = async (body: string, query = "", type = "application/json") => {
+    const request = { method: "POST", body, headers: { "content-type": type } };
+    const response = await fetch(`${site.url}/actors/source/take${query}`, request);
+    return `${response.status} ${await response.text()}`;
+  };
+  const args = '[1, {"ids": [2, -1234567890123456789, 9007199254740993]}]';
+  const refusal = /^400 .*round the integer at value\[1\]\.ids\[1\], send it as a string/;
+  assert.match(await post(args), refusal);
+  assert.match(await post("", `?args=${args}`, "application/octet-stream"), refusal);
+  const kept = [2 ** 53, 2 ** 60, 1e20, "1234567890123456789", "id 1234567890123456789"];
+  assert.equal(await post(JSON.stringify(kept)), "200 null");
+  assert.equal(await post("[0.10000000000000001, 12345678901234567.5]"), "200 null");
+});
+
+test("client: a refusal names the value, and a cure that works in a client", async () => {
+  await using site = await serving(undefined);
+  await using cluster = await connect(site.url);
+  const source = await cluster.resolve("source");
+  const cases: [unknown, RegExp][] = [
+    [new Money(), /Money at value\[0\]\.cell, .*: send plain data$/],
+    [new (class Id {})(), /Id .* at value\[0\]\.cell, send the data in it instead$/],
+    [/a/, /a RegExp, send its source/],
+    [new Error("no"), /an Error, send its name/],
+  ];
+  for (const [cell, message] of cases) {
+    await assert.rejects(async () => await source["take"]!({ cell }), { message });
   }
 });
 

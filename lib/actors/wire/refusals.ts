@@ -59,13 +59,23 @@ export function described(what: string, describe: () => unknown): unknown {
   }
 }
 
+/** The refusal of a function or a symbol. */
+export function notData(value: unknown): Refusal {
+  return new Refusal(`a ${typeof value}`, "send data, or an actor's reference instead");
+}
+
+/** The refusal of an instance that would arrive as an empty object, such as a `Blob`. */
+export function withoutFields(value: object, classes: ClassRules | undefined): Refusal {
+  return new Refusal(`a ${nameOf(value)} without fields of its own`, adviceFor(value, classes));
+}
+
 /** What to do with an object that has no properties of its own. */
-export function adviceFor(value: object): string {
+export function adviceFor(value: object, classes?: ClassRules): string {
   const name = Object.prototype.toString.call(value).slice("[object ".length, -1);
   if (name.startsWith("Temporal.")) return "send it as a text: String(value)";
   if (/^(?:String|Number|Boolean|BigInt)$/.test(name)) return "send the result of its valueOf()";
   const advice = Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined;
-  return advice ?? `send the data in it instead, or ${DECLARE_IT}`;
+  return advice ?? `send the data in it instead${orDeclare(classes)}`;
 }
 
 /**
@@ -85,7 +95,7 @@ export function checkClass(
     const member = classes?.byPrototype.get(level)
       ? "toData"
       : Reflect.ownKeys(level).find((key) => key !== "constructor" && key !== zerocopy);
-    if (member !== undefined) throw wouldLose(value, String(member));
+    if (member !== undefined) throw wouldLose(value, String(member), classes);
   }
 }
 
@@ -93,7 +103,7 @@ export function checkClass(
 export function checkSubclass(value: object, classes: ClassRules | undefined): void {
   if (!isOfSubclass(value)) return;
   const [field] = Object.keys(value);
-  if (field !== undefined) throw wouldLose(value, field);
+  if (field !== undefined) throw wouldLose(value, field, classes);
   checkClass(value, classes, isOfSubclass);
 }
 
@@ -107,8 +117,13 @@ export function nameOf(value: object): string {
   return value.constructor?.name ?? "special object";
 }
 
-function wouldLose(value: object, member: string): Refusal {
-  const cure = Array.isArray(value) ? "send a plain list" : `send plain data, or ${DECLARE_IT}`;
+/** Without rules for classes, as in a client, a declaration would not help. */
+function orDeclare(classes: ClassRules | undefined): string {
+  return classes ? `, or ${DECLARE_IT}` : "";
+}
+
+function wouldLose(value: object, member: string, classes: ClassRules | undefined): Refusal {
+  const cure = Array.isArray(value) ? "send a plain list" : `send plain data${orDeclare(classes)}`;
   const advice = `which would lose its "${member}": ${cure}`;
   return new Refusal(`an instance of ${nameOf(value)}`, advice);
 }

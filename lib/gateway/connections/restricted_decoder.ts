@@ -34,6 +34,12 @@ const ACCEPTED: ReadonlySet<number> = new Set([
   Ext.formedStream,
 ]);
 
+/** The other values that clients are likely to send, and what to send instead. */
+const REFUSED: ReadonlyMap<number, string> = new Map([
+  [Ext.regexp, "a RegExp, send its source and its flags"],
+  [Ext.error, "an Error, send its name and its message"],
+]);
+
 let attach: AttachUpload = refuse;
 /** What the maps and sets of the current value cost at worst. */
 let comparisons = 0;
@@ -45,7 +51,10 @@ const decoder = new Decoder(limits, {
   attachRef: refuse,
   attachStream: (id, form) => attach(id, form),
   checkExtension(type) {
-    if (!ACCEPTED.has(type)) refuse();
+    if (ACCEPTED.has(type)) return;
+    const advice = REFUSED.get(type);
+    if (advice === undefined) refuse();
+    throw badRequest(`it holds ${advice}`);
   },
   checkEntries(count) {
     comparisons += count ** 2;

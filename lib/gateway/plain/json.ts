@@ -6,7 +6,14 @@
  */
 
 import { classFormOf, DECLARED_CLASSES } from "../../actors/wire/class_rules.ts";
-import { checkClass, checkListClass, checkSubclass, Refusal } from "../../actors/wire/refusals.ts";
+import {
+  checkClass,
+  checkListClass,
+  checkSubclass,
+  notData,
+  Refusal,
+  withoutFields,
+} from "../../actors/wire/refusals.ts";
 import { ZeroCopyDescriptor } from "../../actors/wire/zero_copy.ts";
 import { checkPlain } from "../../client/protocol/values.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
@@ -24,7 +31,7 @@ type Replace = (value: unknown, json: unknown) => unknown;
  * Where JSON has no form, `undefined` is `null`, a bigint a string, bytes are base64, a map is a
  * list of pairs, and sets and other typed arrays are lists. An error has only its known fields. An
  * instance of a declared class is written as its plain form, even if it has a `toJSON`. Any other
- * instance is refused as in a message, unless its class has a `toJSON`.
+ * instance is refused as in a message, unless its class has a `toJSON`. So is a function or symbol.
  *
  * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
  */
@@ -42,7 +49,7 @@ function stringify(value: unknown, replace: Replace): string {
   let place = "";
   function replacer(this: Record<string, unknown>, key: string, json: unknown): unknown {
     const part = this[key];
-    if (typeof part !== "object") return replace(part, json);
+    if (isScalar(part)) return replace(part, json);
     const outer = places.get(this);
     place = outer === undefined ? "value" : outer + (Array.isArray(this) ? `[${key}]` : `.${key}`);
     const written = replaceInstance(part, json, replace);
@@ -72,9 +79,14 @@ export function errorJson({ body, isExposed }: HttpError): string {
   }
 }
 
+function isScalar(value: unknown): boolean {
+  return typeof value !== "object" && typeof value !== "function" && typeof value !== "symbol";
+}
+
 /** Whether a value has only JSON's own types, within a number of levels. */
 function isSimple(value: unknown, levels: number): boolean {
-  if (typeof value !== "object" || value === null) return typeof value !== "bigint";
+  if (typeof value !== "object") return isScalar(value) && typeof value !== "bigint";
+  if (value === null) return true;
   const prototype: unknown = Object.getPrototypeOf(value);
   const isPlain = prototype === Array.prototype || prototype === Object.prototype;
   return isPlain && levels > 0 && Object.values(value).every((part) => isSimple(part, levels - 1));
@@ -95,6 +107,7 @@ function replaceHidingFields(value: unknown, json: unknown): unknown {
 
 function replace(value: unknown, json: unknown): unknown {
   if (typeof json === "bigint") return `${json}`;
+  if (typeof json === "function" || typeof json === "symbol") throw notData(json);
   if (typeof value !== "object" || value === null) return json;
   if (Object.getPrototypeOf(value) === Object.prototype) return json;
   checkPlain(value);
@@ -118,5 +131,8 @@ function checkInstance(value: object, isCollection: boolean): void {
   if (typeof toJSON === "function") return;
   if (Array.isArray(value)) return checkListClass(value, DECLARED_CLASSES);
   const isCarried = value instanceof Error || value instanceof ZeroCopyDescriptor;
-  if (!isCarried) checkClass(value, DECLARED_CLASSES);
+  if (isCarried || Object.getPrototypeOf(value) === null) return;
+  if (value instanceof RegExp) throw new Refusal("a RegExp", "send its source and its flags");
+  if (Object.keys(value).length === 0) throw withoutFields(value, DECLARED_CLASSES);
+  checkClass(value, DECLARED_CLASSES);
 }

@@ -12,13 +12,14 @@ import { EndlessRequests } from "../../http/endless_requests.ts";
 import { type HonoRequest, wantsWebSocket } from "../../http/http_app.ts";
 import { badRequest, HttpError } from "../../http/http_error.ts";
 import { NO_STORE } from "../../http/long_response_settings.ts";
-import { parseJson, readJson } from "../../http/request_body.ts";
+import { readJson } from "../../http/request_body.ts";
 import { Operation } from "../calls/operation.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
 import { followsRun } from "../calls/run_calls.ts";
-import { checkShape, type ShapeLimits } from "../../http/shape_check.ts";
+import type { ShapeLimits } from "../../http/shape_check.ts";
 import { hasMethods, isClass, type Target } from "../exposure.ts";
 import { toExposedJson, toJson } from "./json.ts";
+import { parseInput } from "./json_input.ts";
 import { EVENTS, keepIdentifying, LINES, streamResponse } from "./stream_response.ts";
 import { uploadOf } from "./upload_body.ts";
 
@@ -113,7 +114,7 @@ async function readArgs(
       `an upload and "?args" need the type application/octet-stream or ${LINES.contentType}`,
     );
   }
-  const value = checkShape(await readJson(request, limits, clock, { held }));
+  const value = await readJson(request, limits, clock, { held }, parseInput);
   if (hasMethods(kind)) return value === undefined ? [] : value;
   if (value === undefined) throw badRequest("it has no body");
   return [value];
@@ -130,7 +131,7 @@ function outputStart(request: HonoRequest): number {
 function argsInQuery(url: string, limits: ShapeLimits, held: BodyShare): unknown {
   const { search, searchParams } = new URL(url);
   if (!hasUtf8Escapes(search)) throw badRequest("the escapes in its query are not valid UTF-8");
-  return checkShape(parseJson(searchParams.get("args") ?? "[]", limits, held));
+  return parseInput(searchParams.get("args") ?? "[]", limits, held);
 }
 
 /** Whether the escaped bytes in a part of a URL are text. Parsers would garble them otherwise. */

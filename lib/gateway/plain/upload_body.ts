@@ -9,11 +9,11 @@ import { toWebStream } from "../../actors/actor/reply_stream.ts";
 import { openBody } from "../../http/body_stream.ts";
 import type { HonoRequest } from "../../http/http_app.ts";
 import { HttpError, overLimit } from "../../http/http_error.ts";
-import { type BodyLimits, inTime, parseJson, readText } from "../../http/request_body.ts";
+import { type BodyLimits, inTime, readText } from "../../http/request_body.ts";
 import { LineDecoder } from "../../base/platform/text_decoding.ts";
 import type { GatewayState } from "../calls/gateway_state.ts";
 import type { Operation } from "../calls/operation.ts";
-import { checkShape } from "../../http/shape_check.ts";
+import { parseInput } from "./json_input.ts";
 
 /**
  * Makes a stream of the bytes of a body, or of the values of its JSON lines.
@@ -70,6 +70,6 @@ function* valuesIn(lines: Iterator<string>, limits: BodyLimits): Generator<unkno
     const line = readText(() => lines.next());
     if (line.done) return;
     if (line.value.length > maxBytes) throw overLimit(413, "maxBodyBytes", maxBytes);
-    if (line.value.trim() !== "") yield checkShape(parseJson(line.value, limits));
+    if (line.value.trim() !== "") yield parseInput(line.value, limits);
   }
 }
