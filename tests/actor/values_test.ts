@@ -101,6 +101,20 @@ test("an error that throws when it is looked at is the caller's error, nobody ha
   }
 });
 
+test("isolate clone: an async iterable in a value arrives with its items only", async () => {
+  class Page {
+    data = [1, 2];
+    async *[Symbol.asyncIterator]() {
+      yield* this.data;
+    }
+  }
+  await using system = await pul.actorSystem({ isolate: "clone" });
+  const ref = await system.spawn({ receive: () => ({ page: new Page() }) });
+  const { page } = await ref.ask("list") as { page: Page };
+  assert.equal(page.data, undefined);
+  assert.deepEqual(await Array.fromAsync(page), [1, 2]);
+});
+
 test("isolate clone: what cannot be copied rejects, results and items are copied too", async () => {
   await using system = await pul.actorSystem({ isolate: "clone" });
   const shared = { list: [1] };

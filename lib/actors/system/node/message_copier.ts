@@ -20,6 +20,7 @@ import { FULL_ERRORS } from "../../wire/full_errors.ts";
 import { isTransferred, transferCopy } from "../../wire/transfer.ts";
 import type { ZeroCopyContext } from "../../wire/zero_copy.ts";
 import { copyBytes } from "../../../base/platform/byte_allocation.ts";
+import { isNodeReadable } from "../../../base/platform/stream_iterators.ts";
 import type { LocalNode } from "./local_node.ts";
 
 /** A shorter snapshot is decoded at once, unless it is for a worker and so certain to be sent. */
@@ -66,7 +67,8 @@ export class MessageCopier {
         this.#noteSpecial();
         const detached = refs.detach(value);
         if (detached !== undefined || !isStream(value)) return detached;
-        return { kind: "stream", id: this.#streams.push(value) - 1 };
+        const stream = node.clone === undefined ? value : itemsOnly(value);
+        return { kind: "stream", id: this.#streams.push(stream) - 1 };
       },
       keepStreamMessage: (message) => this.#streams.push(message) - 1,
       attachRef: (record) => refs.attachRef(record),
@@ -80,7 +82,7 @@ export class MessageCopier {
   /**
    * Copies a message as if it had crossed the network.
    *
-   * Streams are not copied, nor is a `Message` that is a stream: the copy refers to the same ones.
+   * Streams are not copied, nor is a `Message` that is a stream: the copy reads the same ones.
    * Large buffers that the sender has marked as transferred are not copied either. The method is
    * not reentrant: a getter of the message must not call it.
    *
@@ -121,4 +123,11 @@ export class MessageCopier {
     if (this.#isForLink && this.#node.interceptors === undefined) transferCopy(copy.buffer);
     return copy;
   }
+}
+
+/** Hides all but the items of an async iterable, such as a page of results, as a link does. */
+function itemsOnly(stream: object): object {
+  if ("next" in stream || stream instanceof ReadableStream || isNodeReadable(stream)) return stream;
+  const iterable = stream as AsyncIterable<unknown>; // any other stream is an iterator
+  return { [Symbol.asyncIterator]: () => iterable[Symbol.asyncIterator]() };
 }
