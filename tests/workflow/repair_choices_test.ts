@@ -23,9 +23,9 @@ class Payouts {
       await this.step(run, "read");
       for (const id of page) {
         const item = run.item(id);
-        await this.step(item, "pay", id).then(() => this.step(item, "mail", id)).catch(() => {
+        await this.step(item, "pay", id).then(() => this.step(item, "mail", id)).catch(async () => {
           failures++;
-          return this.cleanUp && this.step(item, this.cleanUp, id);
+          if (this.cleanUp) await this.step(item, this.cleanUp, id);
         });
       }
     }
@@ -110,7 +110,8 @@ test("a child goes on past a clean-up that its parent's retry names, with its fi
   payouts.down.add("mail bob");
   await using rig = await Rig.start(async (run, id?: string) => {
     if (id === undefined) {
-      return await run.item("bob").child("payout", pul.workflow("w"), { args: ["bob"] });
+      await run.item("bob").child("payout", pul.workflow("w"), { args: ["bob"] });
+      return;
     }
     await payouts.step(run, "pay", id);
     await payouts.step(run, "mail", id).catch(async (error) => {
