@@ -35,3 +35,51 @@ test("entity: warns when a collection is renamed", async () => {
   await rig.run(declare("new").push("new"));
   assert.match(rig.warnings.join(), /^a stored collection has no field any more/);
 });
+
+class Holder {
+  state = { held: undefined as unknown, count: 0 };
+  hold(value: unknown) {
+    this.state.held = value;
+  }
+  tag() {
+    Object.assign(this.state.held as object, { total: 3 });
+  }
+  count() {
+    return ++this.state.count;
+  }
+  held() {
+    return this.state.held;
+  }
+}
+
+test("entity: a call that only adds a property to a list, map, set or date fails and is undone", async () => {
+  await using rig = await Rig.start(1);
+  const holder = rig.declare(Holder).at("a");
+  const makers = [() => ["a"], () => new Map([[1, 2]]), () => new Set([1]), () => new Date(0)];
+  for (const make of [...makers, () => /a/]) {
+    await rig.run(holder.hold(make()));
+    await assert.rejects(rig.run(holder.tag()), { kind: "not-encodable", message: /"total"/ });
+    await rig.run(holder.count());
+    assert.deepEqual(await rig.run(holder.held()), make());
+  }
+});
+
+test("entity: a property on a long list fails one write, and is removed", async () => {
+  await using rig = await Rig.start(1);
+  const holder = rig.declare(Holder).at("a");
+  await rig.run(holder.hold(Array(17).fill("a")));
+  await rig.run(holder.tag());
+  await assert.rejects(rig.run(holder.count()), { kind: "not-encodable", message: /"total"/ });
+  assert.equal(await rig.run(holder.count()), 1);
+});
+
+test("entity: a stored match keeps its place and its groups, and an error its small fields", async () => {
+  await using rig = await Rig.start(1);
+  const holder = rig.declare(Holder, { idleMs: 10 }).at("a");
+  const error = Object.assign(new Error("slow down"), { status: 429 });
+  await rig.run(holder.hold(["id 42".match(/(?<id>\d+)/), error]));
+  await rig.cluster.advance(60_000);
+  const [match, stored] = await rig.run(holder.held()) as [RegExpMatchArray, typeof error];
+  assert.deepEqual(match, Object.assign(["42", "42"], { index: 3, groups: { id: "42" } }));
+  assert.equal(stored.status, 429);
+});

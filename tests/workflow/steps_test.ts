@@ -257,7 +257,7 @@ test("a step keeps its run awake, and calls are answered beside it", async () =>
 test("the mistakes of a workflow end it with an error that says what to do", async () => {
   const cases: [RegExp, (run: pul.WorkflowContext) => unknown][] = [
     [
-      /result of step "a#1": .*Response.*, use plain data/,
+      /result of step "a#1": .*Response.*, send plain data/,
       (run) => run.step("a", () => new Response()),
     ],
     [/result of step "a#1": .*function/, (run) => run.step("a", () => ({ close() {} }))],

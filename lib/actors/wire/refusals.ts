@@ -10,9 +10,6 @@
 import type { ClassRules } from "./codec_hooks.ts";
 import { zerocopy } from "./zero_copy.ts";
 
-/** The advice for a class of the user or of a library. */
-export const DECLARE_IT = "declare its class with valueClass()";
-
 /** The advice for classes that users try to send, by the name that the runtimes give them. */
 const ADVICE: Readonly<Record<string, string>> = {
   AbortController: "pass its signal with $with({ signal })",
@@ -66,12 +63,13 @@ export function notData(value: unknown): Refusal {
 
 /** The refusal of an instance that would arrive as an empty object, such as a `Blob`. */
 export function withoutFields(value: object, classes: ClassRules | undefined): Refusal {
-  return new Refusal(`a ${nameOf(value)} without fields of its own`, adviceFor(value, classes));
+  if (value.constructor === Object) return undeclared(value, classes);
+  return new Refusal(`${kindOf(value)} without fields of its own`, adviceFor(value, classes));
 }
 
 /** What to do with an object that has no properties of its own. */
 export function adviceFor(value: object, classes?: ClassRules): string {
-  const name = Object.prototype.toString.call(value).slice("[object ".length, -1);
+  const name = tagOf(value);
   if (name.startsWith("Temporal.")) return "send it as a text: String(value)";
   if (/^(?:String|Number|Boolean|BigInt)$/.test(name)) return "send the result of its valueOf()";
   const advice = Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined;
@@ -92,19 +90,24 @@ export function checkClass(
 ): void {
   for (let level = value; isLost(level);) {
     level = Object.getPrototypeOf(level);
-    const member = classes?.byPrototype.get(level)
-      ? "toData"
-      : Reflect.ownKeys(level).find((key) => key !== "constructor" && key !== zerocopy);
+    if (classes?.byPrototype.get(level)) {
+      throw undeclared(value, classes, `which extends ${nameOf(level)}: `);
+    }
+    const member = Reflect.ownKeys(level).find((key) => key !== "constructor" && key !== zerocopy);
     if (member !== undefined) throw wouldLose(value, String(member), classes);
   }
 }
 
-/** A subclass of `Date`, `Map`, `Set` or `RegExp` is sent as its base, so it must add nothing. */
+/**
+ * A `Date`, `Map`, `Set`, `RegExp` or buffer is sent as its built-in class, so nothing may be added
+ * to it. The fields of a typed array stay unseen, since the runtimes list them only with all items.
+ */
 export function checkSubclass(value: object, classes: ClassRules | undefined): void {
-  if (!isOfSubclass(value)) return;
-  const [field] = Object.keys(value);
-  if (field !== undefined) throw wouldLose(value, field, classes);
-  checkClass(value, classes, isOfSubclass);
+  const isTyped = ArrayBuffer.isView(value) && !(value instanceof DataView);
+  if (isTyped) return checkClass(value, classes, isOfTypedSubclass);
+  const field = Object.keys(value)[0];
+  if (field === undefined) return checkClass(value, classes, isOfSubclass);
+  throw isOfSubclass(value) ? wouldLose(value, field, classes) : withProperty(kindOf(value), field);
 }
 
 /** A subclass of `Array` is sent as a list. */
@@ -112,20 +115,46 @@ export function checkListClass(items: readonly unknown[], classes: ClassRules | 
   checkClass(items, classes, isOfListSubclass);
 }
 
-/** The name of an object's class, for an error. */
-export function nameOf(value: object): string {
-  return value.constructor?.name ?? "special object";
+/** The name of an object's class with its article, such as "an AbortSignal". */
+export function kindOf(value: object): string {
+  const name = nameOf(value);
+  return `${/^[AEIO]/.test(name) ? "an" : "a"} ${name}`;
+}
+
+/** Refuses a property that was added to a built-in object. `kind` is such as "a list". */
+export function withProperty(kind: string, name: string | undefined): Refusal {
+  return new Refusal(`${kind} with a property "${name}"`, "send an object that has both");
+}
+
+/** Refuses an instance of an undeclared class. `reason` comes before the advice. */
+export function undeclared(
+  value: object,
+  classes: ClassRules | undefined,
+  reason: string = "",
+): Refusal {
+  if (value.constructor === Object && hasOwnClass(value)) {
+    const what = "an object that inherits from another";
+    return new Refusal(what, `${reason}send the fields of both in a plain object`);
+  }
+  const cure = Array.isArray(value) ? "send a plain list" : `send plain data${orDeclare(classes)}`;
+  return new Refusal(`an instance of ${nameOf(value)}`, reason + cure);
+}
+
+function nameOf(value: object): string {
+  return value.constructor?.name || tagOf(value);
+}
+
+function tagOf(value: object): string {
+  return Object.prototype.toString.call(value).slice(8, -1); // from "[object Name]"
 }
 
 /** Without rules for classes, as in a client, a declaration would not help. */
 function orDeclare(classes: ClassRules | undefined): string {
-  return classes ? `, or ${DECLARE_IT}` : "";
+  return classes ? ", or declare its class with valueClass()" : "";
 }
 
 function wouldLose(value: object, member: string, classes: ClassRules | undefined): Refusal {
-  const cure = Array.isArray(value) ? "send a plain list" : `send plain data${orDeclare(classes)}`;
-  const advice = `which would lose its "${member}": ${cure}`;
-  return new Refusal(`an instance of ${nameOf(value)}`, advice);
+  return undeclared(value, classes, `which would lose its "${member}": `);
 }
 
 /** Whether an object has a prototype other than that of `Object`, in whichever realm. */
@@ -137,6 +166,12 @@ function hasOwnClass(value: object): boolean {
 /** Whether an object's class extends another one than `Object`. */
 function isOfSubclass(value: object): boolean {
   return Object.getPrototypeOf(Object.getPrototypeOf(value)) !== Object.prototype;
+}
+
+/** Whether a typed array's class is neither built in nor a `Buffer`, of Node or of a polyfill. */
+function isOfTypedSubclass(value: object): boolean {
+  const prototype: object = Object.getPrototypeOf(value);
+  return !Object.hasOwn(prototype, "BYTES_PER_ELEMENT") && !Object.hasOwn(prototype, "readUInt8");
 }
 
 /** Whether an object's class extends `Array`, whose prototype is a list in every realm. */

@@ -111,6 +111,7 @@ function replace(value: unknown, json: unknown): unknown {
   if (typeof value !== "object" || value === null) return json;
   if (Object.getPrototypeOf(value) === Object.prototype) return json;
   checkPlain(value);
+  if (ArrayBuffer.isView(value)) checkSubclass(value, DECLARED_CLASSES);
   if (value instanceof Uint8Array) return value.toBase64();
   if (value instanceof ArrayBuffer) return new Uint8Array(value).toBase64();
   if (value instanceof DataView) {

@@ -145,10 +145,10 @@ test("encodeValue keeps a Buffer as one, with memory of its own", () => {
   assert.ok(!Buffer.isBuffer(copyOf(Uint8Array.of(1))));
 });
 
-test("encodeValue keeps the texts of a text match, as it is stored", () => {
+test("encodeValue keeps all of a text match but its input, as it is stored", () => {
   const copy = copyOf("2026-01".match(/(\d+)-/)) as unknown[];
   assert.deepEqual([...copy], ["2026-", "2026"]);
-  assert.deepEqual(Object.keys(copy), ["0", "1"]);
+  assert.deepEqual(Object.keys(copy), ["0", "1", "index", "groups"]);
 });
 
 test("encodeValue refuses functions and symbols, and says where they are", () => {

@@ -1,8 +1,10 @@
 /** What cannot be sent is refused with its place in the message, and with what to send instead. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
+import { DECLARED_CLASSES } from "../../../lib/actors/wire/class_rules.ts";
 import { isPulsingError } from "../../../lib/base/errors.ts";
-import { encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { decodeValue, encodeValue } from "../../../lib/actors/wire/codec.ts";
 import { test } from "../../harness.ts";
 
 const REFUSED: readonly (readonly [what: string, value: unknown, advice: RegExp])[] = [
@@ -16,7 +18,7 @@ const REFUSED: readonly (readonly [what: string, value: unknown, advice: RegExp]
   ["a response", new Response("a"), /its status.*its body/],
   ["a blob", new Blob(["a"]), /stream\(\)/],
   ["a form", new FormData(), /\[\.\.\.form\]/],
-  ["a signal", new AbortController().signal, /\$with\(\{ signal \}\)/],
+  ["a signal", new AbortController().signal, /an AbortSignal.*\$with\(\{ signal \}\)/],
   ["a writable stream", new WritableStream(), /ReadableStream/],
   ["a weak map", new WeakMap(), /send a Map/],
   ["a weak reference", new WeakRef({}), /what it refers to/],
@@ -32,6 +34,26 @@ const REFUSED: readonly (readonly [what: string, value: unknown, advice: RegExp]
       next = 2;
     })(),
     /"next"/,
+  ],
+  ...[new Map(), new Set(), new Date(0), /a/, new ArrayBuffer(1)].map((value) =>
+    [
+      `a named property of ${value.constructor.name}`,
+      Object.assign(value, { total: 9 }),
+      /with a property "total".*an object that has both/,
+    ] as const
+  ),
+  [
+    "a typed array of a class with a method",
+    new (class Vector extends Float32Array {
+      norm() {}
+    })(2),
+    /Vector.*would lose its "norm"/,
+  ],
+  ["an heir of defaults", Object.create({ size: 1 }), /inherits from.*in a plain object/],
+  [
+    "an heir of defaults that has fields",
+    Object.assign(Object.create({ size: 1 }), { page: 2 }),
+    /inherits from.*"size".*in a plain object/,
   ],
   ["a key that is none", JSON.parse('{"__proto__": 1}'), /rename it/],
   ["a detached buffer", detached(), /already been transferred/],
@@ -50,6 +72,17 @@ for (const [what, value, advice] of REFUSED) {
     });
   });
 }
+
+test("encodeValue takes a Buffer, and a subclass of a typed array that adds nothing", () => {
+  const sent = [Buffer.from("a"), Buffer.alloc(1), new (class extends Int8Array {})(1)];
+  assert.deepEqual(decodeValue(encodeValue(sent)), [sent[0], sent[1], new Int8Array(1)]);
+});
+
+test("encodeValue names the declared class that a refused instance extends", () => {
+  const link = Object.assign(new (class Link extends URL {})("https://example.org"), { rank: 1 });
+  const encode = () => encodeValue(link, undefined, { classes: DECLARED_CLASSES });
+  assert.throws(encode, /an instance of Link at value, which extends URL: send plain data/);
+});
 
 function detached(): ArrayBuffer {
   const buffer = new ArrayBuffer(8);

@@ -280,13 +280,11 @@ test("an undeclared instance is refused if its class is more than its fields", (
     [new WithGetter(), "twice"],
     [new WithJson(), "toJSON"],
     [new Iterable(), "Symbol(Symbol.iterator)"],
-    [new OfDeclared(), "toData"],
     [new ZonedDate(), "zone"],
     [new Names(), "has"],
     [new MoreNames(), "has"],
     [new Tags(), "limit"],
     [new Pattern("a"), "test"],
-    [Object.assign(Object.create({ inherited: 1 }), { own: 2 }), "inherited"],
   ];
   for (const [value, member] of losses) {
     const parts = [value.constructor.name, "value.rows[1]", `"${member}"`, "valueClass()"];
@@ -298,6 +296,7 @@ test("an undeclared instance is refused if its class is more than its fields", (
       parts.join(),
     );
   }
+  assert.throws(() => encode(new OfDeclared()), /OfDeclared at value, which extends .*valueClass/);
 });
 
 test("an undeclared instance that has nothing to lose arrives as plain data", () => {

@@ -4,7 +4,7 @@
  *
  * A snapshot lists every object of the state with its direct contents. The check after each call
  * compares these by identity, so it costs nothing for the length of texts, and allocates nothing
- * for objects and lists. The state stays plain data: there are no proxies in it.
+ * for objects. The state stays plain data: there are no proxies in it.
  *
  * @module
  */
@@ -13,6 +13,7 @@ import { ActorRef } from "../../../actors/actor/actor_ref.ts";
 import { refOfProxy } from "../../../actors/actor/classes/proxy.ts";
 import { isSameBytes } from "../../../base/platform/byte_comparison.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
+import { hasMatchName, namesOf } from "../../../actors/wire/array_properties.ts";
 import { classFormOf } from "../../../actors/wire/class_rules.ts";
 import { bytesOf } from "../../../actors/wire/zero_copy.ts";
 import { InstanceChecks } from "./instance_check.ts";
@@ -22,6 +23,11 @@ type Fields = Record<string, unknown>;
 
 /** A value of at most this size is compared faster than the clock is read. */
 const SMALL_SIZE = 16;
+/**
+ * The longest list that each comparison checks for named properties, which cannot be stored. The
+ * runtimes list them only with all items, at up to ten times the cost of comparing those.
+ */
+const MAX_CHECKED_ITEMS = 16;
 /** The size that each part of a declared instance counts for, since `toData` makes it anew. */
 const INSTANCE_PART_SIZE = 8;
 /**
@@ -34,7 +40,7 @@ export interface Part {
   readonly value: object;
   /** Whether its direct contents are as they were. */
   matches(): boolean;
-  /** Puts those contents back. An error and an instance of a declared class cannot. */
+  /** Puts those contents back. An error, a match and an instance of a declared class cannot. */
   restore?(): void;
 }
 
@@ -57,7 +63,7 @@ export class Snapshot {
     for (const value of found) {
       if (value instanceof ActorRef || refOfProxy(value) !== undefined) continue;
       if (ignored?.has(value)) continue;
-      if (Array.isArray(value)) this.#addList(value, found);
+      if (Array.isArray(value) && !hasMatchName(value)) this.#addList(value, found);
       else if (isPlain(value)) this.#addObject(value, found);
       else this.#addOther(value, found);
     }
@@ -179,6 +185,7 @@ export class Snapshot {
     for (let at = 0; at < flat.length;) {
       const list = flat[at] as unknown[]; // as `#addList` has laid them out
       if (list.length !== flat[at + 1]) return false;
+      if (list.length <= MAX_CHECKED_ITEMS && namesOf(list).length > 0) return false;
       at += 2;
       for (let index = 0; index < list.length; index++) {
         if (!isSame(list[index], flat[at + index])) return false;
@@ -220,7 +227,7 @@ function listPart(value: object, items: readonly unknown[]): Part {
     list.length = 0;
     for (const item of items) list.push(item);
   };
-  return { value, matches: () => areSame(list, items), restore };
+  return withoutProperties({ value: list, matches: () => areSame(list, items), restore }, namesOf);
 }
 
 function otherPart(value: object, contents: readonly unknown[]): Part {
@@ -232,10 +239,26 @@ function otherPart(value: object, contents: readonly unknown[]): Part {
   if (value instanceof Date) {
     const time = value.getTime();
     const matches = () => Object.is(value.getTime(), time);
-    return { value, matches, restore: () => value.setTime(time) };
+    return withoutProperties({ value, matches, restore: () => value.setTime(time) }, Object.keys);
   }
   const matches = () => areSame(contentsOf(value), contents);
-  return { value, matches, restore: () => refill(value, contents) };
+  if (!(value instanceof Map || value instanceof Set)) return { value, matches };
+  return withoutProperties({ value, matches, restore: () => refill(value, contents) }, Object.keys);
+}
+
+/** Makes a part count each named property as a change, since its object can store none. */
+function withoutProperties<T extends object>(
+  { value, matches, restore }: Required<Part> & { readonly value: T },
+  namesIn: (value: T) => readonly string[],
+): Part {
+  return {
+    value,
+    matches: () => matches() && namesIn(value).length === 0,
+    restore() {
+      for (const name of namesIn(value)) Reflect.deleteProperty(value, name);
+      restore();
+    },
+  };
 }
 
 /** Gives a set or a map the contents that {@link contentsOf} has returned. */

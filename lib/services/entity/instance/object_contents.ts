@@ -5,12 +5,13 @@
  * @module
  */
 
-/** The direct contents of an object that is no list. A buffer and a date have none. */
+/** The direct contents of an object, or of a list with named properties. A buffer and a date have none. */
 export function contentsOf(value: object): readonly unknown[] {
   if (value instanceof Set) return [...value];
   if (value instanceof Map) return [...value.keys(), ...value.values()];
   if (isBuffer(value) || value instanceof Date) return [];
   const contents: unknown[] = value instanceof Error ? [value.message, value.cause] : [];
+  if (Array.isArray(value)) contents.push(value.length);
   for (const name in value) contents.push(name, Reflect.get(value, name));
   return contents;
 }
