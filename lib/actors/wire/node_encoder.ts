@@ -1,11 +1,12 @@
 /**
  * The encoder on a node. It adds to `encoder.ts` what the client for browsers never sends: buffers
- * beside the body, and the tables of a link.
+ * beside the body, and the tables of a link. It also has the refusals that only a node needs.
  *
  * @module
  */
 
 import type { CodecLimits } from "../../base/codec_limits.ts";
+import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import type { ByteWriter } from "./byte_writer.ts";
 import { type CodecHooks, Ext, NO_BUFFERS, NODE_BUFFER, UINT8_VIEW } from "./codec_hooks.ts";
 import { Encoder } from "./encoder.ts";
@@ -13,11 +14,14 @@ import {
   type OutOfBand,
   writeBuffer,
   writeCount,
+  writeFloatExt,
   writeIfSimple,
   writeIfSmall,
 } from "./primitive_writers.ts";
+import { kindOf, Refusal, undeclared } from "./refusals.ts";
 import type { TableWriter } from "./tables.ts";
-import { LOCAL_RULES, type ZeroCopyMode } from "./zero_copy.ts";
+import type { Message } from "./typed_message.ts";
+import { LOCAL_RULES, zerocopy, ZeroCopyDescriptor, type ZeroCopyMode } from "./zero_copy.ts";
 
 /** A value with no more objects and items of lists than this does not repay the tables. */
 const FEW_PARTS = 16;
@@ -35,6 +39,7 @@ const MAX_LEADING_FLOATS = 65_536;
 export class NodeEncoder extends Encoder {
   /** The bytes of the keys that the last value has not repeated. */
   savedBytes = 0;
+  readonly #hooks: CodecHooks | undefined;
   readonly #outOfBand: LargeBuffers;
   /** Whether buffers of this value may be sent beside the body. */
   #isOutOfBand = false;
@@ -45,6 +50,7 @@ export class NodeEncoder extends Encoder {
   /** @param tables Absent: the result is plain MessagePack, as it must be in storage. */
   constructor(limits: CodecLimits, hooks?: CodecHooks, tables?: TableWriter) {
     super(limits, hooks);
+    this.#hooks = hooks;
     this.#outOfBand = new LargeBuffers(limits, hooks);
     this.#tables = tables;
   }
@@ -106,6 +112,24 @@ export class NodeEncoder extends Encoder {
     writeBuffer(this.writer, value, this.#isOutOfBand ? this.#outOfBand : undefined);
   }
 
+  override message(message: Message): void {
+    const id = message.isStream ? this.#hooks?.keepStreamMessage?.(message) : undefined;
+    if (id === undefined) super.message(message);
+    else writeFloatExt(this.writer, Ext.stream, id);
+  }
+
+  override instance(value: object): void {
+    const hooks = this.#hooks;
+    if (hooks?.refusesInstances) throw undeclared(value, hooks.classes);
+    if (!hooks?.hasValueForms && isCollectionIterator(value)) {
+      throw new Refusal("an iterator", "send a list of its items: [...iterator]");
+    }
+    if (hooks?.zeroCopy?.mode === "force" && !isZeroCopy(value) && !isCollectionIterator(value)) {
+      throw new Refusal(`${kindOf(value)} that is not zero-copy`, "send plain data in its place");
+    }
+    super.instance(value);
+  }
+
   /** Counts some parts, and returns the tables once the value has turned out to be large. */
   #tablesAfter(parts: number): TableWriter | undefined {
     this.#partsLeft -= parts;
@@ -116,6 +140,10 @@ export class NodeEncoder extends Encoder {
     if (typeof item === "string") tables.string(this.writer, item);
     else if (!writeIfSimple(this.writer, item)) this.at(place, item);
   }
+}
+
+function isZeroCopy(value: object): boolean {
+  return value instanceof ZeroCopyDescriptor || typeof Reflect.get(value, zerocopy) === "function";
 }
 
 /** Writes the fractions with which a list begins, as in an embedding, and counts them. */

@@ -21,8 +21,9 @@ export interface Random {
 
 const POOL_WORDS = 1024;
 /** Shared by all calls of {@link randomId}, which are synchronous. */
-const idBytes: Uint8Array = /* @__PURE__ */ new Uint8Array(16);
-const idWords: DataView = /* @__PURE__ */ new DataView(idBytes.buffer);
+const idBuffer: ArrayBuffer = /* @__PURE__ */ new ArrayBuffer(16);
+const idBytes: Uint8Array = /* @__PURE__ */ new Uint8Array(idBuffer);
+const idWords: DataView = /* @__PURE__ */ new DataView(idBuffer);
 
 /**
  * Cryptographic random numbers of the machine, fetched in blocks of 4 KiB.
