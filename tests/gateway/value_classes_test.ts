@@ -208,7 +208,7 @@ test("JSON refuses what it would leave out or write as an empty object", () => {
     }
   }
   const cases: [unknown, string][] = [
-    [new Id(), "a Id without fields of its own"],
+    [new Id(), "an Id without fields of its own"],
     [() => {}, "a function"],
     [Symbol(), "a symbol"],
     [/a/, "a RegExp"],
