@@ -10,6 +10,7 @@
 
 import { isNodeBuffer, toNodeBuffer } from "../../base/platform/node_buffer.ts";
 import { shown } from "../../base/options.ts";
+import { namesOf } from "./array_properties.ts";
 import { BARE_BUFFER, VIEWS } from "./codec_hooks.ts";
 import { ZeroCopyDescriptor } from "./zero_copy.ts";
 
@@ -242,6 +243,7 @@ interface Search {
 function find(value: unknown, search: Search): void {
   if (typeof value !== "object" || value === null || search.seen.has(value)) return;
   search.seen.add(value);
+  if (isOfSubclass(value)) return;
   const isBuffer = value instanceof ArrayBuffer;
   if (isBuffer || ArrayBuffer.isView(value)) {
     const buffer = isBuffer ? value : value.buffer;
@@ -276,23 +278,39 @@ function rebuild(value: unknown, work: Rebuilding): unknown {
   if (made !== undefined) return made;
   const span = work.spans.get(value);
   if (span !== undefined) return remember(value, viewOf(value, span, work.moved), work);
+  if (isOfSubclass(value)) return value;
   if (Array.isArray(value)) {
     const items = remember(value, [] as unknown[], work);
     for (const item of value) items.push(rebuild(item, work));
-    return items;
+    return withProperties(items, value, namesOf(value));
   }
   if (value instanceof Map) {
     const map = remember(value, new Map<unknown, unknown>(), work);
     for (const [key, item] of value) map.set(rebuild(key, work), rebuild(item, work));
-    return map;
+    return withProperties(map, value, Object.keys(value));
   }
   if (value instanceof Set) {
     const set = remember(value, new Set<unknown>(), work);
     for (const item of value) set.add(rebuild(item, work));
-    return set;
+    return withProperties(set, value, Object.keys(value));
   }
   if (value instanceof ZeroCopyDescriptor) return remember(value, ofDescriptor(value, work), work);
   return isPlain(value) ? ofPlain(value, work) : value;
+}
+
+/** A copy of such a value would lose its class, so it is left for the encoder to send or refuse. */
+function isOfSubclass(value: object): boolean {
+  const Base = [Array, Map, Set, ...VIEWS].find((Class) => value instanceof Class);
+  if (Base === undefined || isNodeBuffer(value)) return false;
+  return Object.getPrototypeOf(value) !== Base.prototype;
+}
+
+/** Gives the copy of a collection the named properties too, which the encoder sends or refuses. */
+function withProperties(copy: object, value: object, names: readonly string[]): object {
+  for (const name of names) {
+    Object.defineProperty(copy, name, { ...Object.getOwnPropertyDescriptor(value, name) });
+  }
+  return copy;
 }
 
 function remember<T>(value: object, made: T, { made: all }: Rebuilding): T {

@@ -172,3 +172,20 @@ test("claimTransferred reports each transferred buffer once, and moves none", ()
   assert.equal(bytes.length, 8);
   assert.deepEqual(claimTransferred([bytes]), [{ bytes, isOwn: false }]);
 });
+
+test("transfer strips no collection of its class or its properties", () => {
+  class Ranking extends Map {}
+  class Tensor extends Float32Array {}
+  const bytes = new Uint8Array(8);
+  const value = {
+    ranking: new Ranking(),
+    hits: Object.assign(["a", bytes], { total: 3 }),
+    seen: Object.assign(new Set(), { since: 1 }),
+  };
+  const moved = transfer(value, [bytes.buffer]);
+  assert.equal(moved.ranking, value.ranking);
+  assert.deepEqual([moved.hits.total, moved.seen.since, moved.hits[1]!.length], [3, 1, 8]);
+  const tensor = new Tensor(2);
+  assert.throws(() => transfer(tensor, [tensor.buffer]), TypeError);
+  assert.equal(tensor.length, 2);
+});
