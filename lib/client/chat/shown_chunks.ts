@@ -175,7 +175,10 @@ function keptOf(all: Emitted[], isKept: (one: Emitted, index: number) => boolean
   const left = new Set(kept.flatMap(idsBegunBy));
   const lost = new Set(all.flatMap(idsBegunBy).filter((id) => !left.has(id)));
   if (lost.size === 0) return kept;
-  return keptOf(kept, ({ chunk }) => !lost.has(chunk.toolCallId) && !lost.has(chunk.approvalId));
+  return keptOf(
+    kept,
+    ({ chunk }) => !lost.has(chunk["toolCallId"]) && !lost.has(chunk["approvalId"]),
+  );
 }
 
 function idsBegunBy({ chunk: { type, toolCallId, approvalId } }: Emitted): unknown[] {
