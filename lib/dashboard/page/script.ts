@@ -11,8 +11,11 @@
 export const SCRIPT: string = String.raw`
 const POLL_MS = 1000, TYPING_MS = 250, TIMEOUT_MS = 15000, MAX_ITEMS = 500, MAX_ITEM_LENGTH = 100000;
 const OUTCOME_MS = 8000;
-const [content, offline, login, outcome, choice] = ["content", "offline", "login", "outcome", "choice"]
-  .map((id) => document.getElementById(id));
+const content = document.getElementById("content");
+const offline = document.getElementById("offline");
+const login = document.getElementById("login");
+const outcome = document.getElementById("outcome");
+const choice = document.getElementById("choice");
 const root = document.documentElement;
 const clock = new Intl.DateTimeFormat([], { timeStyle: "medium", hourCycle: "h23" });
 const calendar = new Intl.DateTimeFormat([], { dateStyle: "short", timeStyle: "short" });
