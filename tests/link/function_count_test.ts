@@ -8,7 +8,7 @@ import { mixedTest } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";
 
 /** On both sides together. Each bound is a little above the count, so that a small change fits. */
-const MOST_FUNCTIONS = { remote: 193, worker: 355, pool: 372, map: 431 };
+const MOST_FUNCTIONS = { remote: 189, worker: 345, pool: 362, map: 421 };
 
 mixedTest(
   "a call to a node, a thread or a pool enters no more functions than it needs",

@@ -17,6 +17,7 @@ import { DECLARED_CLASSES } from "../../wire/class_rules.ts";
 import { type CodecHooks, Decoder, Encoder } from "../../wire/codec.ts";
 import { EncodedArguments } from "../../wire/encoded_arguments.ts";
 import { FULL_ERRORS } from "../../wire/full_errors.ts";
+import { TableReader, TableWriter } from "../../wire/tables.ts";
 import { isTransferred, transferCopy } from "../../wire/transfer.ts";
 import type { ZeroCopyContext } from "../../wire/zero_copy.ts";
 import { copyBytes } from "../../../base/platform/byte_allocation.ts";
@@ -74,9 +75,13 @@ export class MessageCopier {
       attachRef: (record) => refs.attachRef(record),
       attachStream: (id) => this.#streams[id],
     };
-    this.#encoder = new Encoder(limits, hooks);
-    this.#decoder = new Decoder(limits, hooks);
-    this.#snapshotDecoder = new Decoder(limits);
+    // A link to a thread sends these very bytes, so they get the tables that it would give them. It
+    // also limits their size.
+    const hasTables = distance === "worker";
+    const tableReader = () => hasTables ? new TableReader(Infinity) : undefined;
+    this.#encoder = new Encoder(limits, hooks, hasTables ? new TableWriter() : undefined);
+    this.#decoder = new Decoder(limits, hooks, tableReader());
+    this.#snapshotDecoder = new Decoder(limits, undefined, tableReader());
   }
 
   /**
@@ -98,7 +103,7 @@ export class MessageCopier {
       const staysEncoded = this.#isForLink || writer.pending >= MIN_SNAPSHOT_BYTES;
       if (role === "snapshot" && isPlain && staysEncoded) {
         const bytes = copyBytes(writer.bytes.subarray(writer.indexOf(0), writer.position));
-        return new EncodedArguments(bytes, this.#encoder.objects, this.#snapshotDecoder);
+        return new EncodedArguments(bytes, this.#encoder, this.#snapshotDecoder);
       }
       const copy = this.#decoder.decode(writer.bytes, writer.indexOf(0), writer.position, buffers);
       if (this.#streams.length > 0) noteAnswerStreams(copy, answerStreamsOf(message) ?? []);
