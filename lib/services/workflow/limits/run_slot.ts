@@ -15,7 +15,6 @@
 
 import { cancelled } from "../errors.ts";
 import type { Outbox } from "../messages/outbox.ts";
-import { exactId } from "../messages/run_calls.ts";
 import type { OwningRun } from "../owning_run.ts";
 import { confirmClaim, sendChange } from "./limiter_calls.ts";
 import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
@@ -188,7 +187,7 @@ export class RunSlot {
    */
   #ticket({ key, number, since, claim }: StoredRunSlot): RunTicket {
     const { uid = "", at: startedAt = 0 } = this.#run.journal.history.start ?? {};
-    const ticket = { ...exactId(this.#run.env.entity.key), uid, number, key, startedAt, since };
+    const ticket = { id: this.#run.env.entity.key, uid, number, key, startedAt, since };
     if (claim === undefined) return ticket;
     return { ...ticket, claim: claim.number, ...(number === 1 && { overlap: claim.overlap }) };
   }

@@ -25,10 +25,10 @@ const MAX_BATCH_ITEMS = 256;
 /** The most bytes in one batch. A larger item travels alone. */
 const MAX_BATCH_BYTES = 262_144;
 
-/** The id of a run, in a form that survives messages and storages. */
+/** The id of a run, as another entity stores it. */
 export interface ExactId {
   readonly id: EntityKey;
-  /** The id as JSON, only if it has half of a surrogate pair, which releases up to 0.7.0 lose. */
+  /** The id as JSON. Releases up to 0.7.0 have stored it if `id` lost half of a surrogate pair. */
   readonly idJson?: string | undefined;
 }
 
@@ -50,12 +50,6 @@ interface Item extends PromiseWithResolvers<unknown> {
  */
 class NodeBatches {
   readonly waiting = new Map<string, Item[]>();
-}
-
-/** Returns the fields by which another entity can call a run back. */
-export function exactId(id: EntityKey): ExactId {
-  const isIntact = [id].flat().every((part) => part.isWellFormed());
-  return isIntact ? { id } : { id, idJson: JSON.stringify(id) };
 }
 
 /** Calls a method of another run's entity, which returns an `Answer`. */
