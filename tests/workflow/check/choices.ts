@@ -1,11 +1,7 @@
 /** Answers the refusal of a retry that asks for `keep` or `repeat`, as an operator would. */
 
+import { namesToChoose } from "../../../lib/services/workflow/run_handle.ts";
 import type * as pul from "../../../mod.ts";
-
-/** The names that a refusal wants in `keep` or `repeat`; none if it has another reason. */
-export function namesToChoose(refusal: unknown): string[] {
-  return JSON.parse(/put each of (\[.*?\])/.exec(`${refusal}`)?.[1] ?? "[]");
-}
 
 /**
  * Tries a retry, and adds each name that its refusals list. Returns the accepted options.
