@@ -36,6 +36,10 @@ const ENDINGS: Record<string, [pul.RunState, Code]> = {
       while (!signal.aborted) await book(run);
     },
   ],
+  "cuts a step short because of run.signal": ["cancelled", async (run) => {
+    await book(run);
+    await run.step("mail", () => run.signal.aborted ? "some" : "all", FIRM);
+  }],
   "loses a step to a signal that is derived from run.signal": ["cancelled", async (run) => {
     const signal = AbortSignal.any([run.signal]);
     await book(run);

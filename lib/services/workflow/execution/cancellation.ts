@@ -17,7 +17,8 @@
  */
 
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
-import { runInEnvelope } from "../../../actors/actor/current_call.ts";
+import { currentEnvelope, runInEnvelope } from "../../../actors/actor/current_call.ts";
+import { Attempt } from "../attempt/attempt.ts";
 import { cancelled, ended } from "../errors.ts";
 import type { Entry } from "../journal/entry.ts";
 import { nameOf } from "../journal/step_keys.ts";
@@ -59,8 +60,10 @@ export class Cancellation {
 
   /** Gives the workflow its `run.signal`. */
   readonly takeSignal = (): AbortSignal => {
+    const { signal } = this.#controller;
     this.#isSignalTaken = true;
-    return this.#controller.signal;
+    if (signal.aborted && currentEnvelope()?.payload instanceof Attempt) this.#recordSeen();
+    return signal;
   };
 
   /**
@@ -68,7 +71,8 @@ export class Cancellation {
    * derived another from it, as with `AbortSignal.any`, and no use of that one can be observed.
    */
   get hasReached(): boolean {
-    if (this.#run.journal.history.cancel === "thrown") return true;
+    const { cancel, isCancelSeen } = this.#run.journal.history;
+    if (cancel === "thrown" || isCancelSeen) return true;
     return this.#isSignalTaken && this.#controller.signal.aborted;
   }
 
@@ -151,6 +155,13 @@ export class Cancellation {
       if (child !== undefined) this.#target.reject(child, "aborted", ended(this.#run.env.label));
     }
     if (this.#isCleaningUp) this.#heldEnding = ending;
+  }
+
+  /** Tells later replays that a step may have stopped early. Its result is stored after this. */
+  #recordSeen(): void {
+    const { journal } = this.#run;
+    const { cancel, isCancelSeen, end } = journal.history;
+    if (cancel === "asked" && !isCancelSeen && !end) journal.add({ kind: "cancelSeen" });
   }
 
   /** Whether a cancelled child has not ended, or a step is pending that a cancel does not abort. */
