@@ -19,6 +19,14 @@ export interface Flag {
 /** Flags by their names. */
 export type Flags = Readonly<Record<string, Flag>>;
 
+/** A flag with its value, or a word. */
+interface Token {
+  readonly name?: string;
+  readonly value: string | undefined;
+  /** Whether the value is joined to its flag, as in `--keep=--note`. */
+  readonly inlineValue?: boolean | undefined;
+}
+
 const UNITS_MS: Readonly<Record<string, number>> = {
   ms: 1,
   s: 1_000,
@@ -33,10 +41,10 @@ export class Arguments {
   readonly #values = new Map<string, string[]>();
 
   constructor(args: readonly string[], flags: Flags) {
-    for (const { name, value } of tokensOf(args, flags)) {
+    for (const { name, value, inlineValue } of tokensOf(args, flags)) {
       if (name === undefined) this.words.push(value ?? "");
       else {
-        checkFlag(name, value, flags);
+        checkFlag(name, { value, inlineValue }, flags);
         this.#values.set(name, [...this.all(name), value ?? ""]);
       }
     }
@@ -89,10 +97,7 @@ function chosen<T extends string>(name: string, text: string, choices: readonly 
 }
 
 /** Splits arguments into flags and words, which have no name. Nothing is checked. */
-export function tokensOf(
-  args: readonly string[],
-  flags: Flags,
-): readonly { readonly name?: string; readonly value: string | undefined }[] {
+export function tokensOf(args: readonly string[], flags: Flags): readonly Token[] {
   const options = Object.fromEntries(
     Object.entries(flags).map(([name, { value, short }]) =>
       [name, { type: value ? "string" : "boolean", ...(short && { short }) }] as const
@@ -146,7 +151,7 @@ function jsonOrWord(text: string, where: string): unknown {
   }
 }
 
-function checkFlag(name: string, value: string | undefined, flags: Flags): void {
+function checkFlag(name: string, { value, inlineValue }: Token, flags: Flags): void {
   if (name === "passphrase") {
     throw misused(
       name,
@@ -156,7 +161,7 @@ function checkFlag(name: string, value: string | undefined, flags: Flags): void 
   const flag = Object.hasOwn(flags, name) ? flags[name] : undefined;
   if (flag === undefined) throw misused(name, "the command has no such option");
   if (flag.value === undefined && value !== undefined) throw misused(name, "it takes no value");
-  const isMissing = value === undefined || value.startsWith("--");
+  const isMissing = value === undefined || (!inlineValue && value.startsWith("--"));
   if (flag.value !== undefined && isMissing) throw misused(name, `expected <${flag.value}>`);
 }
 

@@ -103,7 +103,7 @@ export class Output {
       ? `the actor threw ${thrown.errorName ?? "an error"}: `
       : "";
     const lines = [`pulsing: ${name}${error.message}${code}`, JSON.stringify(error.details), hint];
-    lines.push(choiceFlags(keepOrRepeat));
+    lines.push(choiceFlags(keepOrRepeat, namesToChoose(thrown, "onlyRepeat")));
     const text = this.isJson ? JSON.stringify({ error }) : lines.filter(Boolean).join("\n");
     this.#terminal.writeError(`${escapeInLines(text)}\n`);
   }

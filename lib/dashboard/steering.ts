@@ -57,8 +57,12 @@ export interface RunCommand extends RetryOptions {
 }
 
 /** A retry that goes on once the viewer has put each of the names into `keep` or `repeat`. */
-export interface OpenChoice extends RunCommand {
+export interface OpenChoice extends RunCommand, AskedNames {}
+
+interface AskedNames {
   readonly names: readonly string[];
+  /** Those of the names that cannot be kept. */
+  readonly onlyRepeat: readonly string[];
 }
 
 interface EventCommand extends Pick<RunCommand, "workflow" | "id"> {
@@ -145,7 +149,7 @@ async function changeRun(system: ActorSystem, command: RunCommand): Promise<stri
   };
   if (kind === "retryRun") {
     const outcome = await retryOrAsk(system, { ...run, from, onlyItem, keep, repeat });
-    return isText(outcome) ? outcome : { ...command, names: outcome };
+    return isText(outcome) ? outcome : { ...command, ...outcome };
   }
   const paused = await cancelRun(system, run);
   return `Cancelled run "${id}".${paused ? ` ${CANCEL_IS_KEPT}` : ""}`;
@@ -155,17 +159,17 @@ async function changeRun(system: ActorSystem, command: RunCommand): Promise<stri
  * Retries a run and returns the outcome, or else the names that need `keep` or `repeat`. A child
  * may refuse before this call ends or later, and then the next click asks for its names.
  */
-async function retryOrAsk(system: ActorSystem, run: SteeredRun): Promise<string | string[]> {
+async function retryOrAsk(system: ActorSystem, run: SteeredRun): Promise<string | AskedNames> {
   const earlier = await namesForChildren(system, run);
-  if (earlier.length > 0) return earlier;
+  if (earlier.length > 0) return { names: earlier, onlyRepeat: [] };
   try {
     const outcome = await retryRun(system, run);
     const refused = await namesForChildren(system, run);
-    return refused.length > 0 ? refused : outcome;
+    return refused.length > 0 ? { names: refused, onlyRepeat: [] } : outcome;
   } catch (error) {
     const names = namesToChoose(error);
     if (names.length === 0) throw error;
-    return names;
+    return { names, onlyRepeat: namesToChoose(error, "onlyRepeat") };
   }
 }
 

@@ -1,7 +1,7 @@
 /** `--keep` and `--repeat` of `pulsing workflow --retry`. */
 
 import assert from "node:assert/strict";
-import type * as pul from "../../mod.ts";
+import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { declareNotedOrders, PAGE, PagedBatch, SUMMARY } from "../workflow/paged_batch.ts";
 import { listeningNode, summary } from "./bulk_rules.ts";
@@ -17,7 +17,7 @@ test("a refused retry lists the flags to paste, and each flag takes one whole na
     commandFor(system)([..."workflow batch r --retry --from charge#=ann".split(" "), ...flags]);
   const refused = retry("--text");
   assert.equal(await refused.code, 1);
-  assert.deepEqual(refused.stderr.split("\n").slice(2, -1), [
+  assert.deepEqual(refused.stderr.split("\n").slice(2, 4), [
     String.raw`  --keep 'read page, Ann'\''s'  or  --repeat 'read page, Ann'\''s'`,
     `  --keep '${SUMMARY}'  or  --repeat '${SUMMARY}'`,
   ]);
@@ -63,8 +63,28 @@ test("the report of a parent lists the flags that its child has asked for", asyn
   assert.equal(await notes(), "");
   await parent.retry();
   await assert.rejects(parent.result());
-  assert.match(await notes(), /--keep 'noted' {2}or {2}--repeat 'noted'/);
+  assert.match(await notes(), /--keep 'noted' {2}or {2}--repeat 'noted'\n.*undone any work/);
   await commandFor(system)("workflow order r --retry --repeat noted").values();
   await parent.result();
   assert.equal(await notes(), "");
+});
+
+test("a name that looks like a flag is listed and accepted after an equals sign", async () => {
+  await using system = await listeningNode();
+  let notes = 0;
+  const run = pul.workflow("batch", async (run) => {
+    await run.step("pay", () => assert.ok(notes > 0), { key: "ann", attempts: 1 }).catch(() => {});
+    await run.step("pay", () => {}, { key: "bob" });
+    return await run.step("--note", () => ++notes);
+  }, { system }).at("r");
+  await run.start();
+  await run.result();
+  const retry = (flags: string) =>
+    commandFor(system)(`workflow batch r --retry --from pay#=ann ${flags}`);
+  const refused = retry("--text");
+  assert.equal(await refused.code, 1);
+  assert.match(refused.stderr, /--keep='--note' {2}or {2}--repeat='--note'/);
+  await retry("--repeat --note").error(2);
+  await retry("--repeat=--note").values();
+  assert.equal(await run.result(), 2);
 });

@@ -20,7 +20,11 @@ async function retry(system: pul.ActorSystem, command: object) {
   const { form, ...answer } = await (await app.request("/?steer", { method: "POST", body })).json();
   if (form === undefined) return answer;
   assert.doesNotMatch(form, /checked|mail "/);
-  return JSON.parse(unescaped(/data-order="([^"]*)"/.exec(form)![1]!));
+  assert.match(form, /undone any work/);
+  const choice = JSON.parse(unescaped(/data-order="([^"]*)"/.exec(form)![1]!));
+  const offersToKeep = form.split('value="keep"').length - 1;
+  assert.equal(offersToKeep, choice.names.length - choice.onlyRepeat.length);
+  return choice;
 }
 
 test("a refused retry from a step asks for its names, and remembers those that are chosen", async () => {
@@ -94,6 +98,7 @@ test("a run that an older release has retried asks for its names, even if it is 
   await eventually(async () => (await run.status()).paused !== undefined);
   const asked = await retry(system, { workflow: "payouts", force: true });
   assert.deepEqual(asked.names, ["approval"]);
+  assert.deepEqual(asked.onlyRepeat, ["approval"]);
   assert.ok((await retry(system, { ...asked, repeat: asked.names })).done);
   assert.equal((await run.status()).paused, undefined);
 });

@@ -58,7 +58,7 @@ test("a retry that names the later steps repairs all failed items at once, also 
     const { error, steps } = await run.status();
     assert.match(
       `${isInChild ? steps[0]?.error : error}`,
-      /if \["note","read","summary"\] have undone/,
+      /put each of \["note","read","summary"\]/,
     );
     await run.retry({ keep: ["read"], repeat: ["note", "summary"] });
     await rig.crash();
@@ -121,8 +121,41 @@ test("a child goes on past a clean-up that its parent's retry names, with its fi
   });
   const run = await payouts.fail(rig);
   await run.retry({ from: "payout#=bob" });
-  await assert.rejects(run.result(), /put \["alert"\].*without "from"/);
+  await assert.rejects(run.result(), /each of \["alert"\].*without "from"/);
   await run.retry({ from: "payout#=bob", repeat: ["alert"] });
   await run.result();
   assert.deepEqual(payouts.done, ["mail bob"]);
+});
+
+test("keep is no consent to run the finished step in from again", async () => {
+  const payouts = new Payouts();
+  await using rig = await Rig.start(async (run) => {
+    for (const id of ["ann", "bob"]) await payouts.step(run.item(id), "pay", id).catch(() => {});
+  });
+  const run = await rig.started();
+  await run.result();
+  payouts.down.clear();
+  const repair = { from: "pay#=ann", keep: ["pay"] };
+  await run.retry(repair);
+  await run.result();
+  await assert.rejects(run.retry(repair), /finished step "pay#=ann" again.*repeat: \["pay"\]/);
+  assert.deepEqual(payouts.done, ["pay bob", "pay ann"]);
+});
+
+test("each message that asks for names says all that a name vouches for", async () => {
+  const conditions = /has undone any work, in a child either.*cannot change which of its calls/;
+  const payouts = new Payouts();
+  await using rig = await Rig.start(async (run, isSingle) => {
+    if (!isSingle) return payouts.body(run);
+    return await payouts.step(run, "pay", "ann").finally(() => payouts.step(run, "refund"));
+  });
+  const single = rig.at("single");
+  await single.start(true);
+  await assert.rejects(single.result());
+  await assert.rejects(single.retry(), conditions);
+  const batch = await payouts.fail(rig);
+  await assert.rejects(batch.retry({ from: "pay#=ann" }), conditions);
+  await batch.retry();
+  await assert.rejects(batch.result());
+  assert.match(`${(await batch.status()).error}`, conditions);
 });

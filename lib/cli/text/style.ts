@@ -77,11 +77,28 @@ export function wrap(text: string, columns: number): readonly string[] {
   return text.match(new RegExp(`\\S.{0,${Math.max(0, columns - 1)}}(?= |$)|\\S+`, "g")) ?? [];
 }
 
-/** Lists the flags to paste for the names that a retry needs in `keep` or `repeat`, if any. */
-export function choiceFlags(names: readonly string[]): string | undefined {
+/**
+ * Lists the flags to paste for the names that a retry needs in `keep` or `repeat`, if any.
+ *
+ * @param onlyRepeat Those of the names that cannot be kept.
+ */
+export function choiceFlags(
+  names: readonly string[],
+  onlyRepeat: readonly string[] = [],
+): string | undefined {
   if (names.length === 0) return undefined;
-  const lines = names.map(quoted).map((name) => `  --keep ${name}  or  --repeat ${name}`);
-  return ["Add one flag of each line to pulsing workflow --retry:", ...lines].join("\n");
+  const lines = names.map((name) => {
+    const value = `${name.startsWith("-") ? "=" : " "}${quoted(name)}`;
+    return onlyRepeat.includes(name)
+      ? `  --repeat${value}`
+      : `  --keep${value}  or  --repeat${value}`;
+  });
+  return [
+    "Add one flag of each line to pulsing workflow --retry:",
+    ...lines,
+    "First check that no step with one of these names has undone any work, in a child either.",
+    "Use --keep only if the retry cannot change which call is which.",
+  ].join("\n");
 }
 
 /** A text as one word for a POSIX shell. */

@@ -70,16 +70,19 @@ export function retryFromButton({ location }: Scene, step: InspectedStep): Part 
  * is preselected, since either may be wrong. The script adds the choices to the command.
  */
 export function choiceForm(choice: OpenChoice): Html {
-  const rows = choice.names.map((name, at) =>
-    markup`<div role="radiogroup" aria-label="${name}"><b>${name}</b>
-      <label><input type="radio" name="${at}" value="keep" required>Keep</label>
+  const rows = choice.names.map((name, at) => {
+    const keep = !choice.onlyRepeat.includes(name) &&
+      markup`<label><input type="radio" name="${at}" value="keep" required>Keep</label>`;
+    return markup`<div role="radiogroup" aria-label="${name}"><b>${name}</b>
+      ${keep}
       <label><input type="radio" name="${at}" value="repeat" required>Repeat</label>
-    </div>`
-  );
+    </div>`;
+  });
   return markup`<form data-order="${JSON.stringify(choice)}">
     <h2>Retry ${choice.workflow} / ${choice.id}</h2>
     <p>These began after the point that the retry goes back to. Choose for each one.</p>
     ${rows}
+    <p>Retry only if no step with one of these names has undone any work, as a refund does. That includes the steps of children.</p>
     <p class="dim">Keep reuses the stored results and events. Choose it only if the retry cannot change which call is which, as with the pages of a fixed list.</p>
     <p class="dim">Repeat runs a step or child again, with its effects. A wait then needs a new event.</p>
     <p class="buttons"><button type="button" data-action="close">Close</button><button class="primary">Retry</button></p>
