@@ -72,8 +72,8 @@ export function adviceFor(value: object, classes?: ClassRules): string {
   const name = tagOf(value);
   if (name.startsWith("Temporal.")) return "send it as a text: String(value)";
   if (/^(?:String|Number|Boolean|BigInt)$/.test(name)) return "send the result of its valueOf()";
-  const advice = Object.hasOwn(ADVICE, name) ? ADVICE[name] : undefined;
-  return advice ?? `send the data in it instead${orDeclare(classes)}`;
+  if (Object.hasOwn(ADVICE, name)) return ADVICE[name] as string; // it has the name
+  return `send the data in it instead${orDeclare(classes)}`;
 }
 
 /**
@@ -158,7 +158,7 @@ function wouldLose(value: object, member: string, classes: ClassRules | undefine
 }
 
 /** Whether an object has a prototype other than that of `Object`, in whichever realm. */
-function hasOwnClass(value: object): boolean {
+export function hasOwnClass(value: object): boolean {
   const prototype: object | null = Object.getPrototypeOf(value);
   return prototype !== null && !Object.hasOwn(prototype, "isPrototypeOf");
 }

@@ -19,8 +19,8 @@ const HELPER: unknown = /* @__PURE__ */ helperPrototype();
  * until `return` is called.
  */
 export function isCollectionIterator(value: object): value is IteratorObject<unknown> {
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (typeof prototype !== "object" || prototype === null) return false;
+  const prototype: object | null = Object.getPrototypeOf(value);
+  if (prototype === null) return false;
   if (prototype === HELPER) return true;
   return Object.getPrototypeOf(prototype) === ITERATOR &&
     Object.hasOwn(prototype, Symbol.toStringTag) && !("return" in value);

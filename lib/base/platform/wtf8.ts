@@ -28,19 +28,28 @@ export function restoreHalves(text: string, bytes: Uint8Array): void {
   }
 }
 
-/** The reverse of {@link encodeWtf8}. Other invalid bytes become U+FFFD. */
+/**
+ * The reverse of {@link encodeWtf8}. Other invalid bytes become U+FFFD.
+ *
+ * The decoder refuses halves, whose first byte is 0xed. With 0xec or 0xee in its place, it gives the
+ * characters 0x1000 below or above, and all others as before. So the text is the mean of the two.
+ */
 export function decodeWtf8(bytes: Uint8Array): string {
   const text = decoder.decode(bytes);
   if (!text.includes("\ufffd")) return text;
-  const parts: string[] = [];
-  let from = 0;
-  for (let at = 0; at + 2 < bytes.length; at++) {
-    const second = bytes[at + 1] as number; // both are in range
-    const third = bytes[at + 2] as number;
-    if (bytes[at] !== 0xed || second >> 5 !== 5 || third >> 6 !== 2) continue;
-    const half = String.fromCharCode(0xd000 | (second & 0x3f) << 6 | third & 0x3f);
-    parts.push(decoder.decode(bytes.subarray(from, at)), half);
-    from = at + 3;
-  }
-  return parts.join("") + decoder.decode(bytes.subarray(from));
+  const below = decodeWithLead(bytes, 0xec);
+  // In blocks, since a string for each half takes many times the memory of the text.
+  return decodeWithLead(bytes, 0xee).replace(/[\ue000-\uefff][^]{0,999}/g, (above, start) => {
+    const codes: number[] = [];
+    for (let at = 0; at < above.length; at++) {
+      codes.push((above.charCodeAt(at) + below.charCodeAt(start + at)) / 2);
+    }
+    return String.fromCharCode(...codes);
+  });
+}
+
+function decodeWithLead(bytes: Uint8Array, lead: number): string {
+  const copy = new Uint8Array(bytes);
+  for (let at = 0; at < copy.length; at++) if (copy[at] === 0xed) copy[at] = lead;
+  return decoder.decode(copy);
 }

@@ -40,6 +40,10 @@ const KEPT: readonly (readonly [name: string, value: unknown])[] = [
       return { [text]: text };
     }),
   ],
+  [
+    "halves among the characters that they are decoded as",
+    "\ud800\ue800\uc800한\udfff\uefff😀".repeat(999),
+  ],
   ["dates", [new Date(0), new Date(-1.5e12), new Date(NaN)]],
   ["regular expressions", [/a+b/gi, /[/]\n/u]],
   ["maps", new Map<unknown, unknown>([[1, "a"], ["k", { v: 1 }], [{ a: 1 }, new Map()]])],
