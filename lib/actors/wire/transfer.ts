@@ -36,6 +36,11 @@ const UNTRANSFERABLE = "nodejs.worker_threads.untransferable";
 /** The size of every WebAssembly memory is a multiple of this. */
 const WASM_PAGE_BYTES = 65_536;
 
+/** The prototypes of the collections and views that are rebuilt around the moved memory. */
+const BUILT_IN: ReadonlySet<unknown> = new Set(
+  [Array, Map, Set, ...VIEWS].map((Class) => Reflect.get(Class, "prototype")),
+);
+
 /** The transferred buffers that have not been sent. */
 const transferred = new WeakSet<ArrayBufferLike>();
 
@@ -300,9 +305,9 @@ function rebuild(value: unknown, work: Rebuilding): unknown {
 
 /** A copy of such a value would lose its class, so it is left for the encoder to send or refuse. */
 function isOfSubclass(value: object): boolean {
-  const Base = [Array, Map, Set, ...VIEWS].find((Class) => value instanceof Class);
-  if (Base === undefined || isNodeBuffer(value)) return false;
-  return Object.getPrototypeOf(value) !== Base.prototype;
+  const isRebuilt = value instanceof Array || value instanceof Map || value instanceof Set ||
+    ArrayBuffer.isView(value);
+  return isRebuilt && !BUILT_IN.has(Object.getPrototypeOf(value)) && !isNodeBuffer(value);
 }
 
 /** Gives the copy of a collection the named properties too, which the encoder sends or refuses. */
