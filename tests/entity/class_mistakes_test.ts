@@ -83,3 +83,42 @@ test("entity: a stored match keeps its place and its groups, and an error its sm
   assert.deepEqual(match, Object.assign(["42", "42"], { index: 3, groups: { id: "42" } }));
   assert.equal(stored.status, 429);
 });
+
+test("entity: a call that only adds a property to an ArrayBuffer or a DataView fails and is undone", async () => {
+  await using rig = await Rig.start(1);
+  const holder = rig.declare(Holder).at("a");
+  for (const held of [new ArrayBuffer(2), new DataView(new ArrayBuffer(2))]) {
+    await rig.run(holder.hold(held));
+    await assert.rejects(rig.run(holder.tag()), { kind: "not-encodable", message: /"total"/ });
+    await rig.run(holder.count());
+  }
+});
+
+test("entity: undoing a call keeps the properties of a collection inside a declared instance", async () => {
+  class Hits {
+    readonly list: string[] & { total: number };
+    constructor(texts: string[], total: number) {
+      this.list = Object.assign(texts, { total });
+    }
+  }
+  pul.valueClass(Hits, {
+    name: "class_mistakes.Hits",
+    toData: ({ list }) => ({ texts: [...list], total: list.total }),
+    fromData: ({ texts, total }) => new Hits(texts, total),
+    compareBy: ({ list }) => list,
+  });
+  class Search {
+    state = { hits: new Hits(["a"], 3), count: 0 };
+    fail() {
+      this.state.count++;
+      throw new Error("undone");
+    }
+    total() {
+      return this.state.hits.list.total;
+    }
+  }
+  await using rig = await Rig.start(1);
+  const search = rig.declare(Search).at("a");
+  await assert.rejects(rig.run(search.fail()), /undone/);
+  assert.equal(await rig.run(search.total()), 3);
+});

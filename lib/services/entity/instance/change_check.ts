@@ -40,7 +40,10 @@ export interface Part {
   readonly value: object;
   /** Whether its direct contents are as they were. */
   matches(): boolean;
-  /** Puts those contents back. An error, a match and an instance of a declared class cannot. */
+  /**
+   * Puts those contents back, but leaves named properties. An error, a match and an instance of a
+   * declared class cannot.
+   */
   restore?(): void;
 }
 
@@ -110,8 +113,10 @@ export class Snapshot {
   restore(): boolean {
     if (this.surelyMatches(this.root)) return true;
     try {
-      for (const part of this.parts()) if (!part.matches()) part.restore?.();
-      return this.matches(this.root);
+      const changed = this.parts().filter((part) => !part.matches()).toArray();
+      for (const part of changed) part.restore?.();
+      // Only its part finds a property of a long list.
+      return this.matches(this.root) && changed.every((part) => part.matches());
     } catch {
       return false; // an object was frozen, or has got a getter that throws
     }
@@ -227,38 +232,32 @@ function listPart(value: object, items: readonly unknown[]): Part {
     list.length = 0;
     for (const item of items) list.push(item);
   };
-  return withoutProperties({ value: list, matches: () => areSame(list, items), restore }, namesOf);
+  return { value, matches: () => areSame(list, items) && namesOf(list).length === 0, restore };
 }
 
 function otherPart(value: object, contents: readonly unknown[]): Part {
   if (isBuffer(value)) {
     const copy = bytesOf(value).slice();
-    const matches = () => value.byteLength === copy.length && isSameBytes(bytesOf(value), copy);
+    const isTyped = "BYTES_PER_ELEMENT" in value; // its keys would list all items
+    const matches = () =>
+      value.byteLength === copy.length && isSameBytes(bytesOf(value), copy) &&
+      (isTyped || hasNoProperty(value));
     return { value, matches, restore: () => bytesOf(value).set(copy) };
   }
   if (value instanceof Date) {
     const time = value.getTime();
-    const matches = () => Object.is(value.getTime(), time);
-    return withoutProperties({ value, matches, restore: () => value.setTime(time) }, Object.keys);
+    const matches = () => Object.is(value.getTime(), time) && hasNoProperty(value);
+    return { value, matches, restore: () => value.setTime(time) };
   }
   const matches = () => areSame(contentsOf(value), contents);
   if (!(value instanceof Map || value instanceof Set)) return { value, matches };
-  return withoutProperties({ value, matches, restore: () => refill(value, contents) }, Object.keys);
+  const restore = () => refill(value, contents);
+  return { value, matches: () => matches() && hasNoProperty(value), restore };
 }
 
-/** Makes a part count each named property as a change, since its object can store none. */
-function withoutProperties<T extends object>(
-  { value, matches, restore }: Required<Part> & { readonly value: T },
-  namesIn: (value: T) => readonly string[],
-): Part {
-  return {
-    value,
-    matches: () => matches() && namesIn(value).length === 0,
-    restore() {
-      for (const name of namesIn(value)) Reflect.deleteProperty(value, name);
-      restore();
-    },
-  };
+/** A property counts as a change, so that the encoder sees it and refuses it. */
+function hasNoProperty(value: object): boolean {
+  return Object.keys(value).length === 0;
 }
 
 /** Gives a set or a map the contents that {@link contentsOf} has returned. */

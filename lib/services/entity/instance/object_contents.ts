@@ -5,7 +5,7 @@
  * @module
  */
 
-/** The direct contents of an object, or of a list with named properties. A buffer and a date have none. */
+/** The direct contents of an object or a match. A buffer and a date have none. */
 export function contentsOf(value: object): readonly unknown[] {
   if (value instanceof Set) return [...value];
   if (value instanceof Map) return [...value.keys(), ...value.values()];
