@@ -6,6 +6,7 @@
  */
 
 import { parseArgs } from "node:util";
+import { isUnsafe, tooLargeNumberIn } from "../base/platform/is_rounded.ts";
 import { CommandError } from "./exit_codes.ts";
 
 /** One flag, such as `--limit <n>`. */
@@ -117,14 +118,7 @@ export function tokensOf(args: readonly string[], flags: Flags): readonly Token[
  */
 export function parseValue(text: string, where = ""): unknown {
   const value = jsonOrWord(text, where);
-  const tokens = typeof value === "string"
-    ? []
-    : text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.eE+-]+/g);
-  const rounded = tokens?.find((token) =>
-    /^-?\d+$/.test(token)
-      ? !Number.isSafeInteger(Number(token))
-      : Math.abs(Number(token)) === Infinity
-  );
+  const rounded = typeof value === "string" ? undefined : tooLargeNumberIn(text, isUnsafe);
   if (rounded === undefined) return value;
   throw new CommandError(
     "usage",

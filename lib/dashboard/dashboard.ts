@@ -13,7 +13,6 @@ import { errorJson } from "../gateway/plain/json.ts";
 import { APP_OPTIONS, type Hono, HttpApp, type RouteHandler } from "../http/http_app.ts";
 import { HttpError } from "../http/http_error.ts";
 import { keepOpen } from "../http/long_response_settings.ts";
-import { BODY_LIMITS, readJson } from "../http/request_body.ts";
 import { callback, isText, readOptions } from "../base/options.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
@@ -22,6 +21,7 @@ import { ContentCache } from "./content_cache.ts";
 import type { DashboardOptions } from "./dashboard_options.ts";
 import { answerCall } from "./manual_call.ts";
 import { shell } from "./page/shell.ts";
+import { readPosted } from "./posted_json.ts";
 import { locationOf } from "./view_location.ts";
 import { carryOut, readCommand } from "./steering.ts";
 import { choiceForm } from "./views/run_buttons.ts";
@@ -113,7 +113,7 @@ export function pageApp(
     const query = new URL(req.url).searchParams;
     keepOpen(req.raw, env);
     if (!canSteer || !query.has("steer")) return await answerCall(req, { system, identity, allow });
-    const command = readCommand(await readJson(req, BODY_LIMITS, hostOf(system).clock));
+    const command = readCommand(await readPosted(req, hostOf(system).clock));
     const done = await carryOut(system, command).finally(() => systems.get(system)?.outdate());
     return Response.json(isText(done) ? { done } : { form: choiceForm(done).text }, {
       headers: HEADERS,

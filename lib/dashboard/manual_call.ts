@@ -16,7 +16,6 @@ import { ClientCall } from "../http/client_call.ts";
 import type { HonoRequest, Identity } from "../http/http_app.ts";
 import { badRequest, decide, HttpError } from "../http/http_error.ts";
 import { STREAM_HEADERS } from "../http/long_response_settings.ts";
-import { BODY_LIMITS, readJson } from "../http/request_body.ts";
 import { isText } from "../base/options.ts";
 import { propertiesOf } from "../base/properties.ts";
 import { actorName } from "../operations/queries/actor_rows.ts";
@@ -26,6 +25,7 @@ import { timeLimit } from "../operations/queries/timeout_signal.ts";
 import type { ActorSystem } from "../actors/system/actor_system.ts";
 import { hostOf } from "../actors/system/services/service_host.ts";
 import type { DashboardCall, DashboardOptions } from "./dashboard_options.ts";
+import { readPosted } from "./posted_json.ts";
 
 /** Ends a call or a stream that was forgotten in a tab. */
 const TIMEOUT_MS = 300_000;
@@ -44,7 +44,7 @@ export interface Caller {
 /** @throws {HttpError} 400 or 403. A viewer who leaves cancels the call. */
 export async function answerCall(request: HonoRequest, caller: Caller): Promise<Response> {
   const { system, identity: { user }, allow } = caller;
-  const wanted = readCall(await readJson(request, BODY_LIMITS, hostOf(system).clock));
+  const wanted = readCall(await readPosted(request, hostOf(system).clock));
   const { actor, method, args } = wanted;
   if (await decide(() => allow?.({ user, actor, method, args })) !== true) {
     throw new HttpError(

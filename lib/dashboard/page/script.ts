@@ -158,16 +158,14 @@ function print(output, className, text) {
   output.append(Object.assign(document.createElement("pre"), { className, textContent }));
 }
 
-function jsonIn(text, advice) {
-  const rounded = text.match(/"[^"\\]*(?:\\.[^"\\]*)*"|[\d.eE+-]+/g)?.find((token) =>
-    /^-?\d+$/.test(token) ? !Number.isSafeInteger(+token) : Math.abs(token) === Infinity
-  );
-  if (rounded) throw new Error(rounded + " would be rounded. Put it in quotes to pass a string.");
+/** Adds a field to the JSON of an object. Its text stays as typed, so the server sees every digit. */
+function withTyped(json, name, text, advice) {
   try {
-    return JSON.parse(text);
+    JSON.parse(text);
   } catch {
     throw new Error(advice);
   }
+  return json.slice(0, -1) + ',"' + name + '":' + text + "}";
 }
 
 async function call(form) {
@@ -175,10 +173,11 @@ async function call(form) {
   const own = calling = new AbortController();
   const output = Object.assign(document.createElement("output"), { ariaBusy: "true" });
   form.querySelector("output").replaceWith(output);
-  const [fields, begunAt] = [Object.fromEntries(new FormData(form)), performance.now()];
+  const { args, ...fields } = Object.fromEntries(new FormData(form));
+  const begunAt = performance.now();
   try {
     const advice = 'Write the arguments as JSON values with commas between them: "tea", 2';
-    const body = JSON.stringify({ ...fields, args: jsonIn("[" + fields.args + "]", advice) });
+    const body = withTyped(JSON.stringify(fields), "args", "[" + args + "]", advice);
     for await (const { value, error } of linesOf(await post({}, body, own.signal))) {
       if (error) throw new Error(error.message + " (" + (error.code ?? error.kind) + ")");
       if (output.childElementCount === MAX_ITEMS) throw new Error("Stopped after " + MAX_ITEMS + " items");
@@ -201,8 +200,8 @@ function tell(className, textContent) {
 
 function send({ dataset, elements }) {
   try {
-    const value = jsonIn(elements.value.value, 'Write the value as JSON: true, "tea" or {"count": 2}');
-    actions.steer({ dataset: { order: JSON.stringify({ ...JSON.parse(dataset.order), value }) } });
+    const advice = 'Write the value as JSON: true, "tea" or {"count": 2}';
+    actions.steer({ dataset: { order: withTyped(dataset.order, "value", elements.value.value, advice) } });
   } catch (error) {
     tell("bad", error.message);
   }

@@ -155,7 +155,7 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
     await shows(page, "output .bad", `${MARKUP} (409)`);
     await page.fill("[name=args]", '"99999999999999999999", 12345678901234567890');
     await page.keyboard.press("Enter");
-    await shows(page, "output .bad", /^12345678901234567890 would be rounded/);
+    await shows(page, "output .bad", /: 12345678901234567890 would be rounded/);
   },
 
   async "a call goes to the chosen node, however the instances change"({ page, url, system }) {
