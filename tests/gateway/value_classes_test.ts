@@ -1,7 +1,9 @@
 /** Clients get the plain form of an instance, and cannot make one. */
 
 import assert from "node:assert/strict";
+import { Buffer } from "node:buffer";
 import { inspect } from "node:util";
+import { runInNewContext } from "node:vm";
 import * as pul from "../../mod.ts";
 import { DECLARED_CLASSES } from "../../lib/actors/wire/class_rules.ts";
 import { encodeValue } from "../../lib/actors/wire/codec.ts";
@@ -221,6 +223,80 @@ test("JSON refuses what it would leave out or write as an empty object", () => {
   assert.equal(toJson([{ toJSON: () => 1 }, {}, NaN, Infinity]), "[1,{},null,null]");
 });
 
+test("JSON writes the result of a toJSON by the same rules as any value", () => {
+  class Id {
+    readonly #value = 1;
+    static read(id: Id) {
+      return id.#value;
+    }
+  }
+  class Giving {
+    readonly #result: unknown;
+    constructor(result: unknown) {
+      this.#result = result;
+    }
+    toJSON() {
+      return this.#result;
+    }
+  }
+  const written: [unknown, string][] = [
+    [new Map([["a", 1n]]), '[["a","1"]]'],
+    [new Set([1]), "[1]"],
+    [new Date(0), '"1970-01-01T00:00:00.000Z"'],
+    [Buffer.from([1]), '"AQ=="'],
+    [Object.assign(new Error("no"), { secret: 1 }), "{}"],
+  ];
+  for (
+    const giving of [(part: unknown) => new Giving(part), (part: unknown) => ({
+      toJSON: () => part,
+    })]
+  ) {
+    for (const [result, json] of written) assert.equal(toJson([giving(result)]), `[${json}]`);
+    for (const result of [new Id(), /a/, Promise.resolve(), new Giving(new Giving(1))]) {
+      const refusal = { kind: "not-encodable", message: /at value\.cell, / };
+      assert.throws(() => toJson({ cell: giving(result) }), refusal);
+    }
+  }
+});
+
+test("JSON takes a toJSON that copies its object, and that of a collection's subclass", () => {
+  class User {
+    name = "ann";
+    hash: string | undefined = "secret";
+    toJSON() {
+      return Object.assign(new User(), { hash: undefined });
+    }
+  }
+  class Scores extends Map<string, number> {
+    toJSON() {
+      return Object.fromEntries(this);
+    }
+  }
+  const literal = {
+    name: "ann",
+    hash: "secret",
+    toJSON(): object {
+      return { ...this, hash: undefined };
+    },
+  };
+  for (const value of [new User(), literal, new Scores([["a", 1]])]) {
+    assert.equal(toJson(value), JSON.stringify(value));
+  }
+});
+
+test("JSON refuses a list with a named property, unless it is a match", () => {
+  const hits = Object.assign(["a"], { total: 3 });
+  assert.throws(() => toJson({ hits }), {
+    kind: "not-encodable",
+    message: /"total" at value\.hits/,
+  });
+  assert.equal(toJson("id 42".match(/\d+/)), '["42"]');
+});
+
+test("JSON takes an empty object of another realm", () => {
+  assert.equal(toJson(runInNewContext("[{}]")), "[{}]");
+});
+
 test("gateway: an integer that would be rounded is refused with its place", async () => {
   await using site = await serving(undefined);
   const post = async (body: string, query = "", type = "application/json") => {
@@ -229,12 +305,16 @@ test("gateway: an integer that would be rounded is refused with its place", asyn
     return `${response.status} ${await response.text()}`;
   };
   const args = '[1, {"ids": [2, -1234567890123456789, 9007199254740993]}]';
-  const refusal = /^400 .*round the integer at value\[1\]\.ids\[1\], send it as a string/;
+  const refusal = /^400 .*round the number at value\[1\]\.ids\[1\], send it as a string/;
   assert.match(await post(args), refusal);
   assert.match(await post("", `?args=${args}`, "application/octet-stream"), refusal);
   const kept = [2 ** 53, 2 ** 60, 1e20, "1234567890123456789", "id 1234567890123456789"];
   assert.equal(await post(JSON.stringify(kept)), "200 null");
   assert.equal(await post("[0.10000000000000001, 12345678901234567.5]"), "200 null");
+  for (const huge of ["1e999", "-1.5E+400 ", `${"9".repeat(300)}.5e10`]) {
+    assert.match(await post(`["\\"", ${huge}]`), /^400 .*round the number at value\[1\],/);
+  }
+  assert.equal(await post('[1e308, 1e-999, "\\" 1e999, 12345678901234567890"]'), "200 null");
 });
 
 test("client: a refusal names the value, and a cure that works in a client", async () => {

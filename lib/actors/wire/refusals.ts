@@ -7,6 +7,7 @@
  * @module
  */
 
+import { isMatch, namesOf } from "./array_properties.ts";
 import type { ClassRules } from "./codec_hooks.ts";
 import { zerocopy } from "./zero_copy.ts";
 
@@ -113,6 +114,13 @@ export function checkSubclass(value: object, classes: ClassRules | undefined): v
 /** A subclass of `Array` is sent as a list. */
 export function checkListClass(items: readonly unknown[], classes: ClassRules | undefined): void {
   checkClass(items, classes, isOfListSubclass);
+}
+
+/** Refuses a list that is more than its items, unless it is a match. */
+export function checkList(items: readonly unknown[], classes: ClassRules | undefined): void {
+  checkListClass(items, classes);
+  const names = namesOf(items);
+  if (!isMatch(names)) throw withProperty("a list", names[0]);
 }
 
 /** The name of an object's class with its article, such as "an AbortSignal". */

@@ -8,13 +8,14 @@
 import { classFormOf, DECLARED_CLASSES } from "../../actors/wire/class_rules.ts";
 import {
   checkClass,
-  checkListClass,
+  checkList,
   checkSubclass,
+  hasOwnClass,
   notData,
   Refusal,
   withoutFields,
 } from "../../actors/wire/refusals.ts";
-import { ZeroCopyDescriptor } from "../../actors/wire/zero_copy.ts";
+import { bytesOf, ZeroCopyDescriptor } from "../../actors/wire/zero_copy.ts";
 import { checkPlain } from "../../client/protocol/values.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
 import { asError, PulsingRuntimeError } from "../../base/errors.ts";
@@ -31,7 +32,8 @@ type Replace = (value: unknown, json: unknown) => unknown;
  * Where JSON has no form, `undefined` is `null`, a bigint a string, bytes are base64, a map is a
  * list of pairs, and sets and other typed arrays are lists. An error has only its known fields. An
  * instance of a declared class is written as its plain form, even if it has a `toJSON`. Any other
- * instance is refused as in a message, unless its class has a `toJSON`. So is a function or symbol.
+ * instance is refused as in a message, unless its class has a `toJSON`, whose result is written by
+ * the same rules. A function and a symbol are refused too.
  *
  * @throws {PulsingRuntimeError} Kind `"not-encodable"`.
  */
@@ -50,6 +52,8 @@ function stringify(value: unknown, replace: Replace): string {
   function replacer(this: Record<string, unknown>, key: string, json: unknown): unknown {
     const part = this[key];
     if (isScalar(part)) return replace(part, json);
+    // The result of a `toJSON` that copies its object has the method too.
+    if (key === "toJSON" && typeof part === "function") return undefined;
     const outer = places.get(this);
     place = outer === undefined ? "value" : outer + (Array.isArray(this) ? `[${key}]` : `.${key}`);
     const written = replaceInstance(part, json, replace);
@@ -88,17 +92,35 @@ function isSimple(value: unknown, levels: number): boolean {
   if (typeof value !== "object") return isScalar(value) && typeof value !== "bigint";
   if (value === null) return true;
   const prototype: unknown = Object.getPrototypeOf(value);
-  const isPlain = prototype === Array.prototype || prototype === Object.prototype;
-  return isPlain && levels > 0 && Object.values(value).every((part) => isSimple(part, levels - 1));
+  if (levels === 0 || (prototype !== Array.prototype && prototype !== Object.prototype)) {
+    return false;
+  }
+  const parts = Object.values(value);
+  if (Array.isArray(value) && parts.length !== value.length) return false; // named properties
+  return parts.every((part) => isSimple(part, levels - 1));
 }
 
-/** `JSON.stringify` treats only the parts of a replacement as usual, so this treats its top. */
+/**
+ * `JSON.stringify` treats only the parts of a plain form or of the result of a `toJSON` as usual, so
+ * this treats their top.
+ */
 function replaceInstance(value: unknown, json: unknown, replace: Replace): unknown {
   const form = classFormOf(value);
-  if (form === undefined) return replace(value, json);
-  const plain = form.toPlain(value as object); // only an object has a form
-  const { toJSON } = propertiesOf(plain);
-  return replaceInstance(plain, typeof toJSON === "function" ? toJSON.call(plain) : plain, replace);
+  if (form !== undefined) return replaceAgain(form.toPlain(value as object), replace); // has a form
+  const written = replace(value, json);
+  return written === json && isOfOtherClass(json, value) ? replaceAgain(json, replace) : written;
+}
+
+function replaceAgain(value: unknown, replace: Replace): unknown {
+  const { toJSON } = propertiesOf(value);
+  return replaceInstance(value, typeof toJSON === "function" ? toJSON.call(value) : value, replace);
+}
+
+/** Whether a `toJSON` has returned something else than plain fields or a copy of its object. */
+function isOfOtherClass(json: unknown, value: unknown): boolean {
+  if (json === value || typeof json !== "object" || json === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(json);
+  return prototype !== Object.prototype && prototype !== Object.getPrototypeOf(value);
 }
 
 function replaceHidingFields(value: unknown, json: unknown): unknown {
@@ -111,28 +133,44 @@ function replace(value: unknown, json: unknown): unknown {
   if (typeof value !== "object" || value === null) return json;
   if (Object.getPrototypeOf(value) === Object.prototype) return json;
   checkPlain(value);
-  if (ArrayBuffer.isView(value)) checkSubclass(value, DECLARED_CLASSES);
-  if (value instanceof Uint8Array) return value.toBase64();
-  if (value instanceof ArrayBuffer) return new Uint8Array(value).toBase64();
-  if (value instanceof DataView) {
-    return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).toBase64();
+  if (hasOwnJson(value)) {
+    if (isEmptyCopy(json, value)) throw withoutFields(value, DECLARED_CLASSES);
+    return json;
   }
-  const isList = value instanceof Map || value instanceof Set || ArrayBuffer.isView(value) ||
-    isCollectionIterator(value);
-  if (!ArrayBuffer.isView(value) && !isCollectionIterator(value)) checkInstance(value, isList);
-  return isList ? [...value as Iterable<unknown>] : json; // all of these can be iterated
+  if (isCollectionIterator(value)) return [...value];
+  const form = bytesOrItemsOf(value);
+  if (form !== undefined || value instanceof Date) checkSubclass(value, DECLARED_CLASSES);
+  else if (Array.isArray(value)) checkList(value, DECLARED_CLASSES);
+  else checkInstance(value);
+  return form ?? json;
 }
 
-/** Refuses an instance that would lose data, unless its own `toJSON` says what to write. */
-function checkInstance(value: object, isCollection: boolean): void {
-  const { toJSON } = propertiesOf(value);
-  if (isCollection || toJSON === Date.prototype.toJSON) {
-    return checkSubclass(value, DECLARED_CLASSES);
-  }
-  if (typeof toJSON === "function") return;
-  if (Array.isArray(value)) return checkListClass(value, DECLARED_CLASSES);
+/** Whether a `toJSON` says what to write. Those of `Date` and `Buffer` ignore what was added. */
+function hasOwnJson(value: object): boolean {
+  const { toJSON, readUInt8 } = propertiesOf(value);
+  const isBuffer = value instanceof Uint8Array && readUInt8 !== undefined; // also of a polyfill
+  return typeof toJSON === "function" && toJSON !== Date.prototype.toJSON && !isBuffer;
+}
+
+/** Whether a `toJSON` has returned an instance of its own class that would be written as `{}`. */
+function isEmptyCopy(json: unknown, value: object): boolean {
+  if (typeof json !== "object" || json === null || Array.isArray(json)) return false;
+  return Object.getPrototypeOf(json) === Object.getPrototypeOf(value) && hasOwnClass(json) &&
+    Object.keys(json).length === 0;
+}
+
+/** The form of a buffer, a map or a set. */
+function bytesOrItemsOf(value: object): string | unknown[] | undefined {
+  if (value instanceof Uint8Array) return value.toBase64();
+  if (value instanceof ArrayBuffer || value instanceof DataView) return bytesOf(value).toBase64();
+  const isList = value instanceof Map || value instanceof Set || ArrayBuffer.isView(value);
+  return isList ? [...value as Iterable<unknown>] : undefined; // all of these can be iterated
+}
+
+/** Refuses an instance that would lose data. */
+function checkInstance(value: object): void {
   const isCarried = value instanceof Error || value instanceof ZeroCopyDescriptor;
-  if (isCarried || Object.getPrototypeOf(value) === null) return;
+  if (isCarried || !hasOwnClass(value)) return;
   if (value instanceof RegExp) throw new Refusal("a RegExp", "send its source and its flags");
   if (Object.keys(value).length === 0) throw withoutFields(value, DECLARED_CLASSES);
   checkClass(value, DECLARED_CLASSES);
