@@ -33,6 +33,7 @@ test("named properties are looked for in all lists but long plain ones of number
 test("a text match is made again of its names and texts, and nothing else", () => {
   const match = /(?<year>\d+)-/d.exec("in 2026-01") ?? [];
   assert.ok(isMatch(namesOf(match)));
+  assert.ok(!isMatch(["input"]) && !isMatch(["index", "input"]));
   const again = toMatch([matchNames(match), ...match]);
   assert.deepEqual(Object.entries(again), Object.entries(match));
   assert.deepEqual(
