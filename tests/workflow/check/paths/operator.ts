@@ -82,9 +82,11 @@ export class Operator {
   }
 
   /** An event that comes just before a failure would rightly go to any later wait of its name. */
-  async #send({ state, waitingFor: [name] = [] }: pul.RunStatus): Promise<void> {
+  async #send({ state, steps, waitingFor: [name] = [] }: pul.RunStatus): Promise<void> {
     const call = this.world.waiting.get(name ?? "");
-    if (call === undefined || (state !== "waiting" && this.#plan.throws === "atOnce")) return;
+    const hasOpenChild = steps.some(({ kind, endedAt }) => kind === "child" && !endedAt);
+    const mayFail = this.#plan.throws === "atOnce" && (state !== "waiting" || hasOpenChild);
+    if (call === undefined || mayFail) return;
     await this.#run.send(call.name, this.world.perform(call));
   }
 
