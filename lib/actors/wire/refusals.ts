@@ -120,7 +120,7 @@ export function checkListClass(items: readonly unknown[], classes: ClassRules | 
 export function checkList(items: readonly unknown[], classes: ClassRules | undefined): void {
   checkListClass(items, classes);
   const names = namesOf(items);
-  if (!isMatch(names)) throw withProperty("a list", names[0]);
+  if (names.length > 0 && !isMatch(names)) throw withProperty("a list", names[0]);
 }
 
 /** The name of an object's class with its article, such as "an AbortSignal". */
