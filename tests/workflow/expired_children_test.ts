@@ -122,15 +122,33 @@ test("a retry from a failed child with a key lets it go on, wherever it is in th
   }
 });
 
-test("a failed child starts anew in a retry from it with force, or if it has no key", async () => {
+test("a retry from a failed child starts it anew only with force, with or without a key", async () => {
   for (const hasKey of [true, false]) {
-    await using shop = new Shop();
-    const options = { args: ["ann", 0], ...(hasKey && { key: "ann" }) };
-    const run = await shop.fail((run) => run.child("order", pul.workflow("order"), options));
-    await run.retry({ from: hasKey ? "order#=ann" : "order#1", force: hasKey });
-    await run.result();
-    assert.deepEqual(shop.charged, ["ann", "ann"]);
+    for (const force of [true, false]) {
+      await using shop = new Shop();
+      const options = { args: ["ann", 0], ...(hasKey && { key: "ann" }) };
+      const run = await shop.fail((run) => run.child("order", pul.workflow("order"), options));
+      const from = hasKey ? "order#=ann" : "order#1";
+      await run.retry({ from, force });
+      await run.result();
+      await assert.rejects(run.retry({ from }), /force or repeat runs all steps of that child/);
+      assert.deepEqual(shop.charged, force ? ["ann", "ann"] : ["ann"]);
+    }
   }
+});
+
+test("a failed child without a key goes on, and so does a later one that is kept", async () => {
+  await using shop = new Shop();
+  const run = await shop.fail(async (run) => {
+    const errors: unknown[] = [];
+    for (const args of [["ann", 0], ["bob", 0]]) {
+      await run.child("order", pul.workflow("order"), { args }).catch((one) => errors.push(one));
+    }
+    if (errors.length > 0) throw new AggregateError(errors, "declined");
+  });
+  await run.retry({ from: "order#1", keep: ["order"] });
+  await run.result();
+  assert.deepEqual(shop.charged, ["ann", "bob"]);
 });
 
 test("a retry from a child with a clean-up is refused, and says that force repeats the child", async () => {

@@ -124,7 +124,7 @@ test("a retry from an item needs force if it has finished, and none if it has fa
   const billing = new Billing();
   await using rig = await Rig.start(billing.body, { version: 1 });
   const run = await billing.fail(rig);
-  await assert.rejects(run.retry({ from: "charge#=ann" }), /again; check that and .* add force/);
+  await assert.rejects(run.retry({ from: "charge#=ann" }), /again; .* or add force/);
   billing.declined.clear();
   await run.retry({ from: "charge#=bob" });
   await assert.rejects(run.result(), /declined/);

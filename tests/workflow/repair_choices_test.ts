@@ -159,3 +159,38 @@ test("each message that asks for names says all that a name vouches for", async 
   await assert.rejects(batch.result());
   assert.match(`${(await batch.status()).error}`, conditions);
 });
+
+test("a retry from a failure does not go past a refund whose answer was lost", async () => {
+  for (const hasKey of [true, false]) {
+    const payouts = new Payouts();
+    payouts.down.add("ship bob").add("refund bob");
+    await using rig = await Rig.start(async (run) => {
+      await payouts.step(run.item("bob"), "ship", "bob").catch(async (error) => {
+        await payouts.step(hasKey ? run.item("bob") : run, "refund", "bob").catch(() => {});
+        throw error;
+      });
+    });
+    const run = await payouts.fail(rig);
+    await assert.rejects(run.retry({ from: "ship#=bob" }), { cause: { keepOrRepeat: ["refund"] } });
+    await run.retry({ from: "ship#=bob", repeat: ["refund"] });
+    await run.result();
+    assert.deepEqual(payouts.done, ["ship bob"]);
+  }
+});
+
+test("a name that ends with a star stands for more names than a list can hold", async () => {
+  const payouts = new Payouts();
+  await using rig = await Rig.start(async (run) => {
+    const error = await payouts.step(run.item("ann"), "pay", "ann").catch((error) => error);
+    await Promise.all(Array.from({ length: 1_001 }, (_, at) => payouts.step(run, `read:${at}`)));
+    await payouts.step(run, "reader");
+    if (error) throw error;
+  });
+  const run = await payouts.fail(rig);
+  const repair = { from: "pay#=ann", onlyItem: true, keep: ["read:*"] };
+  await assert.rejects(run.retry(repair), { cause: { keepOrRepeat: ["reader"] } });
+  await assert.rejects(run.retry({ ...repair, repeat: ["read:7"] }), /cover "read:7#1"/);
+  await run.retry({ ...repair, repeat: ["reader"] });
+  await run.result();
+  assert.deepEqual(payouts.done, ["pay ann", "reader all"]);
+});

@@ -156,7 +156,7 @@ test("a failed clean-up under the key of a repaired item keeps its stepId", asyn
   batch.faults.set("note bob", lost);
   batch.onFailed = (run, key) => batch.step(run, "note", key).catch(() => {});
   await using rig = await batch.fail();
-  await rig.at().retry({ from });
+  await rig.at().retry({ from, repeat: ["note"] });
   await rig.until("failed");
   assert.deepEqual(batch.calls, ["charge bob again", "note bob again"]);
   assert.equal(batch.effectsOf("note bob"), 1);
@@ -175,7 +175,7 @@ test("onlyItem repairs an item whose failure was noted under its key, and the re
     await using rig = await batch.fail();
     await assert.rejects(rig.at().retry({ from }), {
       kind: "wrong-state",
-      message: /add onlyItem: true, .* runs the finished step "note#=bob" again .*, or add force/,
+      message: /add onlyItem: true, .* may run the finished step "note#=bob" again, or add force/,
     });
     await batch.repair(rig, { from, onlyItem: true });
     assert.deepEqual(batch.calls, ["charge bob again"]);
