@@ -113,3 +113,19 @@ test("an item whose failure was noted under its key has a button that repeats on
   assert.deepEqual(batch.charged, ["bob", "ann"]);
   assert.doesNotMatch(await viewer.text(page), /Retry only this item/);
 });
+
+test("whatever offers force names an unfinished clean-up, and a child that would start anew", async () => {
+  await using rig = await Rig.start(async (run, isChild) => {
+    if (isChild) throw new Error("down");
+    await run.child("order", pul.workflow("w"), { args: [true] }).catch(() => {});
+    await run.step("refund", fail("lost"), { attempts: 1 }).catch(() => {});
+    await run.step("note", () => {});
+  });
+  const run = await rig.started();
+  await run.result();
+  const html = unescaped(await viewerOf(rig.cluster).html("view=workflows&name=w&key=r"));
+  const undone = /"note#1" again, and the unfinished step "refund#1" may have undone earlier steps/;
+  assert.match(html, undone);
+  assert.match(html, /steps\. The child would start anew, and run its finished steps again\./);
+  await assert.rejects(run.retry({ from: "order#1" }), undone);
+});

@@ -72,6 +72,20 @@ for (const isParent of [false, true]) {
   });
 }
 
+test("a retry from a child without a key asks for the names that this child has refused", async () => {
+  await using system = await node();
+  const order = declareNotedOrders(system);
+  const run = pul.workflow("shop", (run) => run.child("order", order), { system }).at("r");
+  await run.start();
+  await assert.rejects(run.result());
+  await run.retry({ from: "order#1" });
+  await assert.rejects(run.result());
+  const asked = await retry(system, { workflow: "shop", from: "order#1" });
+  assert.deepEqual(asked.names, ["noted"]);
+  await retry(system, { ...asked, repeat: asked.names });
+  await run.result();
+});
+
 test("the names that a child has refused come with those that it was given", async () => {
   await using system = await node();
   const run = declareNotedOrders(system).at("r");

@@ -180,3 +180,18 @@ test("an expired child in a loop is reported, and the advised retry repeats only
     assert.deepEqual(shop.charged, ["ann", "bob", "ann", "bob"]);
   }
 });
+
+test("an expired child without a key whose error is caught starts anew by the advised retry", async () => {
+  await using shop = new Shop();
+  const run = await shop.fail(async (run) => {
+    const order = run.child("order", pul.workflow("order"), { args: ["ann", 0] });
+    const error = await order.catch((error) => error);
+    if (error) throw new Error(`${error}`);
+  });
+  await shop.cluster.skip(2 * DAY);
+  await run.retry({ from: "order#1" });
+  await assert.rejects(run.result(), /force: true.*add from: "order#1"/);
+  await run.retry({ from: "order#1", force: true });
+  await run.result();
+  assert.deepEqual(shop.charged, ["ann", "ann"]);
+});

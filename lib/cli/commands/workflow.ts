@@ -111,7 +111,7 @@ export const workflow: Command = {
     from: {
       value: "step",
       help:
-        "With --retry and an id: run this step of a failed or done run again, with all that began after it, or only this item of a batch if it has failed; needs --force if other finished steps would run again, and lists them",
+        "With --retry and an id: run this step of a failed or done run again, with all that began after it, or only this item of a batch if it has failed; a failed child goes on at its own failed step; needs --force if other finished steps would run again, and lists them",
     },
     "only-item": {
       help:

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { MAX_RETRY_CHOICES } from "../../base/fixed_limits.ts";
 import { escapeControls } from "../../base/platform/text_escaping.ts";
 
 const CODES = { bold: 1, dim: 2, bad: 31, good: 32, warn: 33, accent: 36 } as const;
@@ -98,6 +99,9 @@ export function choiceFlags(
     ...lines,
     "First check that no step with one of these names has undone any work, in a child either.",
     "Use --keep only if the retry cannot change which call is which.",
+    ...names.length < MAX_RETRY_CHOICES ? [] : [
+      "That is as many as a retry takes. End a name with * for all that begin like it: 'approve:*'.",
+    ],
   ].join("\n");
 }
 

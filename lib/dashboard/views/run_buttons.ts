@@ -46,7 +46,10 @@ export function retryFromButton({ location }: Scene, step: InspectedStep): Part 
   const { step: from, retryFrom } = step;
   if (retryFrom === undefined) return false;
   const force = retryFrom.count > 0;
-  const more = force ? ` That would also run ${retryFrom.text}.` : "";
+  const ofChild = step.kind === "child"
+    ? " The child would start anew, and run its finished steps again."
+    : "";
+  const more = force ? ` That would also run ${retryFrom.text}.${ofChild}` : "";
   const command = {
     kind: "retryRun",
     workflow: location.name,

@@ -8,7 +8,7 @@
  * @module
  */
 
-import { runAgain } from "../errors.ts";
+import { mayHaveUndone, runAgain } from "../errors.ts";
 import type { Entry } from "../journal/entry.ts";
 import type { History } from "../journal/history.ts";
 import type { JournalRecord, StoredError } from "../journal/journal_records.ts";
@@ -21,6 +21,7 @@ import {
   repeatedOf,
   repeatedOfItem,
   restOfItem,
+  unfinishedCleanUpsOf,
 } from "../journal/retry_rules.ts";
 import type { Tokens } from "../journal/tokens.ts";
 import { namesToChoose } from "../run_handle.ts";
@@ -192,13 +193,14 @@ function repetitionFrom(entry: Entry, history: History): Repetition {
     const repeated = isGoneItem(entry) ? repeatedOf(restOfItem(entry, history)) : [];
     return { ...repetitionOf(repeated), isRepair: true };
   }
-  const all = repetitionOf(repeatedAfter(entry, history));
+  const cleanUps = unfinishedCleanUpsOf(entry, history);
+  const all = repetitionOf(repeatedAfter(entry, history), cleanUps);
   if (all.count === 0 || !isRepairable(entry)) return all;
-  return { ...all, onlyItem: repetitionOf(repeatedOfItem(entry, history)) };
+  return { ...all, onlyItem: repetitionOf(repeatedOfItem(entry, history), cleanUps) };
 }
 
-function repetitionOf(steps: readonly string[]): Repetition {
-  return { count: steps.length, text: runAgain(steps) };
+function repetitionOf(steps: readonly string[], cleanUps: readonly Entry[] = []): Repetition {
+  return { count: steps.length, text: runAgain(steps) + mayHaveUndone(cleanUps) };
 }
 
 function stackOf(error: StoredError | undefined): string | undefined {
