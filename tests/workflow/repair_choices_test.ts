@@ -165,13 +165,16 @@ test("a retry from a failure does not go past a refund whose answer was lost", a
     const payouts = new Payouts();
     payouts.down.add("ship bob").add("refund bob");
     await using rig = await Rig.start(async (run) => {
+      await payouts.step(run, "label");
       await payouts.step(run.item("bob"), "ship", "bob").catch(async (error) => {
         await payouts.step(hasKey ? run.item("bob") : run, "refund", "bob").catch(() => {});
         throw error;
       });
     });
     const run = await payouts.fail(rig);
-    await assert.rejects(run.retry({ from: "ship#=bob" }), { cause: { keepOrRepeat: ["refund"] } });
+    for (const from of ["label#1", "ship#=bob"]) {
+      await assert.rejects(run.retry({ from }), { cause: { keepOrRepeat: ["refund"] } });
+    }
     await run.retry({ from: "ship#=bob", repeat: ["refund"] });
     await run.result();
     assert.deepEqual(payouts.done, ["ship bob"]);
