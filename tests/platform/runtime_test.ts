@@ -2,11 +2,14 @@
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { readFileSync, symlinkSync } from "node:fs";
+import { once } from "node:events";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { Worker } from "node:worker_threads";
 import { isMainScript } from "../../lib/cli/machine/process_terminal.ts";
 import {
+  isMainThread,
   isTestedRuntime,
   oldRuntimeError,
   TESTED_RUNTIMES,
@@ -147,3 +150,19 @@ if (runtime === "deno") {
     assert.deepEqual(await warnings("--allow-env=PULSING_*"), []);
   }, { tier: "slow" });
 }
+
+test("only the first thread of a process is the main thread", async () => {
+  await using folder = await temporaryFolder();
+  const module = new URL("../../lib/base/platform/runtime.ts", import.meta.url);
+  const path = `${folder.path}/thread.mjs`;
+  writeFileSync(
+    path,
+    `import { parentPort } from "node:worker_threads";
+    import { isMainThread } from "${module}";
+    parentPort.postMessage(isMainThread());`,
+  );
+  const thread = new Worker(path);
+  const [answer] = await once(thread, "message");
+  await thread.terminate();
+  assert.deepEqual([isMainThread(), answer], [true, false]);
+});

@@ -13,6 +13,7 @@ import { propertiesOf } from "../properties.ts";
 import { isBefore } from "../version.ts";
 import { outsideScopes } from "./async_scope.ts";
 import { isBunHot, sharedByCopies } from "./package_copies.ts";
+import { isMainThread } from "./runtime.ts";
 
 /**
  * Runs with the async values of the code that has rejected, as far as the runtime knows them.
@@ -80,10 +81,8 @@ export function isDenoTest(): boolean {
 
 /** Whether rejections are offered in this thread. Bun 1.4 tells no async values with them. */
 function mayTakeAny(): boolean {
-  const { process } = globalThis;
-  const bun = process.versions["bun"];
-  const { isMainThread } = process.getBuiltinModule("node:worker_threads");
-  return isMainThread && (bun === undefined || !isBefore(bun, "1.5"));
+  const bun = globalThis.process.versions["bun"];
+  return isMainThread() && (bun === undefined || !isBefore(bun, "1.5"));
 }
 
 function addTaker(taker: Taker): void {

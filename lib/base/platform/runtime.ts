@@ -243,6 +243,10 @@ export function isFirstProcess(): boolean {
 
 /** Whether this is the thread that gets the signals of a process; `false` without a `process`. */
 export function isMainThread(): boolean {
+  // Deno and Bun can tell without "node:worker_threads", which takes milliseconds to load.
+  if ("Deno" in globalThis) return "Window" in globalThis;
+  const { Bun: bun } = globalThis as { readonly Bun?: { readonly isMainThread: boolean } };
+  if (bun !== undefined) return bun.isMainThread;
   return globalThis.process?.getBuiltinModule?.("node:worker_threads")?.isMainThread === true;
 }
 
