@@ -1,8 +1,9 @@
 /**
- * Builds the npm package: a few bundles, and their declarations.
+ * Builds the package: a few bundles, and their declarations. npm and JSR get the same ones.
  *
  * npm runs this before it packs the package, or installs it from git or a folder, because Node and
- * Deno do not run TypeScript in `node_modules`. JSR gets the sources instead.
+ * Deno do not run TypeScript in `node_modules`. Each build also writes the package for JSR
+ * into `dist/jsr`. With `--jsr`, as in `deno task build`, it writes nothing else.
  *
  * Each entry point of `deno.json` gets a `.js` and a `.d.ts` beside its source, which re-export from
  * `dist/`. Where nothing was built, Bun and TypeScript take the source for the missing `.js`.
@@ -28,10 +29,12 @@ import { delimiter, isAbsolute, join, resolve } from "node:path";
 import process from "node:process";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { finishTarball } from "./finish_tarball.mjs";
+import { writeFiles, writeJsrPackage } from "./jsr_package.mjs";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url));
 
 const { exports } = JSON.parse(readFileSync(join(ROOT, "deno.json"), "utf8"));
+const { name, version, scripts } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
 
 /** The entry points, by their paths without an extension. */
 const ENTRIES = Object.fromEntries(
@@ -41,14 +44,18 @@ const ENTRIES = Object.fromEntries(
 /** `start_url.ts` and `thrown_place.ts` recognize the package's own files by this prefix. */
 const PREFIX = "dist/pulsing_";
 
+const MODULE_DOC = /^\/\*\*\n(?: \*(?!\/).*\n)* \* @module\n \*\/\n/gm;
+
 const WORKER = "transports/threads/worker_entry.ts";
 const KEEPER = "transports/threads/keeper_entry.ts";
 
 /**
  * The modules of each bundle. A module goes into the first bundle that lists it.
  *
- * A process pays for each file that it loads, so what is used together is one bundle. The remaining
- * modules are split at their dynamic imports, and are loaded as late as from the sources.
+ * A process pays for each file that it loads, so what is used together is one bundle. From JSR, it
+ * also pays for the others: Deno fetches all that `mod.ts` can reach, and reads them at each start.
+ * The remaining modules are split at their dynamic imports.
+ *
  * `imports` returns some modules, followed by all that they import statically.
  */
 const BUNDLES = {
@@ -57,8 +64,32 @@ const BUNDLES = {
     return imports("lib/client/mod.ts").filter((id) => core.includes(id));
   },
   core: (imports) => imports("mod.ts"),
-  network: (imports) => imports("lib/actors/system/network/cluster_network.ts"),
-  sockets: (imports) => imports("transports/tcp_sockets.ts"),
+  // Small modules that several parts use. In one part's bundle, they would make the others load it.
+  shared: (imports) =>
+    imports(
+      "lib/actors/actor/cell/batch_body.ts",
+      "lib/actors/system/holds/node_holds.ts",
+      "lib/actors/system/services/error_description.ts",
+      "lib/actors/system/visitor.ts",
+      "lib/base/platform/is_rounded.ts",
+      "lib/base/platform/linked_queue.ts",
+      "lib/base/platform/mutex.ts",
+      "lib/base/platform/text_decoding.ts",
+      "lib/http/page_theme.ts",
+      "transports/port/request_target.ts",
+    ),
+  network: (imports) =>
+    imports(
+      "lib/actors/system/network/cluster_network.ts",
+      "lib/actors/system/unique/duplicate_watch.ts",
+      "lib/actors/system/workers/thread_link_host.ts",
+      "lib/actors/worker/thread_link.ts",
+      "lib/actors/worker/thread_service.ts",
+    ),
+  sockets: (imports) => imports("transports/tcp_sockets.ts", "transports/sockets/tunnel.ts"),
+  tls: (imports) => imports("transports/sockets/tls.ts", "transports/sockets/certificates.ts"),
+  web: (imports) =>
+    imports("transports/port/web_server.ts", "transports/websockets/websocket_client.ts"),
   // A thread starts from the URL of its entry, so an entry must not share its file.
   threads: (imports) => [...imports(WORKER).slice(1), ...imports(KEEPER).slice(1)],
   worker_entry: (imports) => imports(WORKER),
@@ -68,16 +99,19 @@ const BUNDLES = {
       "lib/services/entity/node_entities.ts",
       "lib/services/entity/export/operations.ts",
       "lib/services/workflow/node_workflows.ts",
+      "lib/services/workflow/rates/rate_limiter.ts",
       "lib/services/queue/system_queues.ts",
+      "lib/services/queue/workers/keeper_renewals.ts",
       "lib/services/topic/system_topics.ts",
       "lib/actors/system/holds/holding.ts",
       "lib/services/entity/storage/hold_record.ts",
     ),
-  // The option `storage` needs it with any backend, and older runtimes cannot load "node:sqlite".
-  folder_path: (imports) => imports("lib/base/platform/folder_path.ts"),
+  // The option `storage` is read with any backend, and older runtimes cannot load "node:sqlite".
+  storage_option: (imports) => imports("lib/actors/system/options/storage_option.ts"),
   sqlite: (imports) => imports(...storagesOf("sqlite")),
-  postgres: (imports) => imports(...storagesOf("postgres")),
-  nats: (imports) => imports(...storagesOf("nats")),
+  postgres: (imports) => imports(...storagesOf("postgres"), "lib/actors/bootstrap/discovery.ts"),
+  nats: (imports) =>
+    imports(...storagesOf("nats"), "lib/services/entity/storage/nats/stream_watch.ts"),
   links: (imports) =>
     imports("lib/actors/system/network/storage_network.ts", "transports/postgres.ts"),
   backup: (imports) =>
@@ -100,12 +134,25 @@ const BUNDLES = {
       "lib/actors/system/workers/worker_system.ts",
       "transports/threads/worker_launch.ts",
     ),
+  termination: (imports) => imports("lib/base/platform/termination.ts"),
+  schedulers: (imports) =>
+    imports("lib/actors/bootstrap/ray/ray.ts", "lib/actors/bootstrap/torchrun/torchrun.ts"),
+  http: (imports) => imports("lib/http/client_call.ts", "lib/http/request_body.ts"),
 };
 
-clean();
-if (process.argv.includes("--before-pack")) checkDestination();
-else if (process.argv.includes("--after-pack")) afterPack();
-else await buildAll();
+if (process.argv.includes("--jsr")) {
+  writeJsrPackage(ROOT, await buildAll());
+} else {
+  clean();
+  if (process.argv.includes("--before-pack")) checkDestination();
+  else if (process.argv.includes("--after-pack")) afterPack();
+  else writeBoth(await buildAll());
+}
+
+function writeBoth(files) {
+  writeFiles(ROOT, files);
+  writeJsrPackage(ROOT, files);
+}
 
 /** npm skips `postpack` if it cannot write the tarball, so fail before anything is built. */
 function checkDestination() {
@@ -121,7 +168,6 @@ function checkDestination() {
 function afterPack() {
   const { npm_command: command, npm_config_dry_run: dryRun } = process.env;
   if (!["pack", "publish"].includes(command) || dryRun === "true") return;
-  const { name, version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
   const path = join(destination(), `${name.replace("@", "").replace("/", "-")}-${version}.tgz`);
   if (command === "pack" && existsSync(path)) {
     writeFileSync(path, finishTarball(readFileSync(path)));
@@ -136,6 +182,7 @@ function destination() {
   return resolve(INIT_CWD, folder);
 }
 
+/** Leaves `dist/jsr`, to which projects may link. */
 function clean() {
   const bundles = existsSync(join(ROOT, "dist")) ? readdirSync(join(ROOT, "dist")) : [];
   const built = [
@@ -145,6 +192,7 @@ function clean() {
   for (const path of built) rmSync(join(ROOT, path), { force: true });
 }
 
+/** Returns the text of each file by its path. */
 async function buildAll() {
   const { build } = await importTool("rolldown");
   const { dts } = await importTool("rolldown-plugin-dts");
@@ -153,12 +201,14 @@ async function buildAll() {
     input: ENTRIES,
     external: isPackage,
     platform: "neutral",
+    write: false,
     checks: { pluginTimings: false, ineffectiveDynamicImport: false },
   };
-  await build({
+  const code = await build({
     ...common,
     transform: { target: "es2024" }, // so that an old Node gets to say which version is needed
     preserveEntrySignatures: "strict",
+    plugins: [hiddenAwait()],
     output: {
       dir: ROOT,
       chunkFileNames: `${PREFIX}[name].js`,
@@ -167,11 +217,38 @@ async function buildAll() {
       comments: { jsdoc: false },
     },
   });
-  await build({
+  const types = await build({
     ...common,
     plugins: [dts({ cwd: ROOT, generator: "oxc", tsconfig: false, dtsOnly: true })],
     output: { dir: ROOT, chunkFileNames: `${PREFIX}[name].js` },
   });
+  return new Map([
+    ...code.output.map((file) => [file.fileName, file.code]),
+    ...types.output.map((file) => [file.fileName, withOwnModuleDoc(file)]),
+  ]);
+}
+
+/** The plugin keeps the module docs of some inner modules, and loses one that follows a shebang. */
+function withOwnModuleDoc({ fileName, code }) {
+  const entry = ENTRIES[fileName.slice(0, -".d.ts".length)];
+  const [own] = entry === undefined ? [""] : readFileSync(entry, "utf8").match(MODULE_DOC);
+  return own + code.replace(MODULE_DOC, "");
+}
+
+/**
+ * Hides the one top-level `await`, that of the command line. If Rolldown sees any, it gives each
+ * dynamic import of a bundled module a file of its own, which only exports from the bundle.
+ */
+function hiddenAwait() {
+  const [shown, hidden] = ["await main();", "main().hiddenAwait();"];
+  return {
+    name: "hidden-await",
+    transform: {
+      filter: { id: /cli[/\\]mod\.ts$/ },
+      handler: (code) => code.replaceAll(shown, hidden),
+    },
+    renderChunk: (code) => code.replaceAll(hidden, shown),
+  };
 }
 
 /** The groups in which Rolldown takes {@link BUNDLES}. It prefers earlier ones. */
@@ -215,8 +292,13 @@ function staticImports(graph, paths) {
   return [...ids];
 }
 
-/** Imports a package that `npx` has installed. `npm pack` runs without `node_modules`. */
+/**
+ * Imports a package that `npx` has installed, since `npm pack` runs without `node_modules`. Deno
+ * downloads the same version by itself, so that its users need no Node.
+ */
 function importTool(name) {
+  const pinned = scripts.build.split(" ").find((word) => word.startsWith(`${name}@`));
+  if ("Deno" in globalThis) return import(`npm:${pinned}`);
   const bin = process.env.PATH.split(delimiter).find((path) => existsSync(join(path, "..", name)));
   if (bin === undefined) throw new Error(`Cannot find "${name}": run "npm run build"`);
   return import(pathToFileURL(createRequire(join(bin, "..")).resolve(name)).href);

@@ -51,8 +51,9 @@ const BENCHES: NamedCommands = {
     isPlain: true,
   },
   start: {
-    ...script("tests/e2e/install/start.ts", "download size and start-up time of a hello world"),
-    options: `  npm               only the bundles of the npm package
+    ...script("tests/e2e/install/start.ts", "download, start and type check of a hello world"),
+    options: `  jsr               only from the stand-in for JSR, and through "links"
+  npm               only from npm's tarball
   --against COMMIT  only a node with a port, from the sources and from those of this commit`,
   },
 };

@@ -59,8 +59,8 @@ const CHECKS: NamedCommands = {
     isPlain: true,
   },
   publish: {
-    about: "a dry run of publishing to JSR",
-    steps: [["publish", "--dry-run", "--allow-dirty", "--no-check"]],
+    about: "a build of the package for JSR, and a dry run of publishing it",
+    steps: [["task", "publish:jsr", "--dry-run", "--allow-dirty"]],
     isPlain: true,
   },
   examples: script("examples/run.ts", "the output of every example, on Deno and Bun"),

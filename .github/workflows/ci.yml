@@ -121,5 +121,4 @@ jobs:
           deno-version: ${{ env.DENO_VERSION }}
       - name: Check that the tag names the version in deno.json
         run: test "$GITHUB_REF_NAME" = "v$(jq -r .version deno.json)"
-      - run: deno install --frozen
-      - run: deno publish
+      - run: deno task publish:jsr

@@ -20,6 +20,11 @@ const isThere = probe.status === 0;
 /** The interpreter itself. A shim such as that of pyenv would add 100 ms to each start. */
 export const PYTHON: string = isThere ? probe.stdout.trim() : NAMED;
 
+/** The reason to skip what needs Python, if there is one. */
+export const whyNoPython: string | undefined = isThere
+  ? undefined
+  : `"${PYTHON}" is not Python 3.14 or later`;
+
 /**
  * The command for classes that need only the standard library. It sees no installed packages, and
  * no variable keeps it from storing bytecode, which makes later starts faster.
@@ -37,8 +42,8 @@ export function plainPythonTest(
   body: () => Promise<void>,
   options?: TestOptions,
 ): void {
-  if (isThere) test(name, body, { needs: ["POSIX signals"], ...options });
-  else skip(name, `"${PYTHON}" is not Python 3.14 or later`, options);
+  if (whyNoPython === undefined) test(name, body, { needs: ["POSIX signals"], ...options });
+  else skip(name, whyNoPython, options);
 }
 
 /** Declares a class of `actors.py`. */

@@ -45,7 +45,7 @@ checkStyle("mypy finds nothing", () => checkout.run(PYTHON, "-m", "mypy"), whyNo
 
 const check = groupWith({ name: "Python" }, async (stack) => {
   const folder = stack.use(await temporaryFolder());
-  return stack.use(new Sources(folder.path, checkout.env));
+  return stack.use(await Sources.start(folder.path, checkout.env));
 });
 
 check("the wire vectors and the fuzzer pass with numpy", async () => {

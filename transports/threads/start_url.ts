@@ -10,7 +10,7 @@ import { fileURLToPath } from "node:url";
 import { SHARE_ENV } from "node:worker_threads";
 import { isGranted } from "../../lib/base/platform/runtime.ts";
 
-/** An entry module among the sources, or among the bundles of the npm package. */
+/** An entry module among the sources, or among the bundles of the package. */
 const OWN_FILE = /\/(?:threads\/|dist\/pulsing_)(?:worker|keeper)_entry\.m?[jt]s$/;
 
 /** A thread that started from a bundle would run the whole program before it has a system. */

@@ -12,7 +12,7 @@ const RUNTIME_FRAME = /(?:^|\()(?:ext|node|native|bun|deno|internal):/;
 const LIBRARY_FRAME =
   /[/\\](?:node_modules|deno[/\\]npm|\.bun|lib(?:64)?\/python3[.\dt]*)[/\\]|https:\/\//;
 
-/** The URL of this module among the sources, or in a bundle of the npm package. */
+/** The URL of this module among the sources, or in a bundle of the package. */
 const OWN_URL = /^\w+:\/\/[^/]*(\/.*)(?:lib\/base\/platform\/|dist\/pulsing_)\w+\.[jt]s$/;
 
 /** The folders of this package; none when it is part of a user's bundle. */

@@ -101,7 +101,7 @@ const check = groupWith({ name: "apps" }, async (stack) => {
     npm_config_update_notifier: "false",
     PATH: dirname(NODE) + delimiter + process.env.PATH,
   };
-  const sources = stack.use(new Sources(folder.path, env));
+  const sources = stack.use(await Sources.start(folder.path, env));
   return await sources.installed("npm", "tarball", isLong ? FRAMEWORKS : BASE);
 });
 

@@ -10,6 +10,7 @@
 import { skip } from "../../harness.ts";
 import { NatsProcess, whyNoNats } from "../../nats/nats_server.ts";
 import { PostgresProcess, whyNoPostgres } from "../../postgres/server.ts";
+import { PYTHON, whyNoPython } from "../../python/interpreter.ts";
 import { groupWith } from "../../tools/check_groups.ts";
 import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import { isLong } from "../../tools/test_length.ts";
@@ -23,20 +24,21 @@ import { type Probe, WAYS } from "./ways.ts";
 const FEW_PARTS = ["worker", "websocket+tls"];
 
 let allParts = Object.keys(parts);
-for (const [backend, whyNot] of Object.entries({ nats: whyNoNats, postgres: whyNoPostgres })) {
+const programs = { nats: whyNoNats, postgres: whyNoPostgres, python: whyNoPython };
+for (const [program, whyNot] of Object.entries(programs)) {
   if (whyNot === undefined) continue;
-  allParts = allParts.filter((part) => !part.endsWith(backend));
-  skip(`install: the parts on ${backend}`, whyNot);
+  allParts = allParts.filter((part) => !part.endsWith(program));
+  skip(`install: the parts on ${program}`, whyNot);
 }
 
 const check = groupWith({ name: "install" }, async (stack) => {
   const folder = stack.use(await temporaryFolder());
-  const env: Record<string, string> = {};
+  const env: Record<string, string> = { PULSING_PYTHON: PYTHON };
   if (whyNoNats === undefined) env.PROBE_NATS = stack.use(await NatsProcess.start()).address;
   if (whyNoPostgres === undefined) {
     env.PROBE_POSTGRES = stack.use(await PostgresProcess.start()).url;
   }
-  return stack.use(new Sources(folder.path, env));
+  return stack.use(await Sources.start(folder.path, env));
 });
 
 for (const way of [...WAYS, ...TYPE_CHECKS]) {

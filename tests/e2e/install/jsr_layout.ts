@@ -1,5 +1,5 @@
 /**
- * What JSR serves of a package: its sources for Deno, and a compiled package for npm clients.
+ * What JSR serves of a package: its files for Deno, and a tarball for npm clients.
  *
  * @module
  */
@@ -21,12 +21,26 @@ const PUBLISHED_AT = "2026-01-01T00:00:00.000Z";
 
 const IMPORTED = /(?<=\b(?:from |import |import\()")[^"\n]+(?=")/g;
 
-const { version, exports } = config;
-const imports: Readonly<Record<string, string>> = config.imports;
+const { version } = config;
 
-/** The side for Deno: each file by itself, and a list of their checksums. */
-export function sourceAnswers(checkout: Project): Answers {
-  const files = [...publishedFiles(checkout)];
+interface Manifest {
+  readonly exports: Readonly<Record<string, string>>;
+  readonly imports: Readonly<Record<string, string>>;
+}
+
+/**
+ * The side for Deno: each file by itself, and a list of their checksums. As in the upload of
+ * `deno publish`, names of the import map are replaced by what they stand for.
+ *
+ * @param folder The folder that is published.
+ */
+export function denoAnswers(folder: string): Answers {
+  const { exports, imports } = manifestOf(folder);
+  // An entry of the import map also covers the paths into its package, such as `hono/cors`.
+  const files = modulesIn(
+    folder,
+    (specifier) => specifier.replace(/^(?:@[^/]+\/)?[^/]+/, (name) => imports[name] ?? name),
+  );
   const manifest = Object.fromEntries(files.map(([path, text]) => [`/${path}`, {
     size: new TextEncoder().encode(text).length,
     checksum: `sha256-${createHash("sha256").update(text).digest("hex")}`,
@@ -41,25 +55,22 @@ export function sourceAnswers(checkout: Project): Answers {
 }
 
 /**
- * The side for npm clients, with the compiled files of `deno pack` in the layout of JSR.
- *
- * Sources lie beside the compiled files, and types are in `_dist`. As on JSR, a file that no visible
- * import reaches is not compiled.
+ * The side for npm clients. As on JSR, every imported package is a dependency, and a declaration
+ * imports another one as `.js`, since TypeScript refuses `.d.ts`.
  */
-export async function npmAnswers(checkout: Project, work: Project, url: string): Promise<Answers> {
-  const options = ["--allow-dirty", "--no-source-maps", "-o", join(work.path, "deno.tgz")];
-  await checkout.run(Deno.execPath(), "pack", ...options);
-  await work.run("tar", "-xzf", "deno.tgz");
-  const compiled = filesIn(join(work.path, "package"));
-  const { dependencies } = JSON.parse(compiled.get("package.json") ?? "");
+export async function npmAnswers(folder: string, work: Project, url: string): Promise<Answers> {
+  const { exports, imports } = manifestOf(folder);
+  const dependencies = mapValues(imports, (specifier) => specifier.replace(/^.*@/, ""));
+  const conditions = mapValues(exports, (path) => ({
+    types: path.replace(/\.js$/, ".d.ts"),
+    default: path,
+  }));
   const facts = { name: NPM_NAME, version, dependencies };
-  const folder = new Project(join(work.path, "jsr", "package"), {});
-  folder.write(Object.fromEntries(publishedFiles(checkout)));
-  for (const [path, text] of compiled) {
-    folder.write({ [path.endsWith(".d.ts") ? `_dist/${path}` : path]: text });
-  }
-  folder.write({ "package.json": { ...facts, type: "module", exports: compiledExports() } });
-  await work.run("tar", "-czf", "jsr.tgz", "-C", "jsr", "package");
+  new Project(join(work.path, "package"), {}).write({
+    ...Object.fromEntries(modulesIn(folder, (specifier) => specifier.replace(/\.d\.ts$/, ".js"))),
+    "package.json": { ...facts, type: "module", exports: conditions },
+  });
+  await work.run("tar", "-czf", "jsr.tgz", "package");
   const tarball = readFileSync(join(work.path, "jsr.tgz"));
   const integrity = `sha512-${createHash("sha512").update(tarball).digest("base64")}`;
   const listing = JSON.stringify({
@@ -71,38 +82,18 @@ export async function npmAnswers(checkout: Project, work: Project, url: string):
   return new Map<string, string | Uint8Array>([[`/${NPM_NAME}`, listing], ["/core.tgz", tarball]]);
 }
 
-function compiledExports(): object {
-  return Object.fromEntries(
-    Object.entries(exports).map(([name, path]) => {
-      const stem = path.slice("./".length, -".ts".length);
-      return [name, { types: `./_dist/${stem}.d.ts`, default: `./${stem}.js` }];
-    }),
-  );
+function manifestOf(folder: string): Manifest {
+  return JSON.parse(readFileSync(join(folder, "deno.json"), "utf8"));
 }
 
-/** As `deno publish` uploads them: names of the import map are replaced by what they stand for. */
-function publishedFiles(checkout: Project): ReadonlyMap<string, string> {
-  const isPublished = (path: string) => config.publish.include.some((one) => path.startsWith(one));
-  return new Map(
-    [...filesIn(checkout.path, isPublished)]
-      .map(([path, text]) => [path, text.replace(IMPORTED, mapped)]),
-  );
+/** The paths and texts of the scripts and declarations, with each imported specifier rewritten. */
+function modulesIn(folder: string, rewrite: (specifier: string) => string): [string, string][] {
+  return readdirSync(folder, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile() && /\.[jt]s$/.test(entry.name))
+    .map(({ parentPath, name }) => join(parentPath, name))
+    .map((path) => [relative(folder, path), readFileSync(path, "utf8").replace(IMPORTED, rewrite)]);
 }
 
-/** An entry of the import map also covers the paths into its package, such as `hono/cors`. */
-function mapped(specifier: string): string {
-  return specifier.replace(/^(?:@[^/]+\/)?[^/]+/, (name) => imports[name] ?? name);
-}
-
-function filesIn(
-  folder: string,
-  isWanted: (path: string) => boolean = () => true,
-): ReadonlyMap<string, string> {
-  return new Map(
-    readdirSync(folder, { recursive: true, withFileTypes: true })
-      .filter((entry) => entry.isFile())
-      .map(({ parentPath, name }) => relative(folder, join(parentPath, name)))
-      .filter(isWanted)
-      .map((path) => [path, readFileSync(join(folder, path), "utf8")]),
-  );
+function mapValues<T>(record: Readonly<Record<string, string>>, map: (value: string) => T) {
+  return Object.fromEntries(Object.entries(record).map(([key, value]) => [key, map(value)]));
 }

@@ -11,7 +11,7 @@
 
 import * as pul from "@pulsing/core";
 import assert from "node:assert/strict";
-import { mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -158,6 +158,30 @@ export const parts: Readonly<Record<string, () => Promise<void>>> = {
     entity({ backend: "nats", backendOptions: { servers: process.env.PROBE_NATS } }),
   "entity postgres": () =>
     entity({ backend: "postgres", backendOptions: { url: process.env.PROBE_POSTGRES } }),
+  async workflow() {
+    await using system = await pul.actorSystem({ storage: "memory" });
+    const doubling = pul.workflow(
+      "double",
+      (run, n: number) => run.step("double", () => 2 * n),
+      { system, version: 1 },
+    );
+    await doubling.at("first").start(21);
+    assert.equal(await doubling.at("first").result(), 42);
+  },
+  async pool() {
+    await using system = await pul.actorSystem();
+    await using pool = await Counter.pool({ system, size: 2 });
+    assert.equal(await pool.incr(5), 5);
+  },
+  python: () =>
+    inFolder(async (folder) => {
+      const file = join(folder, "doubler.py");
+      await writeFile(file, "class Doubler:\n  def double(self, n): return 2 * n\n");
+      await using system = await pul.actorSystem();
+      const Doubler = pul.python<{ double(n: number): number }>(file, "Doubler");
+      const doubler = await Doubler.spawn({ system });
+      assert.equal(await doubler.double(21), 42);
+    }),
   async topic() {
     await using system = await pul.actorSystem({ addr });
     const logins = await system.topic.read("logins");

@@ -54,7 +54,12 @@ export class Project {
 
   /** Runs a command that may fail. */
   attempt(...[program, ...args]: Command): Promise<Result> {
-    const options = { cwd: this.path, env: { ...process.env, ...this.env }, timeout: TIMEOUT_MS };
+    const options = {
+      cwd: this.path,
+      env: { ...process.env, ...this.env },
+      timeout: TIMEOUT_MS,
+      maxBuffer: Infinity,
+    };
     return new Promise((resolve) => {
       execFile(program, args, options, (error, stdout, stderr) => {
         resolve({ isOk: error === null, stdout, stderr: stderr || (error?.message ?? "") });

@@ -4,7 +4,13 @@
  * @module
  */
 
+import { extname } from "node:path";
 import type { Answers } from "./jsr_layout.ts";
+
+const MEDIA_TYPES: Readonly<Record<string, string>> = {
+  ".js": "text/javascript",
+  ".ts": "text/typescript",
+};
 
 /** Serves fixed answers, and remembers which of them were asked for. */
 export class Registry implements AsyncDisposable {
@@ -34,7 +40,7 @@ export class Registry implements AsyncDisposable {
     if (body === undefined) return new Response(null, { status: 404 });
     this.served.push(body);
     if (typeof body !== "string") return new Response(new Uint8Array(body));
-    const type = path.endsWith(".ts") ? "text/typescript" : "application/json";
+    const type = MEDIA_TYPES[extname(path)] ?? "application/json";
     return new Response(body, { headers: { "content-type": type } });
   }
 }

@@ -6,12 +6,12 @@
 
 import assert from "node:assert/strict";
 import { cpSync, readdirSync, readFileSync, statSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import config from "../../../deno.json" with { type: "json" };
 import { runtimeCommand } from "../../../lib/testing/processes/child_process.ts";
 import { ROOT } from "../../tools/source_file.ts";
-import { NPM_NAME, npmAnswers, sourceAnswers } from "./jsr_layout.ts";
+import { denoAnswers, NPM_NAME, npmAnswers } from "./jsr_layout.ts";
 import { type Files, Project, type Variables } from "./project.ts";
 import { Registry } from "./registry.ts";
 
@@ -29,10 +29,13 @@ export async function oldNode(project: Project): Promise<string> {
 /** What a package manager is told to install. */
 export type Source = "jsr" | "tarball" | "git" | "path";
 
-/** What of a checkout matters to an install, besides the published files. */
-const OTHER_FILES = ["package.json", "deno.lock", ".gitignore", ".ci", "pyproject.toml"];
+/** What of a checkout matters to an install. */
+const CHECKOUT = [
+  ...["mod.ts", "lib", "transports", "docs", "README.md", "CHANGELOG.md", "LICENSE"],
+  ...["deno.json", "deno.lock", "package.json", ".gitignore", ".ci", "pyproject.toml"],
+];
 
-/** Makes each source and each install once, when it is first needed. */
+/** Makes each source and each install once. One `npm pack` builds the tarball and what JSR has. */
 export class Sources implements AsyncDisposable {
   readonly registry: Registry = new Registry();
   readonly #folder: string;
@@ -45,7 +48,16 @@ export class Sources implements AsyncDisposable {
   #projects = 0;
 
   /** @param folder An empty folder, which gets all projects and the caches of Deno and Bun. */
-  constructor(folder: string, env: Variables = {}) {
+  static async start(folder: string, env: Variables = {}): Promise<Sources> {
+    await using stack = new AsyncDisposableStack();
+    const sources = stack.use(new Sources(folder, env));
+    sources.registry.add(denoAnswers(await sources.jsrFolder()));
+    stack.move();
+    return sources;
+  }
+
+  /** Builds nothing. Use {@link Sources.start}. */
+  constructor(folder: string, env: Variables) {
     this.#folder = folder;
     this.#env = {
       ...env,
@@ -56,7 +68,6 @@ export class Sources implements AsyncDisposable {
       BUN_INSTALL_CACHE_DIR: join(folder, "bun"),
       npm_config_audit: "false",
     };
-    this.registry.add(sourceAnswers(this.checkout()));
   }
 
   /** A new, empty folder. Its name has a space, as those of many users have. */
@@ -77,7 +88,7 @@ export class Sources implements AsyncDisposable {
   /** A new copy of the working tree, without its tests. */
   checkout(): Project {
     const checkout = new Project(join(this.#folder, `checkout${++this.#projects}`), this.#env);
-    for (const path of [...config.publish.include, ...OTHER_FILES]) {
+    for (const path of CHECKOUT) {
       cpSync(ROOT + path, join(checkout.path, path), { recursive: true });
     }
     const paths = readdirSync(checkout.path, { recursive: true, withFileTypes: true })
@@ -130,6 +141,11 @@ export class Sources implements AsyncDisposable {
     return (await this.#dependency("tarball")).slice("file:".length);
   }
 
+  /** The folder that is published on JSR. */
+  async jsrFolder(): Promise<string> {
+    return join(dirname(await this.tarball()), "dist/jsr");
+  }
+
   /** The URL of a new repository with the working tree. */
   gitUrl(): Promise<string> {
     return this.#make("git");
@@ -147,11 +163,12 @@ export class Sources implements AsyncDisposable {
 
   /** Returns what a `package.json` names the source by. */
   async #make(source: Source): Promise<string> {
+    if (source === "jsr") {
+      this.registry.add(await npmAnswers(await this.jsrFolder(), this.empty(), this.registry.url));
+      return `npm:${NPM_NAME}@${config.version}`;
+    }
     const checkout = this.checkout();
     switch (source) {
-      case "jsr":
-        this.registry.add(await npmAnswers(checkout, this.empty(), this.registry.url));
-        return `npm:${NPM_NAME}@${config.version}`;
       case "tarball":
         return `file:${join(checkout.path, await checkout.run("npm", "pack", "--silent"))}`;
       case "git":

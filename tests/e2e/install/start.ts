@@ -3,14 +3,15 @@
  *
  * ```sh
  * deno task bench start
- * deno task bench start npm # only the bundles of the npm package
+ * deno task bench start jsr # only from JSR and through `links`
+ * deno task bench start npm # only from the tarball
  * deno task bench start --against COMMIT # only a node with a port, from the sources of both
  * ```
  *
- * The package is installed from a stand-in for JSR, and as the npm package from a tarball. The
+ * The package is installed from a stand-in for JSR, through `links`, and from npm's tarball. The
  * hello world has one actor. Each runtime is compared with its own empty script, so the ratios do
- * not say which runtime starts sooner. From JSR, most of the time goes into loading modules, which
- * the npm package has in a few bundles.
+ * not say which runtime starts sooner. For Deno, it also prints the requests of the first run, and
+ * the CPU time of `deno check`.
  *
  * @module
  */
@@ -38,11 +39,11 @@ const { values: { against }, positionals } = parseArgs({
 });
 
 await using folder = await temporaryFolder();
-await using sources = new Sources(folder.path);
+await using sources = await Sources.start(folder.path);
 
 if (against === undefined) {
   if (!positionals.includes("npm")) await measureJsr();
-  await measurePackage();
+  if (!positionals.includes("jsr")) await measurePackage();
 } else {
   await compareWith(against, "deno");
   await compareWith(against, "bun");
@@ -74,10 +75,22 @@ async function measureJsr(): Promise<void> {
   const deno = sources.project({
     "deno.json": { imports: { [config.name]: `jsr:${config.name}` } },
   });
-  await deno.run(DENO, "run", "hello.ts");
-  await printDownload(deno, sources.registry.served);
+  const { stderr } = await deno.succeed(DENO, "run", "hello.ts");
+  const { served } = sources.registry;
+  const requests = `${stderr.match(/^Download /gm)?.length}`.padStart(6);
+  console.log(`${"first run".padEnd(32)}${requests} requests, ${served.length} of them to JSR`);
+  await printDownload(deno, served);
+  const specifier = `jsr:${config.name}`;
+  const linked = sources.project(
+    { "deno.json": { links: [await sources.jsrFolder()] } },
+    specifier,
+  );
+  await printCheck("deno check", deno);
+  await printCheck("deno check, links", linked);
   const bun = await sources.installed("bun", "jsr");
   await printTime("Deno", deno, [DENO, "run"]);
+  await printTime("Deno, no lock file", sources.project({}, specifier), [DENO, "run"]);
+  await printTime("Deno, links", linked, [DENO, "run"]);
   await printTime("Deno, lazy dynamic imports", deno, [
     DENO,
     "run",
@@ -136,6 +149,20 @@ async function printDownload(project: Project, served: readonly (string | Uint8A
   for (const [what, bytes] of [...rows, ["download", total] as const]) {
     console.log(`${what.padEnd(32)}${(bytes / 1e3).toFixed(0).padStart(6)} kB`);
   }
+}
+
+/** The first check of the hello world, after that of an empty script and after the downloads. */
+async function printCheck(name: string, project: Project): Promise<void> {
+  await project.write({ "empty.ts": "export {};" }).run(DENO, "cache", "hello.ts");
+  const empty = await cpuOfCheck(project, "empty.ts");
+  const full = await cpuOfCheck(project, "hello.ts");
+  console.log(`${name.padEnd(32)}${full.padStart(6)} s of CPU (an empty script: ${empty} s)`);
+}
+
+async function cpuOfCheck(project: Project, file: string): Promise<string> {
+  const timed = 'TIMEFORMAT="%U %S"; time "$0" check --quiet "$1"';
+  const { stderr } = await project.with({ LC_ALL: "C" }).succeed("bash", "-c", timed, DENO, file);
+  return stderr.split(" ").reduce((sum, seconds) => sum + Number(seconds), 0).toFixed(1);
 }
 
 function compressed(bodies: readonly (string | Uint8Array)[]): number {

@@ -75,10 +75,11 @@ export const TYPE_CHECKS: readonly Way[] = [
   withTsc("bun", "git", "none", ["@types/node", "@types/bun"]),
   {
     name: "types, jsr, deno check",
-    short: "none",
+    short: "all",
     async check(sources) {
-      const project = sources.project({}, `jsr:${config.name}`);
-      await project.run(DENO, "check", "--all", "probe.ts");
+      const imports = { hono: config.imports.hono, [config.name]: `jsr:${config.name}` };
+      const files = { "deno.json": { imports }, "entry_points.ts": ALL_ENTRY_POINTS };
+      await sources.project(files).run(DENO, "check", "--all", "probe.ts", "entry_points.ts");
     },
   },
   ...(["npm", "bun", "deno"] as const).map(withOwnHono),

@@ -11,10 +11,12 @@ import { globSync, readFileSync, renameSync, statSync } from "node:fs";
 import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import config from "../../../deno.json" with { type: "json" };
+import { ROOT } from "../../tools/source_file.ts";
 import { assertAdvice, assertCommandLine } from "./assertions.ts";
 import { whyNoDenort } from "./denort.ts";
+import { assertDocumentation } from "./documentation.ts";
 import { assertLinks } from "./links.ts";
-import type { Command, Project } from "./project.ts";
+import { type Command, Project } from "./project.ts";
 import { BUN, DENO, NODE, oldNode, type Source, type Sources } from "./sources.ts";
 
 /** Runs the probe with the parts of a way, but for those in `except`. All must work. */
@@ -49,6 +51,12 @@ const ESBUILD: Command = [
 
 /** Well above what the bundles need, and far below a file for each module. */
 const MOST_FILES = 300;
+
+/** With the 61 requests for the dependencies, a first run makes about 100. */
+const MOST_JSR_REQUESTS = 42;
+
+/** Bundles that must not import the large one of entities, workflows and queues. */
+const WITHOUT_SERVICES = ["pool", "workers", "python_actor", "telemetry", "web", "schedulers"];
 
 /** The bound on the unpacked package. Source maps alone would exceed it. */
 const MOST_BYTES = 5_500_000;
@@ -93,9 +101,11 @@ const OF_DENO: readonly Way[] = [{
   short: "all",
   async check(sources, probe) {
     const project = sources.project({}, JSR); // the first way, so the cache is empty
+    await project.run(DENO, "run", "hello.ts"); // local actors need no permission
+    const requests = sources.registry.served.length;
+    assert.ok(requests <= MOST_JSR_REQUESTS, `a hello world makes ${requests} requests to JSR`);
     await project.run(DENO, "cache", "probe.ts");
     await probe(project, [...RUN.Deno, "--cached-only", "probe.ts"]);
-    await project.run(DENO, "run", "hello.ts"); // local actors need no permission
   },
 }, {
   name: "jsr, with the permissions of the manual, on Deno",
@@ -103,7 +113,7 @@ const OF_DENO: readonly Way[] = [{
   async check(sources, probe) {
     const allowed = ["--allow-net", "--allow-env", "--allow-read", "--allow-write"];
     const command: Command = [DENO, "run", "-q", ...allowed, "probe.ts"];
-    await probe(sources.project({}, JSR), command, ["processes", "blocking job"]);
+    await probe(sources.project({}, JSR), command, ["processes", "blocking job", "python"]);
   },
 }, {
   name: "jsr, deno add and deno test",
@@ -112,6 +122,7 @@ const OF_DENO: readonly Way[] = [{
     const project = sources.project({ "deno.json": {}, "probe_test.ts": PROBE_TEST });
     await project.run(DENO, "add", `jsr:${config.name}`);
     await probe(project, [DENO, "test", "-A", "--no-check", "--"]);
+    await checkStacks(project, "Deno");
     await assertCommandLine(project, [...RUN.Deno, `jsr:${config.name}/cli`], config.name);
   },
 }, {
@@ -138,13 +149,35 @@ const OF_DENO: readonly Way[] = [{
     ]);
   },
 }, {
-  name: "path, links, on Deno",
+  name: "jsr, its documentation has every doc comment of the sources",
+  short: "all",
+  async check(sources) {
+    const checkout = new Project(ROOT, {}); // it has the dependencies installed
+    await assertDocumentation(new Project(await sources.jsrFolder(), {}), checkout);
+  },
+}, {
+  name: "jsr, deno publish refuses the sources",
+  short: "all",
+  async check(sources) {
+    const publish: Command = [DENO, "publish", "--dry-run", "--allow-dirty"];
+    await assertAdvice("'publish' field is false", sources.checkout(), publish);
+  },
+}, {
+  name: "path, links to the build, on Deno",
   short: "few",
-  async check(sources, probe) {
-    const settings = { imports: { [config.name]: JSR }, links: [sources.checkout().path] };
-    const project = sources.project({ "deno.json": settings });
-    const JSR_URL = `${sources.registry.url}nothing/`;
-    await probe(project.with({ JSR_URL }), [...RUN.Deno, "probe.ts"]);
+  check: async (sources, probe) => await checkLinks(await sources.jsrFolder(), sources, probe),
+}, {
+  name: "path, links to the sources, on Deno",
+  short: "few",
+  check: (sources, probe) => checkLinks(sources.checkout().path, sources, probe),
+}, {
+  name: "path, deno task build makes what npm pack makes, and leaves the sources alone",
+  short: "none",
+  async check(sources) {
+    const checkout = sources.checkout();
+    await checkout.run(DENO, "task", "build");
+    await checkout.run("git", "diff", "--no-index", "dist/jsr", await sources.jsrFolder());
+    assert.deepEqual(builtIn(checkout.path), []);
   },
 }];
 
@@ -176,6 +209,10 @@ export const WAYS: readonly Way[] = [
       assert.ok(count <= MOST_FILES, `${count} scripts and declarations`);
       const bytes = bytesIn(folder);
       assert.ok(bytes <= MOST_BYTES, `the unpacked package has ${bytes} bytes`);
+      for (const name of WITHOUT_SERVICES) {
+        const bundle = readFileSync(join(folder, `dist/pulsing_${name}.js`), "utf8");
+        assert.ok(!bundle.includes('from "./pulsing_services.js"'), `${name} imports services`);
+      }
       project.write({ "page.js": `export * from "${config.name}/client";` });
       const forBrowsers: Command = ["npx", ...ESBUILD_PACKAGE, "--bundle", "page.js"];
       await project.run(...forBrowsers); // the client needs nothing of Node
@@ -253,7 +290,7 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
     async check(sources, probe) {
       const project = await sources.installed(manager, source);
       await probe(project, [...RUN[runtime], "probe.ts"]);
-      if (source === "tarball") await checkStacks(project, runtime);
+      if (source === "tarball" || source === "jsr") await checkStacks(project, runtime);
       if (runtime === "Deno") return; // it runs the command from JSR
       const isSource = runtime === "Bun" && (source === "git" || source === "path");
       const module = `node_modules/${config.name}/lib/cli/mod.${isSource ? "ts" : "js"}`;
@@ -268,13 +305,19 @@ function installed(source: Source, runtime: keyof typeof RUN, short: Way["short"
   };
 }
 
+async function checkLinks(folder: string, sources: Sources, probe: Probe): Promise<void> {
+  const project = sources.project({ "deno.json": { links: [folder] } }, `jsr:${config.name}`);
+  const JSR_URL = `${sources.registry.url}nothing/`;
+  await probe(project.with({ JSR_URL }), [...RUN.Deno, "probe.ts"]);
+}
+
 function bytesIn(folder: string): number {
   const entries = globSync("**/*", { cwd: folder }).map((path) => statSync(join(folder, path)));
   return entries.filter((entry) => entry.isFile()).reduce((sum, { size }) => sum + size, 0);
 }
 
 function builtIn(checkout: string): string[] {
-  return globSync(["mod.js", "dist/*"], { cwd: checkout });
+  return globSync(["mod.js", "dist/pulsing_*"], { cwd: checkout });
 }
 
 async function checkStacks(project: Project, runtime: keyof typeof RUN) {

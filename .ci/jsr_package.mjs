@@ -1,0 +1,67 @@
+/**
+ * Writes the package for JSR: the bundles of the npm package, the manual, and a `deno.json`.
+ *
+ * From the sources, Deno would fetch a thousand modules, and walk them again at every start.
+ *
+ * @module
+ */
+
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
+
+const TEXTS = ["README.md", "CHANGELOG.md", "LICENSE", "docs"];
+
+/** The path of a relative import in a declaration, without its extension. */
+const IMPORT_OF_TYPES = /(?<=^(?:import|export) (?:.* from )?"\.[^"]*)\.js(?=";$)/gm;
+
+const OVERRIDE = /(?<=^ +)override /gm;
+
+/**
+ * Replaces `dist/jsr` of a checkout.
+ *
+ * @param files The texts of the bundles and their declarations, by their paths in the package.
+ */
+export function writeJsrPackage(root, files) {
+  const folder = join(root, "dist/jsr");
+  rmSync(folder, { recursive: true, force: true });
+  writeFiles(folder, [
+    ...Array.from(files, ([path, text]) => [path, forDeno(path, text, files)]),
+    ["deno.json", `${JSON.stringify(manifestOf(root), null, 2)}\n`],
+  ]);
+  for (const path of TEXTS) cpSync(join(root, path), join(folder, path), { recursive: true });
+}
+
+/** Writes pairs of a path and a text. */
+export function writeFiles(folder, files) {
+  for (const [path, text] of files) {
+    mkdirSync(dirname(join(folder, path)), { recursive: true });
+    writeFileSync(join(folder, path), text);
+  }
+}
+
+/**
+ * Deno does not look for a declaration beside a script, so each must be named. And `deno publish`
+ * refuses `override` for a member that the base class has from an interface of the same name.
+ */
+function forDeno(path, text, files) {
+  if (path.endsWith(".d.ts")) return text.replace(IMPORT_OF_TYPES, ".d.ts").replace(OVERRIDE, "");
+  const types = path.replace(/\.js$/, ".d.ts");
+  if (!files.has(types)) return text;
+  return text.replace(/^(?:#!.*\n)?/, `$&// @ts-self-types="./${basename(types)}"\n`);
+}
+
+function manifestOf(root) {
+  const read = (name) => JSON.parse(readFileSync(join(root, name), "utf8"));
+  const { name, version, license, exports, dependencies, peerDependencies } = read("package.json");
+  const imports = Object.entries({ ...dependencies, ...peerDependencies })
+    .map(([dependency, range]) => [dependency, `npm:${dependency}@${range}`]);
+  return {
+    name,
+    version,
+    license,
+    exports,
+    imports: Object.fromEntries(imports),
+    lock: false,
+    publish: { exclude: ["!."] }, // git ignores this folder, and so would `deno publish`
+  };
+}
