@@ -5,6 +5,7 @@
  * @module
  */
 
+import { propertiesOf } from "../base/properties.ts";
 import { badRequest, overLimit } from "./http_error.ts";
 
 /** The part of `BodyLimits` that bounds one value. */
@@ -62,7 +63,7 @@ export function countInValue(value: unknown, limits: ShapeLimits, bytes: number)
     const isObject = typeof part === "object" && part !== null;
     objects += isObject ? 1 : typeof part === "string" ? STRING : ITEM;
     checkCounts(objects, isObject ? depth : 0, limits);
-    if (isObject) { for (const child of childrenOf(part)) visit(child, depth + 1); }
+    if (isObject) visitChildren(part, visit, depth + 1);
   };
   visit(value, 1);
   return objects;
@@ -100,10 +101,21 @@ function sizeOf(value: unknown): number {
   return ArrayBuffer.isView(value) || value instanceof ArrayBuffer ? 1 + value.byteLength : 1;
 }
 
-function childrenOf(value: object): Iterable<unknown> {
-  if (Array.isArray(value) || value instanceof Map || value instanceof Set) return value;
-  if (ArrayBuffer.isView(value) || value instanceof ReadableStream) return [];
+function visitChildren(
+  value: object,
+  visit: (part: unknown, depth: number) => void,
+  depth: number,
+): void {
+  if (Array.isArray(value) || value instanceof Map || value instanceof Set) {
+    for (const child of value) visit(child, depth);
+    return;
+  }
+  if (ArrayBuffer.isView(value) || value instanceof ReadableStream) return;
   // `JSON.parse` allows this key. It cannot travel to another node, and `Object.assign` obeys it.
   if (Object.hasOwn(value, "__proto__")) throw badRequest('it has a key "__proto__"');
-  return [...Object.keys(value), ...Object.values(value)];
+  const fields = propertiesOf(value);
+  for (const key of Object.keys(value)) {
+    visit(key, depth);
+    visit(fields[key], depth);
+  }
 }

@@ -39,8 +39,13 @@ test("gateway: values that are costly to decode are refused, also before the use
 
 test('gateway: JSON with a key "__proto__" does not reach an actor', async () => {
   await using site = await startSite();
-  const body = '[{"a":{"__proto__":{"isStaff":true}}}]';
-  assert.equal(await brief(site.post("note", [], { body })), "400 invalid-message");
+  const escaped = [..."_prot"].map((char) =>
+    "__proto__".replace(char, `\\u00${char.charCodeAt(0).toString(16).toUpperCase()}`)
+  );
+  for (const key of ["__proto__", ...escaped]) {
+    const body = `[{"a":{"${key}":{"isStaff":true}}}]`;
+    assert.equal(await brief(site.post("note", [], { body })), "400 invalid-message", key);
+  }
 });
 
 test("gateway: resuming one stream again and again does not pile up calls", async () => {

@@ -131,6 +131,18 @@ test("gateway: the data of an instance is written as JSON like any other value",
   assert.throws(() => toJson(cycle), { kind: "not-encodable" });
 });
 
+test("gateway: the rules for JSON hold at any depth", () => {
+  for (const depth of [1, 5, 31, 32, 33, 40]) {
+    const nested = (value: unknown) =>
+      Array.from({ length: depth }).reduce((inner, _, at) => at % 2 ? [inner] : { inner }, value);
+    assert.equal(toJson(nested(1n)), JSON.stringify(nested("1")));
+    assert.equal(toJson(nested(new Set([1]))), JSON.stringify(nested([1])));
+    for (const refused of [() => {}, Object.assign(["a"], { more: 1 })]) {
+      assert.throws(() => toJson(nested(refused)), { kind: "not-encodable" });
+    }
+  }
+});
+
 test("gateway: a URL and the values of Temporal are their text for every client", async () => {
   const times = typeof Temporal === "undefined"
     ? []

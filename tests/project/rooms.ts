@@ -170,6 +170,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/system",
     "lib/http",
     "lib/client",
+    "lib/actors/wire/array_properties.ts",
     "lib/actors/wire/class_rules.ts",
     "lib/actors/wire/codec_hooks.ts",
     "lib/actors/wire/decoder.ts",

@@ -5,6 +5,7 @@
  * @module
  */
 
+import { namesOf } from "../../actors/wire/array_properties.ts";
 import { classFormOf, DECLARED_CLASSES } from "../../actors/wire/class_rules.ts";
 import {
   checkClass,
@@ -62,7 +63,8 @@ function stringify(value: unknown, replace: Replace): string {
   }
   try {
     // A replacer makes `JSON.stringify` several times slower (`bench/gateway_bench.ts`).
-    return (isSimple(value, 4) ? JSON.stringify(value) : JSON.stringify(value, replacer)) ?? "null";
+    return (isSimple(value, 32) ? JSON.stringify(value) : JSON.stringify(value, replacer)) ??
+      "null";
   } catch (cause) {
     const isRefusal = cause instanceof Refusal;
     const why = isRefusal ? `it holds ${cause.what} at ${place}, ${cause.advice}` : asError(cause);
@@ -95,9 +97,13 @@ function isSimple(value: unknown, levels: number): boolean {
   if (levels === 0 || (prototype !== Array.prototype && prototype !== Object.prototype)) {
     return false;
   }
-  const parts = Object.values(value);
-  if (Array.isArray(value) && parts.length !== value.length) return false; // named properties
-  return parts.every((part) => isSimple(part, levels - 1));
+  if (Array.isArray(value)) {
+    return namesOf(value).length === 0 && value.every((part) => isSimple(part, levels - 1));
+  }
+  const fields = propertiesOf(value);
+  // `Object.values` would take longer than writing the JSON.
+  for (const key in fields) if (!isSimple(fields[key], levels - 1)) return false;
+  return true;
 }
 
 /**

@@ -10,9 +10,13 @@ import { badRequest } from "../../http/http_error.ts";
 import { parseJson } from "../../http/request_body.ts";
 import { checkShape, type ShapeLimits } from "../../http/shape_check.ts";
 
+/** Finds `__proto__`, or an escape for one of its characters. */
+const MAY_HAVE_PROTO = /__proto__|\\u00[5-7]/;
+
 /** @throws {HttpError} As `parseJson` does. 400: it has a number that is too large. */
 export function parseInput(json: string, limits: ShapeLimits, held?: BodyShare): unknown {
-  const value = checkShape(parseJson(json, limits, held));
+  const value = parseJson(json, limits, held);
+  if (MAY_HAVE_PROTO.test(json)) checkShape(value);
   const number = tooLargeNumberIn(json, isRounded);
   if (number === undefined) return value;
   const place = placeOf(number, json);
