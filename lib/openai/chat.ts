@@ -9,13 +9,16 @@
  */
 
 import type { HttpError } from "../http/http_error.ts";
+import { textResponse } from "../base/platform/direct_bodies.ts";
 import { randomId } from "../base/platform/random.ts";
 import type { Attempt } from "./attempt.ts";
 import { Completion, type Piece } from "./completion_pieces.ts";
-import type { EventStream } from "./event_stream.ts";
+import type { TextStream } from "../http/text_stream.ts";
 import type { ChatRequest } from "./model.ts";
 import type { ServedRequest } from "./served_request.ts";
 import { streamedResponse } from "./streamed_response.ts";
+
+const JSON_RESPONSE = { headers: { "content-type": "application/json" } };
 
 /** How an API presents an answer that is not streamed. */
 export interface WholeFormat {
@@ -69,7 +72,7 @@ export async function wholeChat(
     }
     const last = completion.end();
     if (last !== undefined) format.add(last);
-    return Response.json(format.body(completion));
+    return textResponse(JSON.stringify(format.body(completion)), JSON_RESPONSE);
   };
   const response = served.routed.model.isDiscovered
     ? await startChat(served, request, readRest)
@@ -117,7 +120,7 @@ async function pump(
   served: ServedRequest,
   beginning: Promise<BegunChat>,
   format: StreamFormat,
-  stream: EventStream,
+  stream: TextStream,
 ): Promise<void> {
   let opening = format.opening();
   try {

@@ -13,7 +13,7 @@ import { anthropicErrorBody, errorBody, invalidAnswer, invalidField } from "./ap
 import type { Attempt } from "./attempt.ts";
 import { event } from "./chunks.ts";
 import { isUsage } from "./delta_checks.ts";
-import type { EventStream } from "./event_stream.ts";
+import type { TextStream } from "../http/text_stream.ts";
 import {
   forwardedHeaders,
   type ForwardedRequest,
@@ -95,7 +95,7 @@ class ForwardedAnswer {
   }
 
   /** Writes all events, and ends the request. Never rejects. */
-  async #pump(beginning: Promise<Attempt>, stream: EventStream): Promise<void> {
+  async #pump(beginning: Promise<Attempt>, stream: TextStream): Promise<void> {
     try {
       const attempt = await beginning;
       if (!stream.write(this.#first)) await stream.wanted();

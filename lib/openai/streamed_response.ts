@@ -6,8 +6,14 @@
  */
 
 import { endsWithin } from "../base/platform/clock.ts";
-import { EventStream } from "./event_stream.ts";
+import { TextStream } from "../http/text_stream.ts";
 import type { ServedRequest } from "./served_request.ts";
+
+/** Characters at which a chunk leaves, although more events are ready. */
+const CHUNK_CHARS = 65_536;
+
+/** A comment, which clients skip. */
+const KEEP_ALIVE = ": keep-alive\n\n";
 
 /**
  * Makes the response.
@@ -21,24 +27,20 @@ import type { ServedRequest } from "./served_request.ts";
 export async function streamedResponse(
   served: ServedRequest,
   beginning: Promise<unknown>,
-  pump: (stream: EventStream) => Promise<void>,
+  pump: (stream: TextStream) => Promise<void>,
 ): Promise<Response> {
   const settled = beginning.catch(() => {}); // both paths below await `beginning` itself
   const isQuick = await endsWithin(served.host.clock, settled, served.limits.keepAliveAfterMs);
   if (isQuick) await beginning;
-  const stream = new EventStream(() => served.end("cancelled"));
-  if (!isQuick) stream.keepAlive();
-  keepAlive(stream, served);
+  const stream = new TextStream({
+    clock: served.host.clock,
+    headers: { "content-type": "text/event-stream" },
+    chunkChars: CHUNK_CHARS,
+    heartbeat: KEEP_ALIVE,
+    quietMs: served.limits.keepAliveAfterMs,
+    onLeft: () => served.end("cancelled"),
+  });
+  if (!isQuick) stream.write(KEEP_ALIVE);
   void pump(stream);
   return stream.response;
-}
-
-function keepAlive(stream: EventStream, { host, limits, routed }: ServedRequest): void {
-  if (routed.ended.aborted) return;
-  const onTime = () => {
-    stream.keepAlive();
-    timer = host.clock.setTimer(onTime, limits.keepAliveAfterMs);
-  };
-  let timer = host.clock.setTimer(onTime, limits.keepAliveAfterMs);
-  routed.ended.addEventListener("abort", () => timer.cancel());
 }

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
+import { textResponse } from "../../lib/base/platform/direct_bodies.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";
 import { eventually, test } from "../harness.ts";
 import { head, RawHttp, settled } from "./raw_http.ts";
@@ -42,6 +43,63 @@ test(
   },
   { tier: "timed" },
 );
+
+test(
+  "http: the idle time of a connection counts from its last answer",
+  async () => {
+    await using node = await serve(echo, { limits: { httpIdleTimeoutMs: 500 } });
+    await using client = new RawHttp(node.addr, "");
+    for (const text of "abcde") {
+      client.socket.write(head("POST /", "content-length: 1") + text);
+      await client.sees(new RegExp(`<${text}>`));
+      await new Promise((resolve) => setTimeout(resolve, 200));
+    }
+    await client.closed;
+  },
+  { tier: "timed" },
+);
+
+test("http: a body is the same whether it comes with its head or later, at any size", async () => {
+  let body = "";
+  await using node = await serve(async (request) =>
+    new Response(`${await request.text() === body}`)
+  );
+  for (const length of [1, 16_384, 16_385, 100_000]) {
+    body = "0123456789".repeat(10_000).slice(0, length);
+    const start = head("POST /", `content-length: ${length}`, "connection: close");
+    for (const early of [length, length - 1, 0]) {
+      await using client = new RawHttp(node.addr, start + body.slice(0, early));
+      await fetch(`http://${node.addr}/`).then((response) => response.text());
+      if (early < length) client.socket.write(body.slice(early));
+      await client.closed;
+      assert.ok(client.text.endsWith("true"), `${early} of ${length} bytes with the head`);
+    }
+  }
+});
+
+test("http: pipelined requests reach the handler in order, each with its own body", async () => {
+  const paths: string[] = [];
+  await using node = await serve((request, connection) => {
+    paths.push(new URL(request.url).pathname);
+    return echo(request, connection);
+  });
+  const post = (path: string) => head(`POST ${path}`, "content-length: 2") + path;
+  await using client = new RawHttp(node.addr, post("/a") + head("GET /b") + post("/c"));
+  await client.sees(/<\/a>.*<>.*<\/c>/s);
+  assert.deepEqual(paths, ["/a", "/b", "/c"]);
+});
+
+test("http: a text response leaves with its length, and a middleware can replace it", async () => {
+  await using node = await serve(async ({ url }) => {
+    const response = textResponse("é", { status: 201 });
+    return url.endsWith("/same") ? response : new Response(`${await response.text()}!`, response);
+  });
+  for (const [path, text, length] of [["same", "é", "2"], ["other", "é!", "3"]]) {
+    const response = await fetch(`http://${node.addr}/${path}`);
+    const seen = [response.status, response.headers.get("content-length"), await response.text()];
+    assert.deepEqual(seen, [201, length, text]);
+  }
+});
 
 test("http: a request that offers HTTP/2 keeps its body", async () => {
   await using node = await serve(echo);

@@ -31,6 +31,8 @@ interface OpenConnection {
   readonly remoteAddress: string;
   /** Requests that are being answered. A WebSocket is one that never ends. */
   requests: number;
+  /** When its last request was answered. */
+  idleSince: number;
   idleTimer: Timer | undefined;
 }
 
@@ -68,11 +70,8 @@ export class WebApplication {
         socket.end();
         return;
       }
-      // The socket alone decides whether the process stays alive.
-      connection.idleTimer = backgroundClock.setTimer(
-        () => socket.destroy(),
-        this.#application.idleTimeoutMs,
-      );
+      connection.idleSince = backgroundClock.now();
+      if (connection.idleTimer === undefined) this.#closeIfIdle(socket, connection);
     });
     void exchange(this.#application, incoming, outgoing, connection.remoteAddress);
   }
@@ -114,13 +113,28 @@ export class WebApplication {
   #begin({ socket }: IncomingMessage): OpenConnection {
     const connection = this.#connections.get(socket) ??
       this.#add(socket, `${socket.remoteAddress}:${socket.remotePort}`);
-    connection.idleTimer?.cancel();
     connection.requests++;
     return connection;
   }
 
+  /** One timer that looks at the time of the last answer is cheaper than one for each request. */
+  #closeIfIdle(socket: Duplex, connection: OpenConnection): void {
+    connection.idleTimer = undefined;
+    if (connection.requests > 0) return;
+    const leftMs = connection.idleSince + this.#application.idleTimeoutMs - backgroundClock.now();
+    const check = () => this.#closeIfIdle(socket, connection);
+    // The socket alone decides whether the process stays alive.
+    if (leftMs > 0) connection.idleTimer = backgroundClock.setTimer(check, leftMs);
+    else socket.destroy();
+  }
+
   #add(socket: Duplex, remoteAddress: string): OpenConnection {
-    const connection: OpenConnection = { remoteAddress, requests: 0, idleTimer: undefined };
+    const connection: OpenConnection = {
+      remoteAddress,
+      requests: 0,
+      idleSince: 0,
+      idleTimer: undefined,
+    };
     const remove = this.#bound.add(remoteAddress, () => socket.destroy());
     this.#connections.set(socket, connection);
     socket.setMaxListeners(0); // each pipelined request listens

@@ -6,14 +6,25 @@
  * @module
  */
 
+import { Buffer } from "node:buffer";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { HttpApplication } from "../../lib/base/contracts/http_handler.ts";
 import { afterMicrotasks } from "../../lib/base/platform/after_microtasks.ts";
+import { isTestedRuntime } from "../../lib/base/platform/runtime.ts";
+import {
+  arrivedBodies,
+  type TextOutlet,
+  textOutlets,
+  wholeTexts,
+} from "../../lib/base/platform/direct_bodies.ts";
 import { toRequest } from "./fetch_handler_adapter.ts";
 import { systemClock } from "../../lib/base/platform/clock.ts";
 
 /** A response yields to the event loop this often, even if its client takes all bytes at once. */
 const CHUNKS_PER_TURN = 64;
+
+/** A longer request body is always a stream, so that it is not copied before anybody wants it. */
+const SMALL_BODY_BYTES = 16_384;
 
 /** Answers a request with the application. Never rejects. */
 export async function exchange(
@@ -26,13 +37,17 @@ export async function exchange(
   const { socket } = incoming;
   const onClose = () => left.abort();
   socket.once("close", onClose);
-  const body = hasBody(incoming) ? bodyOf(incoming, application.idleTimeoutMs) : undefined;
+  await new Promise<void>(afterMicrotasks); // lets the parser pass on what has come with the head
+  const arrived = arrivedBody(incoming);
+  const isArriving = arrived === undefined && hasBody(incoming);
+  const body = isArriving ? bodyOf(incoming, application.idleTimeoutMs) : undefined;
   try {
-    const request = toRequest(incoming, body?.stream ?? null, left.signal);
+    const request = toRequest(incoming, arrived ?? body?.stream ?? null, left.signal);
     if (request === undefined) {
       outgoing.writeHead(400).end();
       return;
     }
+    if (arrived !== undefined) arrivedBodies.set(request, arrived);
     const response = await application.fetch(request, { remoteAddress });
     // The request is passed on to keep it alive: on Node, the signal of a collected one never
     // aborts.
@@ -52,6 +67,13 @@ export async function exchange(
 
 function hasBody({ headers }: IncomingMessage): boolean {
   return headers["transfer-encoding"] !== undefined || Number(headers["content-length"]) > 0;
+}
+
+/** Takes a small body that has come with its head, as most do. */
+function arrivedBody(incoming: IncomingMessage): Uint8Array<ArrayBuffer> | undefined {
+  const length = Number(incoming.headers["content-length"]);
+  const isWhole = length > 0 && length <= SMALL_BODY_BYTES && incoming.readableLength === length;
+  return isWhole ? new Uint8Array(incoming.read(length)) : undefined;
 }
 
 function bodyOf(
@@ -104,22 +126,31 @@ async function respond(
 ): Promise<void> {
   outgoing.statusCode = response.status;
   response.headers.forEach((value, name) => outgoing.appendHeader(name, value));
-  const reader = response.body?.getReader();
+  const text = wholeTexts.get(response);
+  if (text !== undefined && !response.bodyUsed) {
+    outgoing.end(text);
+    return;
+  }
+  const { body } = response;
+  const reader = body?.getReader();
   const cancel = () => {
     reader?.cancel().catch(() => {}); // the client has gone, so a failure concerns nobody
   };
   // The head leaves with the first chunk, unless that takes a while.
   const late = Promise.withResolvers<false>();
-  const head = setImmediate(() => {
+  const head = setImmediate(() => late.resolve(false));
+  void late.promise.then(() => {
+    joinWrites(outgoing);
     if (!outgoing.headersSent) outgoing.flushHeaders();
-    late.resolve(false);
   });
   request.signal.addEventListener("abort", cancel);
   try {
     let last: Uint8Array | undefined;
     if (request.method === "HEAD" || request.signal.aborted) cancel();
-    else if (reader !== undefined) {
-      last = await copy(reader, outgoing, request.signal, late.promise);
+    else if (body !== null && reader !== undefined) {
+      // The runtimes do not document that writes to a response and to its socket may be mixed.
+      const outlet = isTestedRuntime() ? textOutlets.get(body) : undefined;
+      last = await copy(reader, outgoing, request.signal, late.promise, outlet);
     }
     joinWrites(outgoing);
     outgoing.end(last);
@@ -134,15 +165,24 @@ async function respond(
  * Writes a body, or returns it if it is one chunk that is complete before `late`.
  *
  * Such a body leaves with its length. Caddy 2.6 cuts off some quick answers that have none.
+ *
+ * @param outlet Lets the writer of the body pass on the chunks after the first without the stream.
  */
 async function copy(
   reader: Pick<ReadableStreamDefaultReader<Uint8Array>, "read" | "cancel">,
   outgoing: ServerResponse,
   signal: AbortSignal,
   late: Promise<false>,
+  outlet: TextOutlet | undefined,
 ): Promise<Uint8Array | undefined> {
   let ahead: ReturnType<typeof reader.read> | undefined;
-  for (let count = 1;; count++) {
+  let count = 1;
+  const write = (text: string) => {
+    const isWritten = count % CHUNKS_PER_TURN !== 0 && writeChunk(outgoing, text);
+    if (isWritten) count++;
+    return isWritten;
+  };
+  for (;; count++) {
     const { done, value } = await (ahead ?? reader.read());
     if (done || signal.aborted) return;
     ahead = count === 1 ? reader.read() : undefined;
@@ -153,7 +193,19 @@ async function copy(
     joinWrites(outgoing);
     if (!outgoing.write(value)) await drained(outgoing, signal);
     if (count % CHUNKS_PER_TURN === 0) await new Promise<void>(systemClock.defer);
+    if (outlet !== undefined) outlet.write = write;
   }
+}
+
+/**
+ * Writes text as one chunk straight to the socket, unless that has other bytes to write first.
+ * `outgoing.write` would pass four pieces through two streams.
+ */
+function writeChunk(outgoing: ServerResponse, text: string): boolean {
+  const { socket, chunkedEncoding, writableLength } = outgoing;
+  if (!chunkedEncoding || !socket?.writable || writableLength > 0) return false;
+  socket.write(`${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`);
+  return true;
 }
 
 /**

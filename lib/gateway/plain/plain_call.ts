@@ -5,6 +5,7 @@
  * @module
  */
 
+import { textResponse } from "../../base/platform/direct_bodies.ts";
 import { traceContextOf } from "../../actors/actor/calls/trace_chain.ts";
 import { isListenedFor } from "../../base/platform/signal_listener.ts";
 import type { BodyShare } from "../../http/body_budget.ts";
@@ -70,7 +71,7 @@ export async function answerCall(
     stopIdentifying?.();
     waiting?.[Symbol.dispose]();
   });
-  if ("value" in outcome) return new Response(outcome.value, JSON_RESPONSE);
+  if ("value" in outcome) return textResponse(outcome.value, JSON_RESPONSE);
   watch(request, onLeft);
   const format = headers.get("accept")?.toLowerCase().includes(LINES.contentType) ? LINES : EVENTS;
   return streamResponse(outcome, { format, gatewayState, operation, caller });

@@ -8,6 +8,7 @@
 import type { Context } from "../../http/http_app.ts";
 import { type HttpError, toHttpError } from "../../http/http_error.ts";
 import { STREAM_HEADERS } from "../../http/long_response_settings.ts";
+import { TextStream } from "../../http/text_stream.ts";
 import { randomFraction } from "../../base/platform/random.ts";
 import { spreadMs } from "../calls/rechecks.ts";
 import type { Caller, GatewayState } from "../calls/gateway_state.ts";
@@ -59,19 +60,28 @@ export interface StreamSettings {
   readonly caller: Caller;
 }
 
-const encoder = new TextEncoder();
-
 /** Makes the response. It takes items only as fast as the server reads its body. */
 export function streamResponse(stream: OpenStream<string>, settings: StreamSettings): Response {
   const { streamId } = stream;
-  const headers = {
-    ...STREAM_HEADERS,
-    "content-type": settings.format.contentType,
-    ...(streamId !== undefined && { "pulsing-stream": streamId }),
-  };
-  return new Response(new ReadableStream(new StreamBody(stream, settings), { highWaterMark: 0 }), {
-    headers,
+  const { format, operation, gatewayState: { resources, settings: { limits } } } = settings;
+  const body = new TextStream({
+    clock: resources.clock,
+    headers: {
+      "content-type": format.contentType,
+      ...(streamId !== undefined && { "pulsing-stream": streamId }),
+    },
+    chunkChars: BATCH_LENGTH,
+    heartbeat: format.heartbeat,
+    quietMs: Math.min(limits.heartbeatMs, MAX_QUIET_MS),
+    onLeft() {
+      stopIdentifying();
+      operation.detach();
+    },
   });
+  const onRefused = (error: HttpError) => body.close(format.error(errorJson(error)));
+  const stopIdentifying = keepIdentifying(settings, onRefused);
+  void pump(stream, body, settings).then(stopIdentifying);
+  return body.response;
 }
 
 /**
@@ -107,86 +117,30 @@ export function keepIdentifying(
   return rechecks.stop;
 }
 
-class StreamBody {
-  readonly #stream: OpenStream<string>;
-  readonly #settings: StreamSettings;
-  #position: number;
-  #text = "";
-  #state: "open" | "ended" | "cancelled" = "open";
-  #isFirst = true;
-  #isFilling = false;
-  #wake: (() => void) | undefined = undefined;
-  readonly #stopIdentifying: () => void;
-
-  constructor(stream: OpenStream<string>, settings: StreamSettings) {
-    this.#stream = stream;
-    this.#settings = settings;
-    this.#position = stream.position;
-    const onRefused = (error: HttpError) => this.#finish(settings.format.error(errorJson(error)));
-    this.#stopIdentifying = keepIdentifying(settings, onRefused);
-  }
-
-  async pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
-    const { gatewayState: { resources: { clock } }, format: { heartbeat } } = this.#settings;
-    void this.#fill();
-    await new Promise<void>((resolve) => clock.defer(resolve));
-    // Some servers send the head only with the first bytes of the body.
-    if (this.#isFirst) this.#text ||= heartbeat;
-    this.#isFirst = false;
-    if (this.#text === "" && this.#state === "open") await this.#nextText();
-    if (this.#state === "cancelled") return;
-    if (this.#text !== "") controller.enqueue(encoder.encode(this.#text));
-    this.#text = "";
-    if (this.#state === "ended") controller.close();
-  }
-
-  cancel(): void {
-    this.#state = "cancelled";
-    this.#wake?.();
-    this.#stopIdentifying();
-    this.#settings.operation.detach();
-  }
-
-  async #nextText(): Promise<void> {
-    const { gatewayState: { settings, resources: { clock } }, format: { heartbeat } } =
-      this.#settings;
-    const quietMs = Math.min(settings.limits.heartbeatMs, MAX_QUIET_MS);
-    const timer = heartbeat === ""
-      ? undefined
-      : clock.setTimer(() => this.#write(heartbeat), quietMs);
-    await new Promise<void>((wake) => this.#wake = wake);
-    timer?.cancel();
-  }
-
-  async #fill(): Promise<void> {
-    if (this.#isFilling) return;
-    this.#isFilling = true;
-    const { items, idPrefix } = this.#stream;
-    const { format, gatewayState: { resources: { clock } } } = this.#settings;
-    const until = clock.now() + BATCH_MS;
-    try {
-      while (this.#state === "open" && this.#text.length < BATCH_LENGTH) {
-        const next = await items.pull();
-        if (next.done) this.#finish(format.end);
-        else this.#write(format.item(next.value, idPrefix?.concat(`${this.#position++}`)));
-        if (clock.now() > until) break;
+/** Writes the items until their end, or until the body has ended. Never rejects. */
+async function pump(
+  { items, idPrefix, position: first }: OpenStream<string>,
+  body: TextStream,
+  { format, gatewayState: { resources: { clock } } }: StreamSettings,
+): Promise<void> {
+  let position = first;
+  await body.wanted();
+  // Some servers send the head only with the first bytes of the body.
+  clock.defer(() => position === first && body.write(format.heartbeat));
+  try {
+    for (let until = clock.now() + BATCH_MS; body.isOpen;) {
+      const next = await items.pull();
+      if (next.done) return body.close(format.end);
+      const hasRoom = body.write(format.item(next.value, idPrefix?.concat(`${position}`)));
+      position++;
+      if (hasRoom && clock.now() <= until) continue;
+      if (!body.flush()) {
+        await body.wanted();
+        await new Promise<void>((resolve) => clock.defer(resolve)); // lets the server write
       }
-    } catch (error) {
-      this.#finish(format.error(errorJson(toHttpError(error))));
+      until = clock.now() + BATCH_MS;
     }
-    this.#isFilling = false;
-  }
-
-  #finish(text: string): void {
-    this.#write(text);
-    if (this.#state === "open") this.#state = "ended";
-    this.#stopIdentifying();
-  }
-
-  #write(text: string): void {
-    if (this.#state !== "open") return;
-    this.#text += text;
-    this.#wake?.();
-    this.#wake = undefined;
+  } catch (error) {
+    body.close(format.error(errorJson(toHttpError(error))));
   }
 }

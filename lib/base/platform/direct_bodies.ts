@@ -1,0 +1,34 @@
+/**
+ * Lets the HTTP apps of this package and the port of a node pass bodies to each other without a web
+ * stream, which costs more than the rest of a small request or of a token's way.
+ *
+ * Requests and responses stay ordinary ones. With any other server, or if a middleware has replaced
+ * a body, they are read as usual.
+ *
+ * @module
+ */
+
+/** Where the port offers to take the text of a stream that it reads. */
+export interface TextOutlet {
+  /**
+   * Sends text to the client. Call it only while the stream is pulled, in place of `enqueue`; the
+   * stream then stays pulled. If it returns `false`, nothing was sent and the text must be enqueued.
+   */
+  write?: (text: string) => boolean;
+}
+
+/** The outlet of each stream that can use one. */
+export const textOutlets: WeakMap<ReadableStream, TextOutlet> = new WeakMap();
+
+/** The body of each response that {@link textResponse} has made. */
+export const wholeTexts: WeakMap<Response, string> = new WeakMap();
+
+/** The body of each request that had all arrived when the request was made. */
+export const arrivedBodies: WeakMap<Request, Uint8Array> = new WeakMap();
+
+/** Makes a response whose text the port can send at once. */
+export function textResponse(text: string, init: ResponseInit): Response {
+  const response = new Response(text, init);
+  wholeTexts.set(response, text);
+  return response;
+}

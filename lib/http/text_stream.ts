@@ -1,0 +1,135 @@
+/**
+ * A streamed response of text, such as server-sent events, that is written at the pace of its
+ * client. The gateway and the OpenAI API use it.
+ *
+ * @module
+ */
+
+import { type TextOutlet, textOutlets } from "../base/platform/direct_bodies.ts";
+import { afterMicrotasks } from "../base/platform/after_microtasks.ts";
+import { type Clock, inBackground, type Timer } from "../base/platform/clock.ts";
+import { STREAM_HEADERS } from "./long_response_settings.ts";
+
+/** How a {@link TextStream} is sent. */
+export interface TextStreamOptions {
+  readonly clock: Clock;
+  readonly headers: Readonly<Record<string, string>>;
+  /** Characters at which a chunk leaves, although more text is ready. */
+  readonly chunkChars: number;
+  /** Text that clients skip, and that keeps proxies from closing a quiet stream; may be empty. */
+  readonly heartbeat: string;
+  /** Milliseconds that the client waits for text before it gets a heartbeat. */
+  readonly quietMs: number;
+  /** Called if the client leaves. Later text is dropped. */
+  onLeft(): void;
+}
+
+const encoder = new TextEncoder();
+
+/**
+ * Sends text at the pace of the client.
+ *
+ * What is ready in one turn of the event loop leaves as one chunk, because each chunk costs a system
+ * call on both sides. No text waits for later text.
+ */
+export class TextStream {
+  readonly response: Response;
+  readonly #options: TextStreamOptions;
+  readonly #outlet: TextOutlet = {};
+  #controller: ReadableStreamDefaultController<Uint8Array> | undefined;
+  #text = "";
+  #isWanted = false;
+  #isFlushDue = false;
+  #quietSince = 0;
+  #quietTimer: Timer | undefined;
+  #onWanted: (() => void) | undefined;
+
+  constructor(options: TextStreamOptions) {
+    this.#options = options;
+    const body = new ReadableStream<Uint8Array>({
+      start: (controller) => {
+        this.#controller = controller;
+      },
+      pull: () => {
+        this.#isWanted = true;
+        this.#quietSince = options.clock.now();
+        if (this.#quietTimer === undefined) this.#beatIfQuiet();
+        this.#flushSoon();
+        this.#onWanted?.();
+      },
+      cancel: () => {
+        this.#end();
+        options.onLeft();
+      },
+    }, { highWaterMark: 0 });
+    textOutlets.set(body, this.#outlet);
+    this.response = new Response(body, { headers: { ...STREAM_HEADERS, ...options.headers } });
+  }
+
+  /** Whether it is not closed, and its client has not left. */
+  get isOpen(): boolean {
+    return this.#controller !== undefined;
+  }
+
+  /** Adds text. If it returns `false`, wait for {@link TextStream.wanted} before the next. */
+  write(text: string): boolean {
+    this.#text += text;
+    if (this.#text.length >= this.#options.chunkChars) this.flush();
+    else this.#flushSoon();
+    return this.#isWanted;
+  }
+
+  /** Sends the text now, if the client waits for it. Returns what {@link TextStream.write} does. */
+  flush(): boolean {
+    const text = this.#text;
+    if (!this.#isWanted || text === "") return this.#isWanted;
+    this.#text = "";
+    this.#quietSince = this.#options.clock.now();
+    if (this.#outlet.write?.(text)) return true;
+    this.#isWanted = false;
+    this.#controller?.enqueue(encoder.encode(text));
+    return this.#isWanted;
+  }
+
+  /** Resolves when the client reads on or the stream ends; at once if that is so already. */
+  wanted(): Promise<void> {
+    if (this.#isWanted || !this.isOpen) return Promise.resolve();
+    return new Promise((resolve) => this.#onWanted = resolve);
+  }
+
+  /** Ends the body with this text. The last chunk need not wait for the client. */
+  close(text: string): void {
+    const last = this.#text + text;
+    if (last !== "") this.#controller?.enqueue(encoder.encode(last));
+    this.#controller?.close();
+    this.#end();
+  }
+
+  #flushSoon(): void {
+    if (this.#isFlushDue || !this.#isWanted || this.#text === "") return;
+    this.#isFlushDue = true;
+    afterMicrotasks(() => {
+      this.#isFlushDue = false;
+      this.flush();
+    });
+  }
+
+  /** One timer that looks at the time of the last chunk is cheaper than one for each chunk. */
+  #beatIfQuiet(): void {
+    const { clock, heartbeat, quietMs } = this.#options;
+    this.#quietTimer = undefined;
+    if (!this.#isWanted || heartbeat === "") return;
+    const leftMs = this.#quietSince + quietMs - clock.now();
+    const check = () => this.#beatIfQuiet();
+    this.#quietTimer = inBackground(clock).setTimer(check, leftMs > 0 ? leftMs : quietMs);
+    if (leftMs <= 0) this.write(heartbeat);
+  }
+
+  #end(): void {
+    this.#controller = undefined;
+    this.#text = "";
+    this.#isWanted = false;
+    this.#quietTimer?.cancel();
+    this.#onWanted?.();
+  }
+}
