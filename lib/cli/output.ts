@@ -13,6 +13,9 @@ import { outcomeOf } from "./exit_codes.ts";
 import type { Terminal } from "./terminal.ts";
 import { choiceFlags, type Line, paint, textOf } from "./text/style.ts";
 
+/** How many characters {@link Output.gather} holds back. */
+const GATHERED_LENGTH = 16_384;
+
 /** The output of one command. Text that comes from the cluster cannot control the terminal. */
 export class Output {
   readonly isJson: boolean;
@@ -23,6 +26,7 @@ export class Output {
   leftBehind: string | undefined = undefined;
   readonly #terminal: Terminal;
   readonly #hasColours: boolean;
+  #gathered: string | undefined = undefined;
 
   constructor(terminal: Terminal, format: "json" | "text" | undefined) {
     const { environment } = terminal;
@@ -43,8 +47,23 @@ export class Output {
     return line.map(this.#hasColours ? paint : textOf).join("");
   }
 
+  /**
+   * Runs a loop that prints many results, and joins them into few writes. A write for each line
+   * would take most of its time. All is written when this settles, even if the loop fails.
+   */
+  async gather(loop: () => Promise<void>): Promise<void> {
+    this.#gathered = "";
+    try {
+      await loop();
+    } finally {
+      const rest = this.#gathered;
+      this.#gathered = undefined;
+      if (rest !== "") await this.#terminal.write(rest);
+    }
+  }
+
   lines(lines: readonly Line[]): Promise<void> {
-    return this.#terminal.write(lines.map((line) => `${this.render(line)}\n`).join(""));
+    return this.#write(lines.map((line) => `${this.render(line)}\n`).join(""));
   }
 
   /** Prints a result as one line of JSON, or as the lines that `describe` makes for a width. */
@@ -69,13 +88,13 @@ export class Output {
     const json = JSON.stringify(plain);
     if (this.isJson) return this.lines([[json]]);
     const long = json.length > this.width ? JSON.stringify(plain, null, 2) : json;
-    return this.#terminal.write(`${escapeInLines(typeof plain === "string" ? plain : long)}\n`);
+    return this.#write(`${escapeInLines(typeof plain === "string" ? plain : long)}\n`);
   }
 
   /** Prints a string without quotes and line break, and anything else as a value. */
   raw(value: unknown): Promise<void> {
     if (typeof value !== "string") return this.value(value);
-    return this.#terminal.write(this.width === Infinity ? value : escapeInLines(value));
+    return this.#write(this.width === Infinity ? value : escapeInLines(value));
   }
 
   /** Prints a remark that is not part of the result to the standard error. */
@@ -106,5 +125,13 @@ export class Output {
     lines.push(choiceFlags(keepOrRepeat, namesToChoose(thrown, "onlyRepeat")));
     const text = this.isJson ? JSON.stringify({ error }) : lines.filter(Boolean).join("\n");
     this.#terminal.writeError(`${escapeInLines(text)}\n`);
+  }
+
+  #write(text: string): Promise<void> {
+    if (this.#gathered === undefined) return this.#terminal.write(text);
+    const all = this.#gathered + text;
+    const isFull = all.length >= GATHERED_LENGTH;
+    this.#gathered = isFull ? "" : all;
+    return isFull ? this.#terminal.write(all) : Promise.resolve();
   }
 }

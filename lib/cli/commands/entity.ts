@@ -168,11 +168,13 @@ async function list(found: Found): Promise<void> {
   const { args, system, entities, output, terminal: { signal } } = found;
   const limit = args.integer("limit", Infinity);
   let listed = 0;
-  for await (const key of keysMatching(entities, args.text("prefix"), { system, signal })) {
-    await output.result(key, () => [[shownKey(key)]]);
-    listed++;
-    if (listed === limit) break;
-  }
+  await output.gather(async () => {
+    for await (const key of keysMatching(entities, args.text("prefix"), { system, signal })) {
+      await output.result(key, () => [[shownKey(key)]]);
+      listed++;
+      if (listed === limit) break;
+    }
+  });
   if (listed === 0 && !output.isJson) output.note("No keys.");
 }
 

@@ -178,7 +178,9 @@ async function read({ system, stats, args, output, terminal: { signal } }: Found
     for (let left = args.integer("limit", Infinity); left > 0;) {
       const records = await reader.get({ limit: Math.min(left, BATCH), wait, signal });
       if (records.length === 0 && !wait) return;
-      for (const record of records) await output.value(record);
+      await output.gather(async () => {
+        for (const record of records) await output.value(record);
+      });
       left -= records.length;
     }
   } catch (error) {

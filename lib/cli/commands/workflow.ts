@@ -243,10 +243,12 @@ async function list(found: Found): Promise<void> {
   const runs = runRows(system, name, { ...filterOf(found), limit, showsPauses: !output.isJson });
   if (output.isJson) {
     let running: Stateful[] = [];
-    for await (const row of runs) {
-      if (row.state === "running") running = [row];
-      await output.value(row);
-    }
+    await output.gather(async () => {
+      for await (const row of runs) {
+        if (row.state === "running") running = [row];
+        await output.value(row);
+      }
+    });
     return output.note(await holdOf(found, running));
   }
   const rows = await Array.fromAsync(runs);
