@@ -41,6 +41,7 @@ export async function exchange(
   const arrived = arrivedBody(incoming);
   const isArriving = arrived === undefined && hasBody(incoming);
   const body = isArriving ? bodyOf(incoming, application.idleTimeoutMs) : undefined;
+  if (left.signal.aborted) body?.abort(); // it has missed the "close"
   try {
     const request = toRequest(incoming, arrived ?? body?.stream ?? null, left.signal);
     if (request === undefined) {
