@@ -13,6 +13,7 @@ import { anthropicErrorBody, errorBody, invalidAnswer, invalidField } from "./ap
 import type { Attempt } from "./attempt.ts";
 import { event } from "./chunks.ts";
 import { isUsage } from "./delta_checks.ts";
+import { textResponse } from "../base/platform/direct_bodies.ts";
 import type { TextStream } from "../http/text_stream.ts";
 import {
   forwardedHeaders,
@@ -78,7 +79,7 @@ class ForwardedAnswer {
     }
     await beginning;
     served.end("complete");
-    return new Response(this.#first, { headers: { "content-type": "application/json" } });
+    return textResponse(this.#first, { headers: { "content-type": "application/json" } });
   }
 
   /**

@@ -10,6 +10,7 @@ import type { Chunk } from "../../client/chat/shown_chunks.ts";
 import type { HttpError } from "../../http/http_error.ts";
 import type { ServiceHost } from "../../actors/system/services/service_host.ts";
 import type { Timer } from "../../base/platform/clock.ts";
+import { textResponse } from "../../base/platform/direct_bodies.ts";
 import { toJson } from "../history/json.ts";
 import type { ClientStream } from "./client_stream.ts";
 import { asChatCall } from "./node_calls.ts";
@@ -38,7 +39,7 @@ export function refusal({ status, message, headers }: HttpError): Response {
 
 export function json(value: unknown): Response {
   const headers = { ...HEADERS, "content-type": "application/json" };
-  return new Response(toJson(value), { headers });
+  return textResponse(toJson(value), { headers });
 }
 
 export function noContent(): Response {
