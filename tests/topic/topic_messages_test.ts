@@ -1,4 +1,4 @@
-/** Messages of a topic that a link cannot carry or a node cannot decode. */
+/** Messages of a topic on real links: floods, and those that cannot be carried or decoded. */
 
 import assert from "node:assert/strict";
 import { ownerOf } from "../../lib/services/hosting/key_owners.ts";
@@ -22,6 +22,25 @@ test("small messages arrive, and no reader is evicted, where links take little a
     await Promise.all(Array.from({ length: 300 }, () => writer.publish("x".repeat(1_000))));
   }
   await eventually(() => count === 600);
+});
+
+test("a flood from the broker's node reaches another node while it lasts", async () => {
+  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  await using one = await pul.actorSystem(options);
+  await using two = await pul.actorSystem({ ...options, seeds: [`${one.addr}`] });
+  const names = Array.from({ length: 100 }, (_, index) => `news ${index}`);
+  const topic = names.find((name) => ownerOf(hostOf(one), `topic:${name}`) === one.nodeId)!;
+  const most = 500_000;
+  const reader = await two.topic.read(topic, { outboxCapacity: most });
+  const heard: unknown[] = [];
+  reader.onMessage((message) => void heard.push(message));
+  await reader.start();
+  const writer = await one.topic.write(topic);
+  let sent = 0;
+  while (heard.length < 1_000 && sent < most) await writer.publish(sent++);
+  assert.ok(sent < most);
+  await eventually(() => heard.length === sent);
+  assert.ok(heard.every((message, index) => message === index));
 });
 
 test("a message above the limit of a reader's node does not cut the link to it", async () => {

@@ -63,6 +63,8 @@ export class DeliverySender {
    * does a missing node count as lost: a node that has just joined may not be known yet.
    */
   isMember = false;
+  /** Resolves when the current delivery has arrived or failed; `undefined` if there is none. */
+  underWay: Promise<void> | undefined = undefined;
   readonly #options: DeliverySenderOptions;
   readonly #ended = busyController();
   #isSending = false;
@@ -92,8 +94,10 @@ export class DeliverySender {
       const next = this.#options.next();
       const delivery = next instanceof Promise ? await next : next;
       if (delivery === undefined) break;
-      await this.#sendOne(delivery);
+      this.underWay = this.#sendOne(delivery);
+      await this.underWay;
     }
+    this.underWay = undefined;
     this.#isSending = false; // at once, so that no message is missed
   }
 

@@ -16,6 +16,7 @@ import { endsWithin, inBackground, type Timer } from "../../../base/platform/clo
 import type { NodeId } from "../../../base/address.ts";
 import { isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
 import { randomId } from "../../../base/platform/random.ts";
+import { TimeSlice } from "../../../base/platform/time_slice.ts";
 import { rendezvousOwner } from "../../hosting/rendezvous.ts";
 import { context } from "../../../actors/system/global.ts";
 import {
@@ -58,6 +59,9 @@ import { brokerPath, topicKey } from "../broker_address.ts";
 /** How long a broker may take to send its last messages when it is stopped, in milliseconds. */
 const PASS_ON_MS = 2_000;
 
+/** How long a flood pauses at most for the answer to a delivery, in milliseconds. */
+const FLOOD_PAUSE_MS = 1;
+
 /** Distributes the messages of one topic. */
 class Broker {
   readonly #topic: string;
@@ -79,6 +83,8 @@ class Broker {
   #rollCall: AbortController | undefined = undefined;
   /** Resolves when the roll call is over, or has lasted for {@link GATHERING_MS}. */
   #gathered: Promise<unknown> | undefined = undefined;
+  /** Measures how long the publishers of this node have held the event loop. */
+  #slice: TimeSlice | undefined = undefined;
   /** Resolves when the brokers of other nodes were contacted. */
   readonly #met = Promise.withResolvers<void>();
   readonly #sendAll = (): void => {
@@ -168,13 +174,17 @@ class Broker {
    *
    * @param isForced Whether to accept batches even if no reader has room for them.
    */
-  publish(session: string, batches: readonly PublishedBatch[], isForced: boolean): PublishReply {
+  publish(
+    session: string,
+    batches: readonly PublishedBatch[],
+    isForced: boolean,
+  ): PublishReply | Promise<PublishReply> {
     const state = this.#stateOf(session);
     if (this.#isEnding) throw this.#notOwner();
     const reply = this.#fanOut.publish(state, batches, isForced, this.#host.clock.now());
     outsideCalls(this.#sendAll); // at once, so that the deliveries are written before the answer
     this.#expiry ??= this.#expireIn(HISTORY_MS);
-    return reply;
+    return this.#pauseOf(session, batches)?.then(() => reply) ?? reply;
   }
 
   /**
@@ -235,6 +245,25 @@ class Broker {
     const find = (nodeId: NodeId) => findOn(host, nodeId, brokerPath(this.#topic), TopicBroker);
     for (const former of await meetOthers(host, find)) this.#fanOut.gather(former);
     this.#met.resolve();
+  }
+
+  /**
+   * Returns a pause before a session gets its answer, if one is due. Publishers on this node are
+   * answered without I/O. In a flood, the node would never read that a delivery has arrived, and
+   * would send no further one until the outboxes are full.
+   *
+   * A turn of the event loop is not enough, since Deno reads its sockets only when it is idle.
+   */
+  #pauseOf(session: string, batches: readonly PublishedBatch[]): Promise<unknown> | undefined {
+    const { clock, nodeId } = this.#host;
+    if (this.#senders.get(session)?.nodeId !== nodeId) return undefined;
+    this.#slice ??= new TimeSlice(clock);
+    const steps = batches.reduce((sum, { count, bytes }) => sum + count + (bytes.length >> 10), 0);
+    if (this.#slice.step(steps) === undefined) return undefined;
+    const underWay = [...this.#senders.values()].filter((sender) => sender.nodeId !== nodeId)
+      .flatMap((sender) => sender.underWay ?? []);
+    if (underWay.length === 0) return undefined;
+    return endsWithin(clock, Promise.race(underWay), FLOOD_PAUSE_MS);
   }
 
   /** Makes publishers wait for all readers of the topic, see `roster.ts`. */
