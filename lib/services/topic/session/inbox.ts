@@ -41,6 +41,12 @@ const MAX_REMEMBERED_FAILURES = 64;
  */
 const REPORTED_MESSAGES = 8;
 
+/**
+ * The most messages between two readings of the clock, which cost more than a quick callback. The
+ * distance begins at one, and doubles while the time slice is not used up.
+ */
+const MAX_UNTIMED_MESSAGES = 8;
+
 /** Passes messages to a reader, one after the other. */
 export class Inbox {
   /** Identifies the reader. Several readers may have the same `readerId`. */
@@ -158,6 +164,8 @@ export class Inbox {
     for (let batch = this.#batches.shift(); batch !== undefined; batch = this.#batches.shift()) {
       const at = { broker: batch.broker, position: batch.at };
       this.#at = at;
+      let timedAt = 0;
+      let distance = 1;
       for (let index = 0; index < batch.count && !this.#isStopped; index++) {
         this.#leftOfBatch = batch.isRepeated ? 0 : batch.count - index - 1;
         const handled = this.#handle(batch, index);
@@ -165,9 +173,12 @@ export class Inbox {
         if (isFailed) this.#fail(batch, index);
         at.position = batch.at + index + 1;
         if (batch.isAwaited(index) || index % REPORTED_MESSAGES === 0) onProgress();
+        if (index < timedAt) continue;
         const hasMore = index + 1 < batch.count || this.#batches.length > 0;
         const pause = hasMore ? slice?.pause() : undefined;
         if (pause !== undefined) await pause;
+        timedAt = index + (pause === undefined ? distance : 1);
+        distance = pause === undefined ? Math.min(2 * distance, MAX_UNTIMED_MESSAGES) : 1;
       }
       onProgress(); // there is room again, even if more batches wait
     }
