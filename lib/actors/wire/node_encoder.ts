@@ -7,11 +7,13 @@
 
 import type { CodecLimits } from "../../base/codec_limits.ts";
 import { isCollectionIterator } from "../../base/platform/is_collection_iterator.ts";
+import { isTestedRuntime } from "../../base/platform/runtime.ts";
 import type { ByteWriter } from "./byte_writer.ts";
 import { type CodecHooks, Ext, NO_BUFFERS, NODE_BUFFER, UINT8_VIEW } from "./codec_hooks.ts";
 import { Encoder } from "./encoder.ts";
 import {
   type OutOfBand,
+  setUtf8Writer,
   writeBuffer,
   writeCount,
   writeFloatExt,
@@ -34,6 +36,17 @@ const MAX_BUFFERS = 4_096;
 
 /** The most floats for which room is made at once, since the list may go on with other items. */
 const MAX_LEADING_FLOATS = 65_536;
+
+interface BufferClass {
+  readonly prototype: { utf8Write?(this: Uint8Array, text: string, start: number): number };
+}
+
+/** On Bun it takes half the time of `TextEncoder`, since it needs no view. It is not documented. */
+const utf8Write = "Bun" in globalThis && isTestedRuntime()
+  ? (globalThis as { readonly Buffer?: BufferClass }).Buffer?.prototype.utf8Write
+  : undefined;
+
+if (utf8Write) setUtf8Writer((bytes, text, start) => utf8Write.call(bytes, text, start));
 
 /** Writes values for other nodes and threads, and for storage. */
 export class NodeEncoder extends Encoder {

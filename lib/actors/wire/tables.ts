@@ -15,7 +15,6 @@
  * @module
  */
 
-import { isTestedRuntime } from "../../base/platform/runtime.ts";
 import { uint32At } from "./big_endian.ts";
 import type { ByteWriter } from "./byte_writer.ts";
 import { isFarIndex } from "./decoder.ts";
@@ -57,18 +56,6 @@ interface KeyList {
   readonly bytes: number;
 }
 
-interface BufferClass {
-  readonly prototype: { utf8Write?(this: Uint8Array, text: string, start: number): number };
-}
-
-/** On Bun it takes half the time of `TextEncoder`, since it needs no view. It is not documented. */
-const utf8Write = "Bun" in globalThis && isTestedRuntime()
-  ? (globalThis as { readonly Buffer?: BufferClass }).Buffer?.prototype.utf8Write
-  : undefined;
-
-const writeUtf8 = utf8Write &&
-  ((bytes: Uint8Array, text: string, start: number) => utf8Write.call(bytes, text, start));
-
 const { hasOwnProperty } = Object.prototype;
 
 /** Writes strings and keys for one value after another. */
@@ -83,7 +70,7 @@ export class TableWriter {
   /** Writes a string. */
   string(writer: ByteWriter, text: string): void {
     const { length } = text;
-    if (length >= FIRST_LIST) return writeLongString(writer, text, writeUtf8);
+    if (length >= FIRST_LIST) return writeLongString(writer, text);
     if (length === 0) return writeString(writer, text);
     writeHead(writer, length);
     if (this.#block.length + length <= MAX_BLOCK_LENGTH) this.#block += text;
@@ -118,8 +105,8 @@ export class TableWriter {
   end(writer: ByteWriter): number {
     if (this.#block === "") return this.#savedBytes;
     const mark = writer.pending;
-    for (const block of this.#blocks) writeLongString(writer, block, writeUtf8);
-    writeLongString(writer, this.#block, writeUtf8);
+    for (const block of this.#blocks) writeLongString(writer, block);
+    writeLongString(writer, this.#block);
     writer.reserve(4);
     writer.view.setUint32(writer.position, writer.pending - mark);
     writer.position += 4;
