@@ -113,6 +113,33 @@ test("a lone job takes at most three syncs: its record, its lease and its end", 
   assert.ok([2, 3].includes(await syncsOf(runJob)));
 }, OFF_LOOP);
 
+test("a job starts in an idle worker after one sync, which its lease shares", async () => {
+  await using node = await startNode();
+  const writer = await node.queue.write("q", ONE);
+  let started = Promise.withResolvers<void>();
+  let finished = Promise.withResolvers<void>();
+  await using _worker = await node.queue.work("q", () => {
+    started.resolve();
+    return finished.promise;
+  });
+  for (const hasId of [false, true]) {
+    const counts = [];
+    for (let id = 0; id < 5; id++) {
+      started = Promise.withResolvers();
+      finished = Promise.withResolvers();
+      const startJob = () => {
+        void writer.put({ id }, hasId ? { jobId: `${id}` } : {});
+        return started.promise;
+      };
+      counts.push(await syncsOf(startJob));
+      finished.resolve();
+      await eventually(async () => (await writer.stats()).groups["workers"]?.lag === 0);
+    }
+    // The worker may not be waiting yet in some tries. No job may start without a sync.
+    assert.equal(Math.min(...counts), 1, `${counts}`);
+  }
+}, OFF_LOOP);
+
 test("a system in memory syncs the commits of a queue on SQLite in all its buckets", async () => {
   await using folder = await temporaryFolder();
   await using system = await pul.actorSystem({ storage: "memory" });

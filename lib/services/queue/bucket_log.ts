@@ -31,7 +31,7 @@ import type { LockedStorage } from "./lone_owner.ts";
 import { Notifier } from "./notifier.ts";
 import type { ClosableFiles, OpenFiles } from "./open_files.ts";
 import { notOwner } from "./ownership_error.ts";
-import { SharedSync } from "./shared_sync.ts";
+import { type NextCall, SharedSync } from "./shared_sync.ts";
 import type {
   BucketOpening,
   BucketStorage,
@@ -123,6 +123,7 @@ export class BucketLog {
   readonly #sync: SharedSync | undefined;
   /** The commits since the log was opened, if the storage cannot list all. */
   readonly #seenCommits = new Map<string, number>();
+  #nextCall: NextCall = "unknown";
   #isTakenOver = false;
   #lastBatch: StoredBatch | undefined = undefined;
   /** The error for all further calls, once the log is closed or handed over. */
@@ -308,7 +309,14 @@ export class BucketLog {
   /** Waits until all is durable that can be seen outside of {@link BucketLog.use}, as it does. */
   synced(durability: Durability | undefined = this.#durability): Promise<void> | undefined {
     const needsFlush = this.#storage.needsFlush ?? this.#durability === "flush";
-    return durability === "always" && needsFlush ? this.#sync?.wait() : undefined;
+    const nextCall = this.#nextCall;
+    this.#nextCall = "unknown";
+    return durability === "always" && needsFlush ? this.#sync?.wait(nextCall) : undefined;
+  }
+
+  /** Lets the flush of the running call wait a moment for another one, see {@link SharedSync.wait}. */
+  expectCall(): void {
+    this.#nextCall = "expected";
   }
 
   /** Stores a number under the name of a group, or of metadata; see `BucketStorage.commit`. */

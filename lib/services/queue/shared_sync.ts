@@ -5,10 +5,12 @@
  * until a later flush, which covers all calls of that turn of the event loop, and those that came
  * during the flush before. `bucket_log.ts` passes each answer through here.
  *
+ * A flush can also wait a moment for a call that is expected, so that a job and its lease share it.
+ *
  * @module
  */
 
-import type { Clock } from "../../base/platform/clock.ts";
+import type { Clock, Timer } from "../../base/platform/clock.ts";
 import type { Mutex } from "../../base/platform/mutex.ts";
 
 /**
@@ -16,6 +18,15 @@ import type { Mutex } from "../../base/platform/mutex.ts";
  * whether more have come. On Deno that wait is a tenth of the CPU time of a lone put.
  */
 const PROBED_EVERY = 8;
+
+/**
+ * How long a flush waits for an expected call, if the last one took longer than that. It is ample
+ * for a round trip in a data centre. A quicker flush hides in that round trip instead.
+ */
+const EXPECTED_MS = 2;
+
+/** Whether a call has prompted another one, which could share its flush. */
+export type NextCall = "expected" | "unknown";
 
 /** Plans one flush at a time, for all who ask before it begins. */
 export class SharedSync {
@@ -27,6 +38,12 @@ export class SharedSync {
   #lone = 0;
   /** Nothing waits for a later turn on a clock that stands still, such as a simulated one. */
   #isClockRunning = false;
+  #lastFlushMs = 0;
+  /** Set while the planned flush waits for an expected call. */
+  #patience: Timer | undefined = undefined;
+  readonly #run = (): void => {
+    void this.#mutex.run(() => this.runPlanned());
+  };
 
   /** @param mutex Lets one call at a time reach the storage. */
   constructor(clock: Clock, mutex: Mutex, flush: () => void | Promise<void>) {
@@ -35,18 +52,24 @@ export class SharedSync {
     this.#flush = flush;
   }
 
-  /** Resolves when all that was written so far is durable. Rejects if its flush fails. */
-  wait(): Promise<void> {
+  /**
+   * Resolves when all that was written so far is durable. Rejects if its flush fails.
+   *
+   * @param nextCall If one is `"expected"`, the flush waits at least for the end of the turn. By
+   * then a caller on this node has come, and the message that prompts one on another node has left.
+   */
+  wait(nextCall: NextCall): Promise<void> {
     if (this.#planned !== undefined) {
+      if (this.#patience !== undefined) queueMicrotask(this.#run);
       this.#lone = 0;
       return this.#planned.promise;
     }
     this.#planned = Promise.withResolvers();
-    const run = () => {
-      void this.#mutex.run(() => this.runPlanned());
-    };
-    if (this.#isClockRunning && this.#lone % PROBED_EVERY === 0) this.#clock.defer(run);
-    else queueMicrotask(run);
+    const isExpecting = nextCall === "expected";
+    const isDeferred = this.#isClockRunning && (isExpecting || this.#lone % PROBED_EVERY === 0);
+    if (!isDeferred) queueMicrotask(this.#run);
+    else if (!isExpecting || this.#lastFlushMs < EXPECTED_MS) this.#clock.defer(this.#run);
+    else this.#patience = this.#clock.setTimer(this.#run, EXPECTED_MS);
     this.#lone++;
     return this.#planned.promise;
   }
@@ -56,11 +79,15 @@ export class SharedSync {
     const planned = this.#planned;
     if (planned === undefined) return;
     this.#planned = undefined;
+    this.#patience?.cancel();
+    this.#patience = undefined;
     try {
       const beganAt = this.#clock.now();
       const flushed = this.#flush();
       this.#isClockRunning = this.#clock.now() > beganAt;
-      planned.resolve(await flushed);
+      await flushed;
+      this.#lastFlushMs = this.#clock.now() - beganAt;
+      planned.resolve();
     } catch (error) {
       planned.reject(error);
     }
