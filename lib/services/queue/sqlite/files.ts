@@ -65,6 +65,13 @@ const OWNER_DIGITS = 32;
 /** A rebuild gives space back, but stops the event loop. A node may have many buckets. */
 const MAX_REBUILT_BYTES = 1_048_576;
 
+/**
+ * After how many quick syncs the "-wal" file is written from its start again. A sync takes twice as
+ * long while the file grows, which it would do for the first 1 000 pages after each opening and each
+ * erasure. Slow disks are left alone, since a checkpoint syncs on the event loop.
+ */
+const SYNCS_PER_CHECKPOINT = 100;
+
 /** The id of this process, for error messages. */
 export const processId: number = process.pid;
 
@@ -105,6 +112,7 @@ export class SqliteFiles implements Disposable {
   #canSync = false;
   /** Syncs the "-wal" file. The first sync creates it, since it keeps one more file open. */
   #sync: LogSync | undefined = undefined;
+  #quickSyncs = 0;
 
   /**
    * Opens the files, and creates missing ones with their folder.
@@ -187,7 +195,10 @@ export class SqliteFiles implements Disposable {
   sync(clock: Clock): void | Promise<void> {
     const sync = this.#openSync(clock);
     sync.noteCommit("own");
-    return sync.wait();
+    const slowSync = sync.wait();
+    if (slowSync !== undefined) return slowSync;
+    this.#quickSyncs++;
+    if (this.#quickSyncs % SYNCS_PER_CHECKPOINT === 0) this.#checkpoint();
   }
 
   /** Notices deleted files only, and costs less than {@link SqliteFiles.areInPlace}. */
@@ -306,6 +317,14 @@ export class SqliteFiles implements Disposable {
   #openSync(clock: Clock): LogSync {
     this.#sync ??= new LogSync(this.database, realpathSync(this.path), clock);
     return this.#sync;
+  }
+
+  #checkpoint(): void {
+    try {
+      this.database.exec("PRAGMA wal_checkpoint(PASSIVE)");
+    } catch {
+      // The "-wal" file still has everything. SQLite ignores a failure of its own checkpoints too.
+    }
   }
 
   #isInPlace(): boolean {
