@@ -349,7 +349,9 @@ export class SqliteStorage implements LockedStorage {
     let next = Math.max(offset, this.#batches.start);
     let records = 0;
     let length = 0;
-    while (next < this.#end) {
+    // A batch that cannot fit is not read, since it may be large.
+    const hasRoom = () => found.length === 0 || (records < limits.records && length < limits.bytes);
+    while (next < this.#end && hasRoom()) {
       const row = this.#batches.find(next);
       const behind = row === undefined ? 0 : row.offset + row.count;
       if (row === undefined || behind <= next || !isIntact(row)) throw this.#damaged(next);
