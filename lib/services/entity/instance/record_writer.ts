@@ -77,6 +77,8 @@ type NewRevision = number | undefined;
 /** How long an instance that cannot store waits to learn the stored revision. */
 const LAST_READ_MS = 1_000;
 
+const NO_STEP = Promise.resolve();
+
 const checkedReads = new WeakSet<object>();
 
 /**
@@ -92,7 +94,7 @@ export class RecordWriter {
   #failure: Error | undefined = undefined;
   #isClosed = false;
   #steps = 0;
-  #lastStep: Promise<unknown> | undefined = undefined;
+  #lastStep: Promise<unknown> = NO_STEP;
   /** The write that has not begun. A later one joins it, unless a read or check is between them. */
   #nextWrite: Write | undefined = undefined;
   /** The reads of items. They run beside each other, and the next write waits for them. */
@@ -132,11 +134,8 @@ export class RecordWriter {
     if (this.#isClosed) throw replaced(this.#access.label);
     if (this.#nextWrite !== undefined) return join(this.#nextWrite, write);
     this.#nextWrite = write;
-    this.#afterReads(async () => {
-      if (this.#nextWrite === write) this.#nextWrite = undefined;
-      const revision = await this.#change("store", () => this.#store(write));
-      write.onStored(revision, write.changes);
-    });
+    const onStored = (revision: number) => write.onStored(revision, write.changes);
+    void this.#add(this.#change("store", () => this.#store(write), onStored));
   }
 
   /** Adds the last step, which deletes the record. */
@@ -144,10 +143,7 @@ export class RecordWriter {
     if (this.#isClosed) throw replaced(this.#access.label);
     this.#isClosed = true;
     this.#isDeleted = true;
-    this.#afterReads(async () => {
-      await this.#change("delete", () => this.#delete());
-      onDeleted();
-    });
+    void this.#add(this.#change("delete", () => this.#delete(), onDeleted));
   }
 
   /**
@@ -198,18 +194,16 @@ export class RecordWriter {
 
   /** Runs a step when all earlier ones have ended. Rejects instead if a write has failed. */
   after<R>(step: () => R): Promise<Awaited<R>> {
-    return this.#add(this.#runAfterLast(step));
+    const result = this.#lastStep.then(() => {
+      if (this.#failure !== undefined) throw this.#failure;
+      return step();
+    });
+    return this.#add(result as Promise<Awaited<R>>); // `then` adopts a promise
   }
 
   /** Refuses further writes, because the key may have another instance from now on. */
   close(): void {
     this.#isClosed = true;
-  }
-
-  async #runAfterLast<R>(step: () => R): Promise<Awaited<R>> {
-    await this.#lastStep;
-    if (this.#failure !== undefined) throw this.#failure;
-    return await step();
   }
 
   #add<R>(step: Promise<R>): Promise<R> {
@@ -219,11 +213,6 @@ export class RecordWriter {
     this.#steps++;
     this.#lastStep = step.then(end, end);
     return step;
-  }
-
-  #afterReads(step: () => Promise<void>): void {
-    const reads = this.#reads?.size ? Promise.allSettled(this.#reads) : undefined;
-    void this.after(reads === undefined ? step : () => reads.then(step));
   }
 
   async #read<R>(read: ItemRead<R>, isCovered: () => boolean, items: Mutability): Promise<R> {
@@ -252,29 +241,45 @@ export class RecordWriter {
     }
   }
 
-  async #change(verb: string, change: () => NewRevision | Promise<NewRevision>): Promise<number> {
+  /** The step that changes the record, after the earlier steps and the reads that have begun. */
+  async #change(
+    verb: string,
+    change: () => NewRevision | Promise<NewRevision>,
+    onChanged: (revision: number) => void,
+  ): Promise<void> {
     const { locks, key, label, clock, staleReadMs, collections } = this.#access;
-    const began = clock.now();
+    const reads = this.#reads?.size ? Promise.allSettled(this.#reads) : undefined;
+    await this.#lastStep;
+    if (this.#failure !== undefined) return;
+    if (reads !== undefined) await reads;
+    const began = staleReadMs === 0 ? -Infinity : clock.now();
+    const turn = locks.enter(key);
     let revision: NewRevision;
     try {
-      revision = await locks.write(key, change);
+      if (turn.granted !== undefined) await turn.granted;
+      revision = await change();
     } catch (error) {
+      locks.leave(key, turn);
       // A failover fails the write that it interrupts, and may have lost earlier ones too.
       const isRewound = collections.areFollowed && await this.#storedRevision() < this.#revision;
       if (isRewound) collections.notifyReset();
       throw this.#fail(storageFailed(verb, label, error));
     }
+    locks.leave(key, turn);
     if (revision === undefined) throw this.#failWith(await this.#storedRevision());
     this.#trustedUntil = began + staleReadMs;
     this.#revision = revision;
-    return revision;
+    onChanged(revision);
   }
 
-  #store({ record, changes }: Write): NewRevision | Promise<NewRevision> {
+  #store(write: Write): NewRevision | Promise<NewRevision> {
     const { storage, key } = this.#access;
+    const { record, changes } = write;
+    if (this.#nextWrite === write) this.#nextWrite = undefined;
     if (changes === undefined) return storage.store(key, record, this.#revision);
     assertMethods(storage, ["commit"], "stored collections");
-    return storage.commit(key, { ...record, changes: changes.toArray() }, this.#revision);
+    const { bytes, dueAt } = record;
+    return storage.commit(key, { bytes, dueAt, changes: changes.toArray() }, this.#revision);
   }
 
   async #delete(): Promise<NewRevision> {

@@ -7,37 +7,39 @@
  * @module
  */
 
+/** A place in the line of a key. */
+interface Turn {
+  /** Resolves when those before it have left; `undefined` if the key was free. */
+  readonly granted: Promise<void> | undefined;
+  /** Lets the next in line go on. */
+  passOn: (() => void) | undefined;
+}
+
 /** The locks of one host. */
 export class WriteLocks {
-  /** For each key that is written or locked: resolves when the last in line has ended. */
-  readonly #last = new Map<string, Promise<void>>();
+  /** The last in line, for each key that is written or locked. */
+  readonly #last = new Map<string, Turn>();
 
   /** Waits for the running write of a key, and keeps later ones waiting until it is disposed. */
   async lock(key: string): Promise<Disposable> {
-    const { earlier, leave } = this.#enter(key);
-    await earlier;
-    return { [Symbol.dispose]: leave };
+    const turn = this.enter(key);
+    await turn.granted;
+    return { [Symbol.dispose]: () => this.leave(key, turn) };
   }
 
-  /** Runs a write, at once if its key is not locked. */
-  async write<R>(key: string, write: () => R | Promise<R>): Promise<R> {
-    const { earlier, leave } = this.#enter(key);
-    try {
-      if (earlier !== undefined) await earlier;
-      return await write();
-    } finally {
-      leave();
-    }
-  }
-
-  #enter(key: string): { earlier: Promise<void> | undefined; leave: () => void } {
+  /** Joins the line of a key. The caller must `leave` once its turn was granted. */
+  enter(key: string): Turn {
     const earlier = this.#last.get(key);
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#last.set(key, promise);
-    const leave = () => {
-      if (this.#last.get(key) === promise) this.#last.delete(key);
-      resolve();
-    };
-    return { earlier, leave };
+    const granted = earlier && new Promise<void>((resolve) => {
+      earlier.passOn = resolve;
+    });
+    const turn = { granted, passOn: undefined };
+    this.#last.set(key, turn);
+    return turn;
+  }
+
+  leave(key: string, turn: Turn): void {
+    if (this.#last.get(key) === turn) this.#last.delete(key);
+    turn.passOn?.();
   }
 }

@@ -35,8 +35,8 @@ export function assertMethods<M extends OptionalMethod>(
   methods: readonly M[],
   feature: string,
 ): asserts storage is StorageWith<M> {
+  if (methods.every((method) => typeof storage[method] === "function")) return;
   const missing = methods.filter((method) => typeof storage[method] !== "function");
-  if (missing.length === 0) return;
   const names = missing.map((method) => `"${method}"`).join(", ");
   throw new PulsingRuntimeError(
     `Cannot use ${feature}: the storage of the backend lacks ${names}, see EntityStorage`,
