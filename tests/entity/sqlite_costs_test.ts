@@ -35,3 +35,31 @@ test("entity sqlite: a call that writes takes 4 statements, whichever key was wr
     assert.ok(Math.min(...counts) <= most, `${keys}: ${counts}`);
   }
 });
+
+class Log {
+  lines = pul.storedList<string>();
+  add(...lines: string[]) {
+    this.lines.push(...lines);
+  }
+  all() {
+    return this.lines.slice();
+  }
+}
+
+test("entity sqlite: an append finds its list after another process has imported the key", async () => {
+  await using folder = await temporaryFolder();
+  await using one = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
+  await using other = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
+  const declare = (system: pul.ActorSystem) =>
+    pul.entity(Log, { name: "Log", system, storagePath: folder.path });
+  const here = declare(one).at("a", { system: one });
+  const logs = declare(other);
+  const there = logs.at("a", { system: other });
+  await here.add("1");
+  await here.add("2", "3", "4", "5", "6", "7");
+  const exported = await new Response(logs.export({ system: other })).bytes();
+  await there.$delete();
+  await logs.import(exported, { system: other });
+  await here.add("8");
+  assert.deepEqual(await there.all(), [..."12345678"]);
+});

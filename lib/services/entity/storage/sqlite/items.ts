@@ -7,6 +7,7 @@
  * @module
  */
 
+import type { SQLInputValue } from "node:sqlite";
 import { type Connection, tuplesOf } from "../../../../databases/sqlite/connection.ts";
 import type { DiskReserve } from "../../../../databases/sqlite/disk_reserve.ts";
 import type { ItemChange, ItemQuery, StoredItem } from "../entity_storage.ts";
@@ -27,11 +28,25 @@ const NUMBER = "(SELECT number FROM collections WHERE entity = ? AND id = ?)";
 const RANGE = `FROM items WHERE collection = ${NUMBER} AND key >= ? AND key < ? ORDER BY key`;
 const GARBAGE = "FROM garbage JOIN items USING (collection) " +
   "WHERE garbage.rowid = ? AND key >= low AND key < high ORDER BY key LIMIT ?";
+/**
+ * The statements that put from one item to four. `OR FAIL` spares SQLite a journal for the
+ * statement, and an error rolls the transaction back anyway.
+ */
+const PUT = [1, 2, 3, 4].map((count) =>
+  `INSERT OR FAIL INTO items VALUES ${Array(count).fill("(?, ?, ?)").join(", ")} ` +
+  "ON CONFLICT DO UPDATE SET bytes = excluded.bytes"
+);
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 type Key = number | Uint8Array;
+
+/** A collection, and the number by which its items refer to it. */
+export interface NumberedCollection {
+  readonly id: string;
+  readonly number: number;
+}
 
 /** The keys from `low` up to, but excluding, `high`. */
 export interface ItemRange {
@@ -81,23 +96,42 @@ export function readPage(
   };
 }
 
-/** Applies changes within a transaction. What is trimmed or dropped waits for {@link sweep}. */
-export function change(file: Connection, entity: string, changes: readonly ItemChange[]): void {
-  for (const [id, ofOne] of Map.groupBy(changes, ({ collection }) => collection)) {
-    const number = numberOf(file, entity, id);
-    for (const one of ofOne) {
-      if (one.kind === "put") {
-        file.sql(
-          "INSERT INTO items VALUES (?, ?, ?) ON CONFLICT DO UPDATE SET bytes = excluded.bytes",
-        )
-          .run(number, keyOf(one.key), one.bytes);
-      } else if (one.kind === "delete") {
-        file.sql("DELETE FROM items WHERE collection = ? AND key = ?").run(number, keyOf(one.key));
-      } else if (one.kind === "trim") {
-        file.sql("INSERT INTO garbage VALUES (?, ?, ?)").run(number, one.from, one.to);
-      } else drop(file, "number", number);
+/**
+ * Applies changes within a transaction. What is trimmed or dropped waits for {@link sweep}.
+ *
+ * @param known A collection of the entity that certainly has this number in the file.
+ * @returns The last collection that has changed, unless it was dropped.
+ */
+export function change(
+  file: Connection,
+  entity: string,
+  changes: readonly ItemChange[],
+  known?: NumberedCollection,
+): NumberedCollection | undefined {
+  const puts: SQLInputValue[] = [];
+  let last = known;
+  for (const one of changes) {
+    const { collection: id } = one;
+    if (last?.id !== id) last = { id, number: numberOf(file, entity, id) };
+    const { number } = last;
+    if (one.kind !== "put" || puts.length === 3 * PUT.length) putAll(file, puts.splice(0));
+    if (one.kind === "put") puts.push(number, keyOf(one.key), one.bytes);
+    else if (one.kind === "delete") {
+      file.sql("DELETE FROM items WHERE collection = ? AND key = ?").run(number, keyOf(one.key));
+    } else if (one.kind === "trim") {
+      file.sql("INSERT INTO garbage VALUES (?, ?, ?)").run(number, one.from, one.to);
+    } else {
+      drop(file, "number", number);
+      last = undefined;
     }
   }
+  putAll(file, puts);
+  return last;
+}
+
+function putAll(file: Connection, values: readonly SQLInputValue[]): void {
+  const statement = PUT[values.length / 3 - 1];
+  if (statement !== undefined) file.sql(statement).run(...values);
 }
 
 /** Drops one collection, or all of an entity. */

@@ -43,9 +43,14 @@ const SOON_MS = 500;
 /** How often {@link Session.erase} tries while other processes read, a millisecond apart. */
 const ERASE_TRIES = 100;
 
+/** The result of a write that the disk's reserve has refused. */
+const NO_ROOM = Symbol();
+
 interface Write {
-  /** Runs within the transaction, perhaps again. Returns what to do after the commit. */
-  readonly run: () => () => void;
+  /** Runs within the transaction, perhaps again. */
+  readonly run: () => unknown;
+  readonly hasRoom: (() => boolean) | undefined;
+  resolve(result: unknown): void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -113,15 +118,10 @@ export class Session {
    * @param hasRoom Is asked right before the write. With `false`, only this write fails.
    */
   write<R>(write: () => R, hasRoom?: () => boolean): Promise<R> {
-    const { promise, resolve, reject } = Promise.withResolvers<R>();
-    const run = () => {
-      if (hasRoom?.() === false) return () => reject(explained("store", this.#opening, diskFull()));
-      const result = write();
-      return () => resolve(result);
-    };
-    this.#writes.push({ run, reject });
-    this.#flushSoon();
-    return promise;
+    return new Promise((resolve, reject) => {
+      this.#writes.push({ run: write, hasRoom, resolve, reject });
+      this.#flushSoon();
+    });
   }
 
   /**
@@ -173,10 +173,10 @@ export class Session {
     try {
       await retryWhileLocked("store", this.#opening, () => {
         this.#check();
-        const answers = this.reserve.commit(commit);
+        const results = this.reserve.commit(commit);
         this.#file.confirm();
-        this.#writes = writes.splice(answers.length);
-        return this.#answerWhenDurable(answers);
+        this.#writes = writes.splice(results.length);
+        return this.#answerWhenDurable(writes, results);
       });
     } catch (error) {
       if (this.#writes === writes) this.#writes = [];
@@ -188,20 +188,23 @@ export class Session {
     this.#planEmptying(LOG_MS);
   }
 
-  /** Runs the first writes, and returns their answers. On a roomy disk, those are all. */
-  #runFirst(writes: readonly Write[]): (() => void)[] {
-    const answers: (() => void)[] = [];
-    for (const { run } of writes) {
-      answers.push(run());
+  /** Runs the first writes, and returns their results. On a roomy disk, those are all. */
+  #runFirst(writes: readonly Write[]): unknown[] {
+    const results: unknown[] = [];
+    for (const { run, hasRoom } of writes) {
+      results.push(hasRoom?.() === false ? NO_ROOM : run());
       if (this.reserve.isCommitFull) break;
     }
-    return answers;
+    return results;
   }
 
-  async #answerWhenDurable(answers: readonly (() => void)[]): Promise<void> {
+  async #answerWhenDurable(writes: readonly Write[], results: readonly unknown[]): Promise<void> {
     const synced = this.#makeDurable("store");
     if (synced !== undefined) await synced;
-    for (const answer of answers) answer();
+    writes.forEach(({ resolve, reject }, index) => {
+      if (results[index] === NO_ROOM) reject(explained("store", this.#opening, diskFull()));
+      else resolve(results[index]);
+    });
   }
 
   /** Makes the commits so far durable. An error is final: their work must not be repeated. */

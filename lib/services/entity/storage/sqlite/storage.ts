@@ -35,7 +35,16 @@ import type {
 import { RecordCodec } from "../record_codec.ts";
 import type { IndexingStorage } from "../run_index.ts";
 import { openFile, pathOf, placeOf } from "./file.ts";
-import { change, drop, hasGarbage, type ItemRange, rangeOf, readPage, sweep } from "./items.ts";
+import {
+  change,
+  drop,
+  hasGarbage,
+  type ItemRange,
+  type NumberedCollection,
+  rangeOf,
+  readPage,
+  sweep,
+} from "./items.ts";
 import { SqliteRunIndex } from "./run_index.ts";
 import { retryWhileLocked, Session } from "./session.ts";
 
@@ -56,9 +65,11 @@ const DELETE =
   "DELETE FROM entities WHERE key = ? AND revision = ? RETURNING length(record) AS bytes";
 const UPDATE =
   "UPDATE entities SET revision = revision + 1, record = ?, due_at = ? WHERE key = ? AND revision = ?";
-const UPDATE_RECORD = "UPDATE entities SET revision = revision + 1, record = ? " +
-  "WHERE due_at IS ? AND key = ? AND revision = ? " +
-  "AND (SELECT revision FROM entities WHERE key = ?) >= ?";
+const UPDATE_RECORD = "UPDATE OR FAIL entities SET revision = revision + 1, record = ? " +
+  "WHERE due_at IS ? AND key = ? AND revision = ?";
+const UPDATE_CHECKED = `${UPDATE_RECORD} AND (SELECT revision FROM entities WHERE key = ?) >= ?`;
+/** For how many keys the number of the last changed collection is remembered. */
+const MAX_REMEMBERED = 4_096;
 
 const codec = new RecordCodec({ attach: () => undefined, detach: () => undefined });
 
@@ -87,6 +98,11 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
   readonly #opening: EntityOpening;
   /** The last write. The next write checks that it is still in the file. */
   #written: { readonly key: string; readonly revision: number } | undefined = undefined;
+  /**
+   * The collection that the last write of a key has changed. It has that number as long as the key
+   * has the revision of that write.
+   */
+  readonly #changed = new Map<string, { collection: NumberedCollection; revision: number }>();
   #sweeping: Promise<void> | undefined = undefined;
   #hasSweepFailed = false;
 
@@ -124,7 +140,7 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
   }
 
   store(key: string, record: EntityRecord, expected: number): Promise<number | undefined> {
-    return this.commit(key, { ...record, changes: [] }, expected);
+    return this.commit(key, { bytes: record.bytes, dueAt: record.dueAt, changes: [] }, expected);
   }
 
   async commit(
@@ -133,12 +149,18 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
     expected: number,
   ): Promise<number | undefined> {
     if (this.#hasSweepFailed) this.#sweepSoon();
+    let collection: NumberedCollection | undefined;
     const revision = await this.#session.write(() => {
       const revision = this.#store(key, record, expected);
-      if (revision !== undefined) this.#change(key, record.changes);
+      const last = this.#changed.get(key);
+      const known = last?.revision === expected ? last.collection : undefined;
+      if (revision !== undefined) collection = this.#change(key, record.changes, known);
       return revision;
     }, () => this.#hasRoom(key, record.bytes, record.changes));
-    if (revision !== undefined) this.#written = { key, revision };
+    if (revision === undefined) return undefined;
+    this.#written = { key, revision };
+    if (this.#changed.size > MAX_REMEMBERED) this.#changed.clear();
+    if (collection !== undefined) this.#changed.set(key, { collection, revision });
     return revision;
   }
 
@@ -326,19 +348,25 @@ class SqliteStorage implements IndexingStorage, MarkingStorage {
    * the file and `due_at` stays as it is. Setting that column would rewrite its index in any case.
    */
   #updateRecord(key: string, { bytes, dueAt }: EntityRecord, expected: number): boolean {
-    const last = this.#written ?? { key, revision: expected };
-    const { changes } = this.#file.sql(UPDATE_RECORD)
-      .run(bytes, dueAt ?? null, key, expected, last.key, last.revision);
+    const last = this.#written;
+    const values = [bytes, dueAt ?? null, key, expected];
+    const { changes } = last === undefined
+      ? this.#file.sql(UPDATE_RECORD).run(...values)
+      : this.#file.sql(UPDATE_CHECKED).run(...values, last.key, last.revision);
     if (Number(changes) === 0) return false;
     this.#written = undefined;
     return true;
   }
 
-  #change(key: string, changes: readonly ItemChange[]): void {
-    if (changes.length === 0) return;
-    change(this.#file, key, changes);
+  #change(
+    key: string,
+    changes: readonly ItemChange[],
+    known?: NumberedCollection,
+  ): NumberedCollection | undefined {
+    const last = change(this.#file, key, changes, known);
     const makesGarbage = changes.some(({ kind }) => kind === "trim" || kind === "drop");
     if (makesGarbage && this.#sweep()) this.#sweepSoon();
+    return last;
   }
 
   /** Removes garbage in the background. After a failure, the next write or opening continues. */
