@@ -5,6 +5,7 @@ import * as pul from "../../mod.ts";
 import { checkChat } from "../ai/chat/storage_rules.ts";
 import { checkBulk } from "../cli/bulk_rules.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
+import { checkAppends } from "../workflow/append_rules.ts";
 import { checkFinding, checkValues, startNode } from "../workflow/finding_rules.ts";
 import { pause } from "../workflow/rig.ts";
 import { NatsProcess, whyNoNats } from "./nats_server.ts";
@@ -27,6 +28,10 @@ test("nats: runs are found by a scan, and their values may be as large as the se
   await checkBulk(storageAt(large));
   await checkValues(storageAt(usual), 1_000_000, 1_048_576);
   await checkValues(storageAt(large), 4_000_000, 4 * 1_048_576);
+});
+
+test("nats: a patched record equals the one that is encoded whole", async (server) => {
+  await checkAppends(storageAt(server));
 });
 
 test("nats: replicas share a chat, which refuses a photo above max_payload", async (server) => {

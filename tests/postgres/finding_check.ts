@@ -5,6 +5,7 @@ import { scriptOfAllParts } from "../../lib/cli/postgres_parts.ts";
 import { checkBulk } from "../cli/bulk_rules.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
 import { isLong } from "../tools/test_length.ts";
+import { checkAppends } from "../workflow/append_rules.ts";
 import {
   assertFound,
   checkFinding,
@@ -33,6 +34,10 @@ test("postgres: list and counts show each change through PgBouncer, and use the 
   await checkPausedFilter(storageAt(bouncer.url));
   await checkBulk(storageAt(bouncer.url, { schema: "bulk" }));
   if (isLong) await checkManyRuns(storageAt(bouncer.url, { schema: "many" }));
+});
+
+test("postgres: a patched record equals the one that is encoded whole", async (server) => {
+  await checkAppends(storageAt(server.url));
 });
 
 if (isLong) {

@@ -30,7 +30,7 @@ async function start(body: Body) {
     /** Changes the stored summary of the sleeping run, and returns it. */
     async edit(change: (summary: RunSummary) => void = () => {}) {
       await rig.cluster.advance(3_000);
-      const codec = new RecordCodec(hostOf(rig.cluster.at(0).system).refs, Infinity);
+      const codec = new RecordCodec(hostOf(rig.cluster.at(0).system).refs);
       const { bytes, revision } = storage.records.load('"r"')!;
       const content = codec.fromRecord(bytes, "r");
       const summary = codec.decode(content.state) as RunSummary;

@@ -128,8 +128,9 @@ export class CollectionField {
    */
   change(head: CollectionHead | undefined, changes: readonly ItemChange[]): void {
     const state = this.#state;
-    const others = state.collections?.filter(({ name }) => name !== this.#name) ?? [];
-    state.change(head === undefined ? others : [...others, head], changes);
+    const heads = state.collections?.filter(({ name }) => name !== this.#name) ?? [];
+    if (head !== undefined) heads.push(head);
+    state.change(heads, changes);
   }
 
   /**
@@ -206,6 +207,14 @@ export class CollectionField {
 
   encode(value: unknown): Uint8Array {
     return this.#cell.host.codec.encodeItem(value);
+  }
+
+  get takesViews(): boolean {
+    return this.#cell.host.codec.takesViews;
+  }
+
+  encodePassing(value: unknown): Uint8Array {
+    return this.#cell.host.codec.encodePassing(value);
   }
 
   decode<T>(bytes: Uint8Array): T {
