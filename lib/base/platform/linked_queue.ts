@@ -20,7 +20,8 @@ export interface LinkedQueueNode<T> {
  * A doubly linked list.
  *
  * A `Set` could do the same, but it hashes each new object, and rebuilds its table all the time
- * when values come and go.
+ * when values come and go. In V8, the discarded tables of a long-lived set also keep its former
+ * values alive until the next full collection.
  */
 export class LinkedQueue<T> {
   #first: LinkedQueueNode<T> | undefined = undefined;

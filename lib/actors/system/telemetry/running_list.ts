@@ -91,7 +91,7 @@ export class RunningList {
       const isWorking = cell.runner.runningCalls > 0 || cell.state === "starting";
       if (isWorking && isMatch(cell, query)) yield* callsOf(cell);
     }
-    for (const key of running) {
+    for (const key of running.list()) {
       const work = key.describe();
       if (work.actor.includes(query.match ?? "")) yield { ...work, key };
     }

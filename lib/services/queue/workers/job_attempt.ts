@@ -65,7 +65,7 @@ export async function attempt<T>(
   const run = work === undefined ? handle : () => work.run(handle);
   held.owner = strayLogger(options, held);
   expectStrays();
-  running.add(listed);
+  const place = running.add(listed);
   try {
     await (options.terms.timeoutMs === Infinity ? run() : inTime(options, held, run));
     listed.throwIfCancelled();
@@ -79,7 +79,7 @@ export async function attempt<T>(
     if (postponed !== undefined) return postponed; // by `retryAfter`
     return delayMs === "never" ? { kind: "fail", error } : { kind: "retry", delayMs, error };
   } finally {
-    running.delete(listed);
+    running.delete(place);
     // For the node's watch of its event loop: this job may be what has just blocked the loop.
     if (!loop.isResting) loop.resumed(listed);
   }

@@ -10,15 +10,16 @@ import { SHUTDOWN_SHARE } from "../../hosting/retry_policy.ts";
 import { NodeHolds } from "../../../actors/system/holds/node_holds.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { endsWithin } from "../../../base/platform/clock.ts";
+import { LinkedQueue } from "../../../base/platform/linked_queue.ts";
 import { outOfShutdownTime } from "../errors.ts";
 import type { Attempt } from "./attempt.ts";
 
 /** Tracks each attempt of a node, from its start until its run has stored its end. */
 export class NodeAttempts {
   readonly #services: ServiceHost;
-  readonly #all = new Set<Attempt>();
-  /** The attempts by the label that identifies their run. No set is empty. */
-  readonly #byRun = new Map<string, Set<Attempt>>();
+  /** The attempts by the label that identifies their run. No queue is empty. */
+  readonly #byRun = new Map<string, LinkedQueue<Attempt>>();
+  #size = 0;
   #lastToken: number;
 
   constructor(services: ServiceHost) {
@@ -35,7 +36,7 @@ export class NodeAttempts {
   }
 
   get size(): number {
-    return this.#all.size;
+    return this.#size;
   }
 
   /** Returns a number for a new attempt that is unique on this node. */
@@ -46,12 +47,13 @@ export class NodeAttempts {
 
   add(attempt: Attempt): void {
     const { label } = attempt.env;
-    const ofRun = this.#byRun.get(label) ?? new Set();
-    this.#all.add(attempt);
-    this.#byRun.set(label, ofRun.add(attempt));
+    const ofRun = this.#byRun.get(label) ?? new LinkedQueue<Attempt>();
+    if (ofRun.size === 0) this.#byRun.set(label, ofRun);
+    const node = ofRun.add(attempt);
+    this.#size++;
     attempt.whenClosed(() => {
-      this.#all.delete(attempt);
-      ofRun.delete(attempt);
+      this.#size--;
+      ofRun.delete(node);
       if (ofRun.size === 0) this.#byRun.delete(label);
     });
   }
@@ -63,7 +65,7 @@ export class NodeAttempts {
 
   /** Resolves when a run has stored the ends of all attempts that it now has on this node. */
   whenRunClosed(label: string): Promise<unknown> {
-    return allClosed([...this.#byRun.get(label) ?? []]);
+    return allClosed(this.#byRun.get(label)?.list() ?? []);
   }
 
   /**
@@ -74,13 +76,17 @@ export class NodeAttempts {
    */
   async finish(workflow: string): Promise<void> {
     const { clock, limits } = this.#services;
-    const attempts = [...this.#all].filter(({ env }) => env.workflow === workflow);
+    const attempts = this.#all.filter(({ env }) => env.workflow === workflow);
     if (attempts.length === 0) return;
     const closed = allClosed(attempts);
     if (await endsWithin(clock, closed, SHUTDOWN_SHARE * limits.shutdownTimeoutMs)) return;
     const reason = outOfShutdownTime(workflow);
     for (const attempt of attempts) attempt.interrupt(reason);
     await closed;
+  }
+
+  get #all(): Attempt[] {
+    return this.#byRun.values().flatMap((ofRun) => ofRun.list()).toArray();
   }
 }
 

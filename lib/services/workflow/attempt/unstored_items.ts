@@ -58,8 +58,9 @@ export class UnstoredItems {
     const count = itemCount - this.stored.itemCount;
     if (count < 0) return;
     this.stored = { itemCount, outputLength };
+    if (count === 0) return;
     for (const item of this.#items.splice(0, count)) this.#bytes -= item.length;
-    if (count > 0) this.release();
+    this.release();
   }
 
   /** Resolves the calls of `add` that wait for room. */

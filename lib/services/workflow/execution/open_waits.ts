@@ -76,6 +76,7 @@ export class OpenWaits {
    * An event that arrived before its wait's timeout wins over that timeout.
    */
   take({ inbox }: History, now: number): DueEntry | undefined {
+    if (this.#byName.size === 0 && this.dueAt > now) return undefined;
     // The `inbox` has the events that were sent to the run and that no wait has consumed, by name.
     // Find the oldest of them that has a wait.
     let event: PendingEvent | undefined;

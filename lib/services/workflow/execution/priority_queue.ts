@@ -24,7 +24,8 @@ export class PriorityQueue<T> {
   }
 
   add(rank: number, item: T): void {
-    this.#items.splice(this.#after(rank), 0, { rank, item });
+    if (this.#items.length === 0) this.#items = [{ rank, item }];
+    else this.#items.splice(this.#after(rank), 0, { rank, item });
   }
 
   delete(rank: number, item: T): void {
@@ -40,7 +41,7 @@ export class PriorityQueue<T> {
     const { first } = this;
     this.#head++;
     if (2 * this.#head < this.#items.length) return first;
-    this.#items = this.#items.slice(this.#head);
+    this.#items = this.#head < this.#items.length ? this.#items.slice(this.#head) : [];
     this.#head = 0;
     return first;
   }

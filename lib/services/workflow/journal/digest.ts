@@ -36,6 +36,8 @@ export interface Digest {
 
 export function digestOf(history: History): Digest {
   const { length, entries, waitingFor, inbox, end, cancelled } = history;
+  const isPlain = end === undefined && cancelled === undefined;
+  if (isPlain && waitingFor.length + inbox.size === 0) return { length, steps: entries.size };
   // An open run may still come to the waits that a retry has set aside.
   const untaken = [...new Set([...inbox.keys(), ...end ? history.setAsideEvents : []])];
   return {

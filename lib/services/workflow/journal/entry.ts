@@ -195,6 +195,6 @@ export function endAttempt(
 ): void {
   const last = entry.history.at(-1);
   if (last?.state !== "running") return;
-  const ended = { ...last, state, endedAt, ...(error && { error: error.message }) };
-  entry.history = entry.history.with(-1, ended);
+  const ended = { state, nodeId: last.nodeId, startedAt: last.startedAt, endedAt };
+  entry.history = entry.history.with(-1, error ? { ...ended, error: error.message } : ended);
 }

@@ -75,7 +75,7 @@ export class Values {
 
   /** Decodes a value into a copy that shares no memory with the record. */
   decode(bytes: Uint8Array | undefined): unknown {
-    return bytes && this.#codec.decode(bytes.slice());
+    return bytes && this.#codec.decode(bytes);
   }
 
   /** Encodes an error, without its cause and details if those cannot be stored. Never throws. */
