@@ -37,7 +37,7 @@ import { type Ask, isIsolated, postgresFolder, Stage } from "./stage.ts";
 
 const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--rounds N]
 
-  --only     steps: steps a second, beside Restate and DBOS; release: the same beside version 0.4.0;
+  --only     steps: steps a second, beside Restate and DBOS; release: the same beside version 0.7.0;
              length: the cost of step 100 and of step 10 000; tokens: the time from emit to a reader
              on another node; memory: new processes with 1 000 and with 100 000 waiting runs;
              growth: one process that starts them all; idle: the CPU time for 10 000 open steps that
@@ -78,8 +78,8 @@ const PARTS = {
 };
 const WITH_PEERS = ["steps", "children", "limits", "database"];
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
-/** The commit of version 0.4.0. */
-const RELEASE = "dd997af2";
+/** The commit of version 0.7.0. */
+const RELEASE = "00223306";
 const CHILDREN = 1_000;
 /** The runs of one round, one after the other. The clock of a process ticks only every 10 ms. */
 const LONE_RUNS = 200;
@@ -144,7 +144,7 @@ async function steps({ stage, runtimes, rounds }: Setting): Promise<void> {
 
 async function release({ stage, runtimes, rounds }: Setting): Promise<void> {
   const files = ["pulsing_steps.ts", contestantAt(RELEASE, "workflows/pulsing_steps.ts")];
-  console.log("\nSteps a second now, with version 0.4.0, and their ratio; goal: 0.95");
+  console.log("\nSteps a second now, with version 0.7.0, and their ratio; goal for 64 runs: 2");
   for (const [name, runtime] of runtimes) {
     const both = files.map((file) => stage.contestant(runtime, file));
     for (const { runs, each } of LOADS) {
