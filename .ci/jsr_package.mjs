@@ -39,15 +39,22 @@ export function writeFiles(folder, files) {
   }
 }
 
-/**
- * Deno does not look for a declaration beside a script, so each must be named. And `deno publish`
- * refuses `override` for a member that the base class has from an interface of the same name.
- */
+/** Deno does not look for a declaration beside a script, so each must be named. */
 function forDeno(path, text, files) {
-  if (path.endsWith(".d.ts")) return text.replace(IMPORT_OF_TYPES, ".d.ts").replace(OVERRIDE, "");
+  if (path.endsWith(".d.ts")) return declarationsForDeno(path, text);
   const types = path.replace(/\.js$/, ".d.ts");
   if (!files.has(types)) return text;
   return text.replace(/^(?:#!.*\n)?/, `$&// @ts-self-types="./${basename(types)}"\n`);
+}
+
+/**
+ * `deno publish` refuses `override` for a member that the base class has from an interface of the
+ * same name. And through `links`, each `deno check` would spend seconds on checking the inside of
+ * the declarations, whatever `skipLibCheck` says. The install check does that for npm's copy.
+ */
+function declarationsForDeno(path, text) {
+  const head = path.startsWith("dist/") ? "// @ts-nocheck\n" : "";
+  return head + text.replace(IMPORT_OF_TYPES, ".d.ts").replace(OVERRIDE, "");
 }
 
 function manifestOf(root) {

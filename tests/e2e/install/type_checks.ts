@@ -69,8 +69,8 @@ const FOR_SOURCES = { allowImportingTsExtensions: true, skipLibCheck: true };
 
 /** One way for each form in which the types arrive. */
 export const TYPE_CHECKS: readonly Way[] = [
-  withTsc("npm", "jsr", "all", ["@types/node", "@types/bun", "neither"]),
-  withTsc("npm", "tarball", "none", ["@types/node", "@types/bun", "neither"]),
+  withTsc("npm", "jsr", "none", ["@types/node", "@types/bun", "neither"]),
+  withTsc("npm", "tarball", "all", ["@types/node", "@types/bun", "neither"]),
   withTsc("npm", "git", "none", ["@types/node", "@types/bun", "neither"]),
   withTsc("bun", "git", "none", ["@types/node", "@types/bun"]),
   {
