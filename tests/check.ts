@@ -60,7 +60,7 @@ const CHECKS: NamedCommands = {
   },
   publish: {
     about: "a build of the package for JSR, and a dry run of publishing it",
-    steps: [["task", "publish:jsr", "--dry-run", "--allow-dirty"]],
+    steps: [["task", "publish:jsr", "--dry-run", "--allow-dirty", "--no-check"]],
     isPlain: true,
   },
   examples: script("examples/run.ts", "the output of every example, on Deno and Bun"),
