@@ -54,6 +54,7 @@ const BENCHES: NamedCommands = {
     ...script("tests/e2e/install/start.ts", "download, start and type check of a hello world"),
     options: `  jsr               only from the stand-in for JSR, and through "links"
   npm               only from npm's tarball
+  --rounds N        how often each script is timed; 20 when absent
   --against COMMIT  only a node with a port, from the sources and from those of this commit`,
   },
 };

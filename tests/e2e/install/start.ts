@@ -30,13 +30,13 @@ import { temporaryFolder } from "../../tools/temporary_folder.ts";
 import type { Command, Project } from "./project.ts";
 import { BUN, DENO, NODE, Sources } from "./sources.ts";
 
-const ROUNDS = 20;
-
-const { values: { against }, positionals } = parseArgs({
+const { values, positionals } = parseArgs({
   args: Deno.args,
-  options: { against: { type: "string" } },
+  options: { against: { type: "string" }, rounds: { type: "string", default: "20" } },
   allowPositionals: true,
 });
+const { against } = values;
+const ROUNDS = Number(values.rounds);
 
 await using folder = await temporaryFolder();
 await using sources = await Sources.start(folder.path);
@@ -159,10 +159,12 @@ async function printCheck(name: string, project: Project): Promise<void> {
   console.log(`${name.padEnd(32)}${full.padStart(6)} s of CPU (an empty script: ${empty} s)`);
 }
 
-async function cpuOfCheck(project: Project, file: string): Promise<string> {
-  const timed = 'TIMEFORMAT="%U %S"; time "$0" check --quiet "$1"';
-  const { stderr } = await project.with({ LC_ALL: "C" }).succeed("bash", "-c", timed, DENO, file);
-  return stderr.split(" ").reduce((sum, seconds) => sum + Number(seconds), 0).toFixed(1);
+async function cpuOfCheck({ path: cwd, env }: Project, file: string): Promise<string> {
+  const args = ["-c", 'LC_ALL=C TIMEFORMAT="%U %S"; time "$0" check --quiet "$1"', DENO, file];
+  const { success, stderr } = await new Deno.Command("bash", { args, cwd, env }).output();
+  const times = new TextDecoder().decode(stderr);
+  if (!success) throw new Error(`Cannot check "${file}": ${times}`);
+  return times.split(" ").reduce((sum, seconds) => sum + Number(seconds), 0).toFixed(1);
 }
 
 function compressed(bodies: readonly (string | Uint8Array)[]): number {
