@@ -30,7 +30,7 @@ test("nats: runs are found by a scan, and their values may be as large as the se
   await checkValues(storageAt(large), 4_000_000, 4 * 1_048_576);
 });
 
-test("nats: a patched record equals the one that is encoded whole", async (server) => {
+test("nats: a step that only appends stores what a transaction would", async (server) => {
   await checkAppends(storageAt(server));
 });
 

@@ -36,7 +36,7 @@ test("postgres: list and counts show each change through PgBouncer, and use the 
   if (isLong) await checkManyRuns(storageAt(bouncer.url, { schema: "many" }));
 });
 
-test("postgres: a patched record equals the one that is encoded whole", async (server) => {
+test("postgres: a step that only appends stores what a transaction would", async (server) => {
   await checkAppends(storageAt(server.url));
 });
 

@@ -9,7 +9,7 @@ import { checkAppends } from "./append_rules.ts";
 import { CountedStorage } from "./counted_storage.ts";
 import { startNode } from "./finding_rules.ts";
 
-test("a patched record equals the one that is encoded whole (sqlite)", async () => {
+test("a step that only appends stores what a transaction would (sqlite)", async () => {
   await using folder = await temporaryFolder();
   await checkAppends({ storagePath: folder.path });
 }, { tier: "slow" });

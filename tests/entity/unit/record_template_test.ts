@@ -16,21 +16,23 @@ function listOf(name: string, length: number): CollectionHead {
 }
 
 for (const takesViews of [false, true]) {
-  test(`a template gives the record of any later length (views: ${takesViews})`, () => {
+  test(`a template gives the record of any later length (views: ${takesViews})`, async () => {
     const codec = new RecordCodec(REFS, { takesViews });
     const names = fc.uniqueArray(fc.string({ unit: "binary" }), { minLength: 1, maxLength: 20 });
     const lengths = fc.array(LENGTH, { minLength: 2 });
-    fc.assert(fc.property(names, lengths, fc.uint8Array(), ([last, ...others], lengths, state) => {
-      const base = { version: 1, state, timers: [], fields: others };
-      const heads = others.map((name) => listOf(name, 7));
-      const contents = lengths.map((length) => (
-        { ...base, collections: [...heads, listOf(last!, length)] }
-      ));
-      const template = codec.toTemplate(contents[0]!, codec.toRecord(contents[0]!));
-      assert.ok(contents.every((content) => template.fits(content)));
-      const records = contents.map((content) => codec.toRecord(content, template));
-      assert.deepEqual(records, contents.map((content) => codec.toRecord(content)));
-    }));
+    await fc.assert(
+      fc.property(names, lengths, fc.uint8Array(), ([last, ...others], lengths, state) => {
+        const base = { version: 1, state, timers: [], fields: others };
+        const heads = others.map((name) => listOf(name, 7));
+        const contents = lengths.map((length) => (
+          { ...base, collections: [...heads, listOf(last!, length)] }
+        ));
+        const template = codec.toTemplate(contents[0]!, codec.toRecord(contents[0]!));
+        assert.ok(contents.every((content) => template.fits(content)));
+        const records = contents.map((content) => codec.toRecord(content, template));
+        assert.deepEqual(records, contents.map((content) => codec.toRecord(content)));
+      }),
+    );
   });
 }
 

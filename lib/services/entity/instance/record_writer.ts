@@ -134,8 +134,13 @@ export class RecordWriter {
     if (this.#isClosed) throw replaced(this.#access.label);
     if (this.#nextWrite !== undefined) return join(this.#nextWrite, write);
     this.#nextWrite = write;
+    void this.writeAlone(write);
+  }
+
+  /** Adds a write that no later one joins, and resolves when it is stored. */
+  writeAlone(write: Write): Promise<void> {
     const onStored = (revision: number) => write.onStored(revision, write.changes);
-    void this.#add(this.#change("store", () => this.#store(write), onStored));
+    return this.#add(this.#change("store", () => this.#store(write), onStored));
   }
 
   /** Adds the last step, which deletes the record. */
@@ -250,7 +255,7 @@ export class RecordWriter {
     const { locks, key, label, clock, staleReadMs, collections } = this.#access;
     const reads = this.#reads?.size ? Promise.allSettled(this.#reads) : undefined;
     await this.#lastStep;
-    if (this.#failure !== undefined) return;
+    if (this.#failure !== undefined) throw this.#failure;
     if (reads !== undefined) await reads;
     const began = staleReadMs === 0 ? -Infinity : clock.now();
     const turn = locks.enter(key);

@@ -49,6 +49,11 @@ export function onlyAppends(one: RecordContent, other: RecordContent): boolean {
     );
 }
 
+/** The head of a list that has grown. Its fields are in the order that a template expects. */
+export function withLength(head: CollectionHead, length: number): CollectionHead {
+  return { name: head.name, kind: head.kind, id: head.id, first: head.first, length };
+}
+
 function isSameList(one: CollectionHead, other: CollectionHead | undefined): boolean {
   return one.id === other?.id && one.name === other.name && one.kind === other.kind &&
     one.first === other.first;

@@ -8,11 +8,7 @@
 import type { ItemChange } from "../../storage/entity_storage.ts";
 
 /** A change of one item. */
-export type PutOrDelete = ItemChange & {
-  kind: "put" | "delete";
-  /** Marks a new item of a list whose bytes must not be kept after the write. */
-  isPassing?: true;
-};
+export type PutOrDelete = ItemChange & { kind: "put" | "delete" };
 
 /** The last change of each item of one collection. */
 export type PendingItems = ReadonlyMap<number | string, PutOrDelete>;

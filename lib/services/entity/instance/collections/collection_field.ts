@@ -209,14 +209,6 @@ export class CollectionField {
     return this.#cell.host.codec.encodeItem(value);
   }
 
-  get takesViews(): boolean {
-    return this.#cell.host.codec.takesViews;
-  }
-
-  encodePassing(value: unknown): Uint8Array {
-    return this.#cell.host.codec.encodePassing(value);
-  }
-
   decode<T>(bytes: Uint8Array): T {
     return this.#cell.host.codec.decode(bytes) as T; // the user's type says what was put in
   }

@@ -38,7 +38,6 @@ export class ItemCache {
   add(changes: ChangeSet): void {
     for (const change of changes.toArray()) {
       if (change.kind === "trim" || change.kind === "drop") continue;
-      if ("isPassing" in change) continue;
       if (sizeOf(change) > MAX_ITEM_BYTES) this.#forget(change);
       else this.#append(change);
     }

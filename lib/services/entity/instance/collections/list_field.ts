@@ -17,7 +17,7 @@ import {
   PAGE_BYTES,
   PAGE_ITEMS,
 } from "./collection_field.ts";
-import type { PutOrDelete } from "./change_set.ts";
+import { withLength } from "../../storage/record_template.ts";
 import { checkedRead, type ItemRead } from "../record_writer.ts";
 
 /** Encoded items without a gap. */
@@ -43,21 +43,10 @@ export class ListField<T> implements StoredList<T> {
   }
 
   push(...items: T[]): number {
-    return this.append(items, "cached");
-  }
-
-  /** Like `push`. `"passing"` items are not likely to be read soon, which makes them cheaper. */
-  append(items: readonly T[], use: "cached" | "passing"): number {
-    const field = this.#field;
-    const { name, kind, id: collection, first, length: from } = field.headToChange();
-    const isPassing = use === "passing" && field.takesViews;
-    const puts = items.map((item, offset): PutOrDelete => {
-      const key = from + offset;
-      if (!isPassing) return this.#put(collection, key, item);
-      return { kind: "put", collection, key, bytes: field.encodePassing(item), isPassing };
-    });
-    const length = from + items.length;
-    if (length > from) field.change({ name, kind, id: collection, first, length }, puts);
+    const head = this.#field.headToChange();
+    const puts = items.map((item, offset) => this.#put(head.id, head.length + offset, item));
+    const length = head.length + items.length;
+    if (items.length > 0) this.#field.change(withLength(head, length), puts);
     return length;
   }
 

@@ -7,7 +7,6 @@
  * @module
  */
 
-import type { SQLInputValue } from "node:sqlite";
 import { type Connection, tuplesOf } from "../../../../databases/sqlite/connection.ts";
 import type { DiskReserve } from "../../../../databases/sqlite/disk_reserve.ts";
 import type { ItemChange, ItemQuery, StoredItem } from "../entity_storage.ts";
@@ -108,7 +107,7 @@ export function change(
   changes: readonly ItemChange[],
   known?: NumberedCollection,
 ): NumberedCollection | undefined {
-  const puts: SQLInputValue[] = [];
+  const puts: (number | Uint8Array)[] = [];
   let last = known;
   for (const one of changes) {
     const { collection: id } = one;
@@ -129,7 +128,7 @@ export function change(
   return last;
 }
 
-function putAll(file: Connection, values: readonly SQLInputValue[]): void {
+function putAll(file: Connection, values: readonly (number | Uint8Array)[]): void {
   const statement = PUT[values.length / 3 - 1];
   if (statement !== undefined) file.sql(statement).run(...values);
 }
