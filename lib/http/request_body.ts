@@ -6,7 +6,6 @@
  */
 
 import { HonoRequest } from "hono/request";
-import { arrivedBodies } from "../base/platform/direct_bodies.ts";
 import { asError } from "../base/errors.ts";
 import { freeBytes } from "../base/platform/byte_allocation.ts";
 import type { Clock } from "../base/platform/clock.ts";
@@ -140,8 +139,6 @@ export async function readBytes(
   if (isPlain && length > 0 && length <= Math.min(maxBodyBytes, wholeBytes)) {
     shares.pending?.take(length);
     shares.held?.take(length); // now, since the server collects the bytes unseen
-    const arrived = arrivedBodies.get(request.raw);
-    if (arrived !== undefined) return arrived;
     const whole = await inTime(request.raw.arrayBuffer().catch(brokenOff), bodyTimeoutMs, clock);
     if (whole.byteLength > maxBodyBytes) throw overLimit(413, "maxBodyBytes", maxBodyBytes);
     return new Uint8Array(whole);

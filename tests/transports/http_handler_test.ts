@@ -1,7 +1,11 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import * as pul from "../../mod.ts";
 import { textResponse } from "../../lib/base/platform/direct_bodies.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";
+import { exchange } from "../../transports/port/web_exchange.ts";
 import { eventually, test } from "../harness.ts";
 import { head, RawHttp, settled } from "./raw_http.ts";
 
@@ -75,6 +79,29 @@ test("http: a body is the same whether it comes with its head or later, at any s
       assert.ok(client.text.endsWith("true"), `${early} of ${length} bytes with the head`);
     }
   }
+});
+
+test("http: the body of a request fails if its socket closes before the handler begins", async () => {
+  let failure: unknown;
+  const application = {
+    serves: () => true,
+    maxConnections: 1,
+    idleTimeoutMs: 60_000,
+    onError: () => {},
+    async fetch(request: Request) {
+      failure = await request.text().catch((error: unknown) => error);
+      return new Response();
+    },
+  };
+  await using server = createServer((incoming, outgoing) => {
+    void exchange(application, incoming, outgoing, "client");
+    incoming.socket.destroy().emit("close", false); // a real socket is rarely that quick
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  await using client = new RawHttp(`127.0.0.1:${port}`, head("POST /", "content-length: 9"));
+  await client.closed;
+  await eventually(() => failure instanceof Error);
 });
 
 test("http: pipelined requests reach the handler in order, each with its own body", async () => {

@@ -10,13 +10,7 @@ import { Buffer } from "node:buffer";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { HttpApplication } from "../../lib/base/contracts/http_handler.ts";
 import { afterMicrotasks } from "../../lib/base/platform/after_microtasks.ts";
-import { isTestedRuntime } from "../../lib/base/platform/runtime.ts";
-import {
-  arrivedBodies,
-  type TextOutlet,
-  textOutlets,
-  wholeTexts,
-} from "../../lib/base/platform/direct_bodies.ts";
+import { type TextOutlet, textOutlets, wholeTexts } from "../../lib/base/platform/direct_bodies.ts";
 import { toRequest } from "./fetch_handler_adapter.ts";
 import { systemClock } from "../../lib/base/platform/clock.ts";
 
@@ -48,7 +42,6 @@ export async function exchange(
       outgoing.writeHead(400).end();
       return;
     }
-    if (arrived !== undefined) arrivedBodies.set(request, arrived);
     const response = await application.fetch(request, { remoteAddress });
     // The request is passed on to keep it alive: on Node, the signal of a collected one never
     // aborts.
@@ -129,7 +122,7 @@ async function respond(
   response.headers.forEach((value, name) => outgoing.appendHeader(name, value));
   const text = wholeTexts.get(response);
   if (text !== undefined && !response.bodyUsed) {
-    outgoing.end(text);
+    outgoing.end(Buffer.from(text)); // with a string, the head too would be written as UTF-8
     return;
   }
   const { body } = response;
@@ -149,9 +142,7 @@ async function respond(
     let last: Uint8Array | undefined;
     if (request.method === "HEAD" || request.signal.aborted) cancel();
     else if (body !== null && reader !== undefined) {
-      // The runtimes do not document that writes to a response and to its socket may be mixed.
-      const outlet = isTestedRuntime() ? textOutlets.get(body) : undefined;
-      last = await copy(reader, outgoing, request.signal, late.promise, outlet);
+      last = await copy(reader, outgoing, request.signal, late.promise, textOutlets.get(body));
     }
     joinWrites(outgoing);
     outgoing.end(last);
@@ -179,9 +170,11 @@ async function copy(
   let ahead: ReturnType<typeof reader.read> | undefined;
   let count = 1;
   const write = (text: string) => {
-    const isWritten = count % CHUNKS_PER_TURN !== 0 && writeChunk(outgoing, text);
-    if (isWritten) count++;
-    return isWritten;
+    if (count % CHUNKS_PER_TURN === 0 || outgoing.writableNeedDrain) return false;
+    count++;
+    joinWrites(outgoing);
+    outgoing.write(text);
+    return true;
   };
   for (;; count++) {
     const { done, value } = await (ahead ?? reader.read());
@@ -196,17 +189,6 @@ async function copy(
     if (count % CHUNKS_PER_TURN === 0) await new Promise<void>(systemClock.defer);
     if (outlet !== undefined) outlet.write = write;
   }
-}
-
-/**
- * Writes text as one chunk straight to the socket, unless that has other bytes to write first.
- * `outgoing.write` would pass four pieces through two streams.
- */
-function writeChunk(outgoing: ServerResponse, text: string): boolean {
-  const { socket, chunkedEncoding, writableLength } = outgoing;
-  if (!chunkedEncoding || !socket?.writable || writableLength > 0) return false;
-  socket.write(`${Buffer.byteLength(text).toString(16)}\r\n${text}\r\n`);
-  return true;
 }
 
 /**

@@ -1,9 +1,9 @@
 /**
- * Lets the HTTP apps of this package and the port of a node pass bodies to each other without a web
+ * Lets the HTTP apps of this package pass their answers to the port of a node without a web
  * stream, which costs more than the rest of a small request or of a token's way.
  *
- * Requests and responses stay ordinary ones. With any other server, or if a middleware has replaced
- * a body, they are read as usual.
+ * Responses stay ordinary ones. With any other server, or if a middleware has replaced a body, they
+ * are read as usual.
  *
  * @module
  */
@@ -22,9 +22,6 @@ export const textOutlets: WeakMap<ReadableStream, TextOutlet> = new WeakMap();
 
 /** The body of each response that {@link textResponse} has made. */
 export const wholeTexts: WeakMap<Response, string> = new WeakMap();
-
-/** The body of each request that had all arrived when the request was made. */
-export const arrivedBodies: WeakMap<Request, Uint8Array> = new WeakMap();
 
 /** Makes a response whose text the port can send at once. */
 export function textResponse(text: string, init: ResponseInit): Response {

@@ -134,10 +134,8 @@ async function pump(
       const hasRoom = body.write(format.item(next.value, idPrefix?.concat(`${position}`)));
       position++;
       if (hasRoom && clock.now() <= until) continue;
-      if (!body.flush()) {
-        await body.wanted();
-        await new Promise<void>((resolve) => clock.defer(resolve)); // lets the server write
-      }
+      if (!body.flush()) await body.wanted();
+      await new Promise<void>((resolve) => clock.defer(resolve)); // lets the server write
       until = clock.now() + BATCH_MS;
     }
   } catch (error) {
