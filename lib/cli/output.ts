@@ -26,7 +26,10 @@ export class Output {
   leftBehind: string | undefined = undefined;
   readonly #terminal: Terminal;
   readonly #hasColours: boolean;
-  #gathered: string | undefined = undefined;
+  #isGathering = false;
+  #gathered = "";
+  /** The last write of gathered text. */
+  #writing: Promise<void> = Promise.resolve();
 
   constructor(terminal: Terminal, format: "json" | "text" | undefined) {
     const { environment } = terminal;
@@ -49,16 +52,16 @@ export class Output {
 
   /**
    * Runs a loop that prints many results, and joins them into few writes. A write for each line
-   * would take most of its time. All is written when this settles, even if the loop fails.
+   * would take most of its time. No line waits while the loop does, and all is written when this
+   * settles, even if the loop fails.
    */
   async gather(loop: () => Promise<void>): Promise<void> {
-    this.#gathered = "";
+    this.#isGathering = true;
     try {
       await loop();
     } finally {
-      const rest = this.#gathered;
-      this.#gathered = undefined;
-      if (rest !== "") await this.#terminal.write(rest);
+      this.#isGathering = false;
+      await this.#flush();
     }
   }
 
@@ -128,10 +131,16 @@ export class Output {
   }
 
   #write(text: string): Promise<void> {
-    if (this.#gathered === undefined) return this.#terminal.write(text);
-    const all = this.#gathered + text;
-    const isFull = all.length >= GATHERED_LENGTH;
-    this.#gathered = isFull ? "" : all;
-    return isFull ? this.#terminal.write(all) : Promise.resolve();
+    if (!this.#isGathering) return this.#terminal.write(text);
+    if (this.#gathered === "") this.#terminal.clock.defer(() => void this.#flush());
+    this.#gathered += text;
+    return this.#gathered.length >= GATHERED_LENGTH ? this.#flush() : this.#writing;
+  }
+
+  #flush(): Promise<void> {
+    const text = this.#gathered;
+    this.#gathered = "";
+    if (text !== "") this.#writing = this.#terminal.write(text);
+    return this.#writing;
   }
 }

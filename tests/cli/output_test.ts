@@ -1,13 +1,14 @@
 /** A long listing costs few writes, and loses no line. */
 
 import assert from "node:assert/strict";
+import { systemClock } from "../../lib/base/platform/clock.ts";
 import { Output } from "../../lib/cli/output.ts";
 import type { Terminal } from "../../lib/cli/terminal.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 
 function outputInto(writes: string[]): Output {
   const write = (text: string) => Promise.resolve(void writes.push(text));
-  const terminal = { environment: new Map(), size: () => undefined, write };
+  const terminal = { clock: systemClock, environment: new Map(), size: () => undefined, write };
   return new Output(terminal as unknown as Terminal, "json");
 }
 
@@ -33,4 +34,16 @@ test("a listing that fails prints what it has gathered, and later lines go out a
   await assert.rejects(failing, RangeError);
   await output.value(2);
   assert.deepEqual(writes, ["1\n", "2\n"]);
+});
+
+test("a listing that waits for its next page has printed the lines before it", async () => {
+  const writes: string[] = [];
+  const output = outputInto(writes);
+  await output.gather(async () => {
+    await output.value(1);
+    await output.value(2);
+    await eventually(() => writes.length > 0);
+    await output.value(3);
+  });
+  assert.deepEqual(writes, ["1\n2\n", "3\n"]);
 });
