@@ -247,7 +247,11 @@ function hiddenAwait() {
       filter: { id: /cli[/\\]mod\.ts$/ },
       handler: (code) => code.replaceAll(shown, hidden),
     },
-    renderChunk: (code) => code.replaceAll(hidden, shown),
+    renderChunk(code) {
+      const restored = code.replaceAll(hidden, shown);
+      if (!restored.includes(".hiddenAwait")) return restored;
+      throw new Error(`Cannot restore "${shown}": the bundler has rewritten the call`);
+    },
   };
 }
 
