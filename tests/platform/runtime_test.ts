@@ -166,3 +166,16 @@ test("only the first thread of a process is the main thread", async () => {
   await thread.terminate();
   assert.deepEqual([isMainThread(), answer], [true, false]);
 });
+
+if (runtime === "deno") {
+  // A handler in a Web Worker would take SIGTERM, and then end only its own thread.
+  test("a Web Worker is not the main thread", async () => {
+    const module = new URL("../../lib/base/platform/runtime.ts", import.meta.url);
+    const code = `import { isMainThread } from "${module}"; postMessage(isMainThread());`;
+    const url = `data:text/javascript,${encodeURIComponent(code)}`;
+    const worker = new globalThis.Worker(url, { type: "module" });
+    const { data } = await new Promise<MessageEvent>((resolve) => worker.onmessage = resolve);
+    worker.terminate();
+    assert.equal(data, false);
+  });
+}
