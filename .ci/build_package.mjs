@@ -70,6 +70,7 @@ const BUNDLES = {
       "lib/actors/actor/cell/batch_body.ts",
       "lib/actors/system/holds/node_holds.ts",
       "lib/actors/system/services/error_description.ts",
+      "lib/actors/system/services/listed_works.ts",
       "lib/actors/system/visitor.ts",
       "lib/base/platform/is_rounded.ts",
       "lib/base/platform/linked_queue.ts",

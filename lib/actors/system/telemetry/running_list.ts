@@ -16,6 +16,7 @@ import { PulsingRuntimeError } from "../../../base/errors.ts";
 import type { Link } from "../../link/link.ts";
 import { shortText } from "../node_log.ts";
 import type { NodeReport, ReportQuery } from "../node_report.ts";
+import { ListedWorks } from "../services/listed_works.ts";
 import { isRuntimeActor, isRuntimeClass } from "../services/runtime_actor_marks.ts";
 import type { RunningWork, ServiceHost } from "../services/service_host.ts";
 import { ITS_READER, type RunningReport } from "../diagnostic_reports.ts";
@@ -86,12 +87,11 @@ export class RunningList {
   }
 
   *#find(query: ReportQuery): Generator<Found> {
-    const { node, running } = this.#host;
-    for (const cell of node.cells()) {
+    for (const cell of this.#host.node.cells()) {
       const isWorking = cell.runner.runningCalls > 0 || cell.state === "starting";
       if (isWorking && isMatch(cell, query)) yield* callsOf(cell);
     }
-    for (const key of running.list()) {
+    for (const key of this.#host.service(ListedWorks).list()) {
       const work = key.describe();
       if (work.actor.includes(query.match ?? "")) yield { ...work, key };
     }

@@ -18,6 +18,7 @@ import {
 import type { Job, JobHandler } from "../../../base/contracts/jobs.ts";
 import { PulsingTimeoutError } from "../../../base/errors.ts";
 import { retryDelay } from "../../hosting/retry_policy.ts";
+import { ListedWorks } from "../../../actors/system/services/listed_works.ts";
 import type { ObservedWork, ServiceHost } from "../../../actors/system/services/service_host.ts";
 import type { Timer } from "../../../base/platform/clock.ts";
 import { randomFraction } from "../../../base/platform/random.ts";
@@ -58,7 +59,8 @@ export async function attempt<T>(
   const job = jobOf(held, (delayMs) => {
     postponed = postponement(delayMs, options.host.clock);
   });
-  const { running, node: { loop } } = options.host;
+  const { loop } = options.host.node;
+  const running = options.host.service(ListedWorks);
   const listed = new RunningJob(options, held);
   const call = () => options.handler(valueOf(held.leased), job);
   const handle = () => loop.run(listed, () => runOwned(held.owner, call));

@@ -4,7 +4,7 @@
  * `job_attempt.ts` makes a `RunningJob` for each call of a worker's handler, and gives it to two
  * parts of the node:
  *
- * - The list of running work (`ServiceHost.running`), which calls `describe` when an operator asks
+ * - The list of running work (`ListedWorks`), which calls `describe` when an operator asks
  *   what the node is doing.
  * - The detector of a blocked event loop (`LoopWatch`), which reads `cell` and `method` to name the
  *   code that blocks.

@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { ClusterPoller } from "../../../../lib/operations/queries/cluster_poller.ts";
+import { ListedWorks } from "../../../../lib/actors/system/services/listed_works.ts";
 import { hostOf } from "../../../../lib/actors/system/services/service_host.ts";
 import { TestCluster } from "../../../../lib/testing/mod.ts";
 import * as pul from "../../../../mod.ts";
@@ -283,7 +284,8 @@ test("a stuck step names its run and what it waits for, and a cancel ends the at
   await stage.cancel(step!.id);
   await stage.cluster.advance(1_000);
   assert.equal((await stage.cluster.run(run.status())).state, "failed");
-  assert.deepEqual([(await stage.report()).running, hostOf(stage.system).running.size], [[], 0]);
+  assert.deepEqual((await stage.report()).running, []);
+  assert.equal(hostOf(stage.system).service(ListedWorks).size, 0);
 });
 
 test("an actor keeps the last error of its calls and streams, from before any report", async () => {

@@ -1,0 +1,16 @@
+/**
+ * The running work of a node other than actor calls, such as jobs and steps.
+ *
+ * @module
+ */
+
+import { LinkedQueue } from "../../../base/platform/linked_queue.ts";
+import type { RunningWork } from "./service_host.ts";
+
+/** A job or a step in the list of what is running. */
+export interface ListedWork {
+  describe(): RunningWork;
+}
+
+/** Lists each piece of work for as long as it runs. `ServiceHost.service` has the node's list. */
+export class ListedWorks extends LinkedQueue<ListedWork> {}
