@@ -132,7 +132,7 @@ export class Output {
 
   #write(text: string): Promise<void> {
     if (!this.#isGathering) return this.#terminal.write(text);
-    if (this.#gathered === "") this.#terminal.clock.defer(() => void this.#flush());
+    if (this.#gathered === "") this.#terminal.clock.defer(() => this.#flush());
     this.#gathered += text;
     return this.#gathered.length >= GATHERED_LENGTH ? this.#flush() : this.#writing;
   }
