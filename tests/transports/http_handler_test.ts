@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { createServer } from "node:http";
-import type { AddressInfo } from "node:net";
+import { PassThrough } from "node:stream";
 import * as pul from "../../mod.ts";
 import { textResponse } from "../../lib/base/platform/direct_bodies.ts";
 import { silentLogger } from "../../lib/base/platform/logger.ts";
@@ -93,15 +91,15 @@ test("http: the body of a request fails if its socket closes before the handler 
       return new Response();
     },
   };
-  await using server = createServer((incoming, outgoing) => {
-    void exchange(application, incoming, outgoing, "client");
-    incoming.socket.destroy().emit("close", false); // a real socket is rarely that quick
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  const { port } = server.address() as AddressInfo;
-  await using client = new RawHttp(`127.0.0.1:${port}`, head("POST /", "content-length: 9"));
-  await client.closed;
+  // A real socket is rarely that quick.
+  const socket = new PassThrough();
+  const fields = { socket, method: "POST", url: "/", headers: { "content-length": "9" } };
+  const incoming = Object.assign(new PassThrough(), fields);
+  const outgoing = Object.assign(new PassThrough(), { socket: null, appendHeader: () => {} });
+  const answered = exchange(application, incoming as never, outgoing as never, "client");
+  socket.emit("close");
   await eventually(() => failure instanceof Error);
+  await answered;
 });
 
 test("http: pipelined requests reach the handler in order, each with its own body", async () => {
