@@ -8,6 +8,7 @@ import { setImmediate } from "node:timers/promises";
 import { LogSync } from "../../lib/databases/sqlite/log_sync.ts";
 import { bucketOf } from "../../lib/services/queue/record_bucket.ts";
 import * as pul from "../../mod.ts";
+import { replaced } from "../entity/check/planting.ts";
 import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
@@ -39,6 +40,16 @@ async function syncsOf(work: () => Promise<unknown>): Promise<number> {
   }
 }
 
+/**
+ * Like `syncsOf`, while the clock hardly moves. A node ends its turn of the event loop after some
+ * milliseconds, so on a busy machine the calls of one turn would reach their bucket in several.
+ */
+async function syncsOfQuick(work: () => Promise<unknown>): Promise<number> {
+  let now = performance.now();
+  using _ = replaced(performance, "now", () => now += 1e-6);
+  return await syncsOf(work);
+}
+
 test("each kind of put takes one sync, without any option", async () => {
   await using node = await startNode();
   const writer = await node.queue.write("q", ONE);
@@ -54,7 +65,8 @@ test("concurrent puts share their sync, also those of different writers", async 
   const writers = await Promise.all(Array.from({ length: 20 }, () => node.queue.write("q", ONE)));
   const putAll = () =>
     Promise.all(writers.map((writer, id) => writer.put({ id }, id % 2 ? { jobId: `${id}` } : {})));
-  assert.ok([1, 2].includes(await syncsOf(putAll)));
+  const syncs = await syncsOfQuick(putAll);
+  assert.ok([1, 2].includes(syncs), `${syncs}`);
   assert.equal((await writers[0]!.stats()).buckets[0]!.end, 20);
 }, OFF_LOOP);
 
@@ -63,7 +75,7 @@ test("puts from separate callbacks of one turn share their syncs", async () => {
   const writers = await Promise.all(Array.from({ length: 40 }, () => node.queue.write("q", ONE)));
   for (let id = 0; id < 10; id++) await writers[0]!.put({ id });
   const putAll = () => Promise.all(writers.map((one) => setImmediate().then(() => one.put({}))));
-  assert.ok(await syncsOf(putAll) <= 10);
+  assert.ok(await syncsOfQuick(putAll) <= 10);
 }, OFF_LOOP);
 
 test("each writer has its own durability, whichever has opened the queue first", async () => {
@@ -131,7 +143,7 @@ test("a job starts in an idle worker after one sync, which its lease shares", as
         void writer.put({ id }, hasId ? { jobId: `${id}` } : {});
         return started.promise;
       };
-      counts.push(await syncsOf(startJob));
+      counts.push(await syncsOfQuick(startJob));
       finished.resolve();
       await eventually(async () => (await writer.stats()).groups["workers"]?.lag === 0);
     }
