@@ -1,11 +1,12 @@
 /** What a run stores between two steps. `check postgres` and `check nats` have the servers. */
 
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers/promises";
 import * as pul from "../../mod.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 import { countStatements } from "../sqlite/statement_count.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
-import { checkAppends } from "./append_rules.ts";
+import { checkAppends, compareAppends } from "./append_rules.ts";
 import { CountedStorage } from "./counted_storage.ts";
 import { startNode } from "./finding_rules.ts";
 
@@ -28,6 +29,37 @@ test("a step takes one statement for its records, and looks up no collection", a
   assert.ok(await count("a", "INTO items") <= 53);
   assert.ok(await count("b", "FROM collections") <= 3);
 });
+
+for (const outcome of ["stored", "failed"]) {
+  test(`a step does not begin before its append is stored (${outcome})`, async () => {
+    using appends = compareAppends();
+    await using system = await startNode();
+    const storage = new CountedStorage();
+    const gate = Promise.withResolvers<void>();
+    using _opened = { [Symbol.dispose]: () => gate.resolve() }; // or the shutdown would wait
+    let appendsBefore = Infinity;
+    let hasBegun = false;
+    const runs = pul.workflow("gated", async (run) => {
+      await run.step("first", () => {
+        appendsBefore = appends.count;
+        storage.gate = gate.promise;
+      });
+      await run.step("second", () => hasBegun = true);
+    }, { system, backend: storage.backend });
+    await runs.at("r").start();
+    await eventually(() => appends.count > appendsBefore);
+    for (let turns = 0; turns < 10; turns++) await setImmediate();
+    assert.equal(hasBegun, false);
+    if (outcome === "stored") {
+      gate.resolve();
+      return await runs.at("r").result();
+    }
+    gate.reject(new Error("Cannot reach the storage"));
+    for (let turns = 0; turns < 10; turns++) await setImmediate();
+    assert.equal(hasBegun, false);
+    storage.gate = undefined;
+  });
+}
 
 test("a custom backend gets bytes that share their buffer with nothing", async () => {
   await using system = await startNode();
