@@ -314,7 +314,7 @@ export class BucketLog {
     return durability === "always" && needsFlush ? this.#sync?.wait(nextCall) : undefined;
   }
 
-  /** Lets the flush of the running call wait a moment for another one, see {@link SharedSync.wait}. */
+  /** Lets the next flush wait a moment for another call; see {@link SharedSync.wait}. */
   expectCall(): void {
     this.#nextCall = "expected";
   }

@@ -20,8 +20,8 @@ import type { Mutex } from "../../base/platform/mutex.ts";
 const PROBED_EVERY = 8;
 
 /**
- * How long a flush waits for an expected call, if the last one took longer than that. It is ample
- * for a round trip in a data centre. A quicker flush hides in that round trip instead.
+ * How long a flush waits for an expected call. It is ample for a round trip in a data centre. If
+ * the last flush took less than this, the next one runs during that round trip instead.
  */
 const EXPECTED_MS = 2;
 

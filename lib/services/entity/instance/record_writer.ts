@@ -137,7 +137,10 @@ export class RecordWriter {
     void this.writeAlone(write);
   }
 
-  /** Adds a write that no later one joins, and resolves when it is stored. */
+  /**
+   * Adds a write, and resolves when it is stored. Unlike `write`, it does not offer the write for
+   * joining, and the caller must have checked `isOpen` and `isSettled`.
+   */
   writeAlone(write: Write): Promise<void> {
     const onStored = (revision: number) => write.onStored(revision, write.changes);
     return this.#add(this.#change("store", () => this.#store(write), onStored));

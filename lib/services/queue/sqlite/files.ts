@@ -67,8 +67,8 @@ const MAX_REBUILT_BYTES = 1_048_576;
 
 /**
  * After how many quick syncs the "-wal" file is written from its start again. A sync takes twice as
- * long while the file grows, which it would do for the first 1 000 pages after each opening and each
- * erasure. Slow disks are left alone, since a checkpoint syncs on the event loop.
+ * long while the file grows, which it would do for the first 1 000 pages after each opening and
+ * each erasure. Slow disks are left alone, since a checkpoint syncs on the event loop.
  */
 const SYNCS_PER_CHECKPOINT = 100;
 

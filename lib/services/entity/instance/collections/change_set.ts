@@ -32,7 +32,7 @@ export class ChangeSet {
     return this.#fold().items.get(collection ?? "") ?? NONE;
   }
 
-  /** The list must not be changed. */
+  /** The changes in the order for the storage. The array may be the one that this set keeps. */
   toArray(): readonly ItemChange[] {
     return this.#folded?.toArray() ?? this.#appends;
   }
