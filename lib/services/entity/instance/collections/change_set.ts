@@ -32,9 +32,9 @@ export class ChangeSet {
     return this.#fold().items.get(collection ?? "") ?? NONE;
   }
 
-  /** The changes in the order for the storage. The array may be the one that this set keeps. */
-  toArray(): readonly ItemChange[] {
-    return this.#folded?.toArray() ?? this.#appends;
+  /** The changes in the order for the storage. */
+  toArray(): ItemChange[] {
+    return this.#folded?.toArray() ?? this.#appends.slice();
   }
 
   #fold(): FoldedChanges {
