@@ -96,7 +96,12 @@ async function measureJsr(): Promise<void> {
     "run",
     "--unstable-lazy-dynamic-imports",
   ]);
-  await printTime("Deno, as a node", deno, [DENO, "run", "--allow-net", "--allow-env"], asNode(deno));
+  await printTime(
+    "Deno, as a node",
+    deno,
+    [DENO, "run", "--allow-net", "--allow-env"],
+    asNode(deno),
+  );
   await printTime("Bun", bun, [BUN]);
   await printTime("Bun, as a node", bun, [BUN], asNode(bun));
   await bun.run(BUN, "build", "--target=bun", "--splitting", "--outdir=.", "hello.ts");
@@ -107,7 +112,12 @@ async function measureJsr(): Promise<void> {
 async function measurePackage(): Promise<void> {
   const npm = await sources.installed("npm", "tarball");
   await printTime("Deno, npm package", npm, [DENO, "run"]);
-  await printTime("Deno, npm package, as a node", npm, [DENO, "run", "--allow-net", "--allow-env"], asNode(npm));
+  await printTime(
+    "Deno, npm package, as a node",
+    npm,
+    [DENO, "run", "--allow-net", "--allow-env"],
+    asNode(npm),
+  );
   await measureNode("Node, npm package", npm);
   const bun = await sources.installed("bun", "tarball");
   await printTime("Bun, npm package", bun, [BUN]);
