@@ -226,6 +226,9 @@ async function die() {
 
 /** Leaves logs with holes. It is killed before its event loop hears of the failed syncs. */
 async function failUnheard() {
+  // An entity's log is emptied half a second after its opening, which would close the hole.
+  await Holes.at("a").get();
+  await sleep(1_000);
   const writer = await pul.queue.write("holes", oneBucket);
   await Promise.all([Holes.at("a").set("<before-hole>"), writer.put({ id: 0 })]);
   const hang = fault("hang");
