@@ -86,6 +86,9 @@ export function compareAppends(): { count: number; missed: string[] } & Disposab
     return isChanged;
   }));
   stack.use(replaced(LoadedRun.prototype, "write", function (this: LoadedRun) {
+    // A sleep that becomes due between the two writes would rightly move the run's timer.
+    const now = Date.now();
+    using _ = replaced(Date, "now", () => now);
     const countBefore = seen.count;
     const written = write.call(this);
     if (seen.count === countBefore) return written;
