@@ -178,6 +178,7 @@ export const QUICK_ONLY_ON_DENO: readonly string[] = [
 /** Folders and files of tests that put an upper bound on real time. */
 export const TIMED: readonly string[] = [
   "tests/cluster/rolling_restart_test.ts",
+  "tests/compatibility/released/refusal_test.ts",
   "tests/robustness/timed/",
   "tests/topic/topic_processes_test.ts",
   "tests/worker/stuck_worker_test.ts",

@@ -57,7 +57,7 @@ test("a seed of the last release ends init even if a seed of today answers", asy
   await using first = new Host();
   await using second = new Host();
   const seeds = [await old.host.start({}), await first.start({})];
-  // The seeds are dialled in random order.
+  // The seeds are dialled in random order. After one has answered, the others have 250 ms.
   for (let tries = 0; tries < 10; tries++) {
     await assert.rejects(second.start({ seeds, ...FOR_EVER }), REFUSED_TODAY);
   }
