@@ -128,10 +128,7 @@ export function chat(
   const declaredAs = { [DECLARED_AS]: `chat "${name}"` };
   Object.assign(body, declaredAs);
   const keepMs = Math.max(read.keepMs, SHORTEST_KEEP_MS);
-  // The app's `concurrency.key` has to see file parts, and not the notes that a run stores for
-  // them.
-  const concurrency = seeingFiles(read.concurrency);
-  const runs = workflow(name, body, { ...workflowOptions, keepMs, concurrency });
+  const runs = workflow(name, body, { ...workflowOptions, keepMs, ...seeingFiles(read) });
   class OwnList extends ChatList {}
   // `list` is not declared read-only, so it waits for earlier calls. A client that has just posted
   // a message therefore gets a list that has the conversation's update.

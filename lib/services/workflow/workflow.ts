@@ -106,6 +106,9 @@ const ENTITY_OPTIONS = {
   system: anything,
 };
 
+/** The check of a run's priority. */
+export const PRIORITY: Check<number> = integer(0, 9);
+
 /** The options of `workflow`. */
 export const WORKFLOW_OPTIONS:
   & OptionTable<WorkflowOptions>
@@ -113,6 +116,11 @@ export const WORKFLOW_OPTIONS:
     ...ENTITY_OPTIONS,
     keepMs: withDefault(duration, Infinity),
     concurrency: object,
+    priority: check(
+      `${PRIORITY.expected}, or a function`,
+      (one) => PRIORITY.accepts(one) || callback.accepts(one),
+    ),
+    onEnd: check("what workflow() returns", (one) => isObject(one) && isText(one["name"])),
     schedule: object,
     version: withDefault(integer(1), 1),
   };
@@ -125,7 +133,7 @@ const CONCURRENCY = {
     (one) => isLimit(one) || callback.accepts(one),
   ),
   total: check("an integer from 1 on", isLimit),
-  overlap: oneOf("allow", "wait", "skip", "latest"),
+  overlap: oneOf("allow", "wait", "skip", "latest", "replace"),
 } satisfies OptionTable<ConcurrencyOptions>;
 
 /** The methods of a workflow's entities that do not wait for a running call. */
@@ -186,11 +194,15 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   if (body === undefined && options === undefined) return workflowsOf(name, runs, undefined);
   checkArgument("body", body, callback);
   const what = `workflow "${name}"`;
-  const { keepMs, version, concurrency: limits, schedule, ...storage } = readOptionBag(
-    what,
-    options,
-    WORKFLOW_OPTIONS,
-  );
+  const { keepMs, version, concurrency: limits, priority, onEnd, schedule, ...storage } =
+    readOptionBag(
+      what,
+      options,
+      WORKFLOW_OPTIONS,
+    );
+  if (onEnd?.name === name) {
+    throw new TypeError(`Cannot use ${what} as its own "onEnd": each end would start another run`);
+  }
   const definition = {
     name,
     body: body as WorkflowDefinition["body"], // checked above
@@ -198,6 +210,8 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
     hasKeepMs: options?.keepMs !== undefined,
     version,
     concurrency: limits && readConcurrency(what, limits),
+    priority,
+    onEnd: onEnd?.name,
     schedule: schedule && readSchedule(what, schedule),
   };
   checkTicksOnce();

@@ -9,7 +9,9 @@
 
 import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 import { checkOption, integer } from "../../../base/options.ts";
-import type { ConcurrencyOptions } from "../workflow_types.ts";
+import { PRIORITY } from "../workflow.ts";
+import type { ConcurrencyOptions, WorkflowDefinition } from "../workflow_types.ts";
+import type { StoredRunSlot } from "./tickets.ts";
 
 /**
  * The longest concurrency key, as JSON in UTF-8. The concurrency limiter makes it part of the keys
@@ -37,6 +39,28 @@ export function keyOfRun(
   throw new RangeError(
     `Cannot start ${label}: "concurrency.key" has returned more than ${MAX_KEY_BYTES} bytes`,
   );
+}
+
+/**
+ * Returns the priority of a new run, or `undefined` if its workflow has no such option.
+ *
+ * @throws What the function throws, or a `TypeError` or `RangeError` if it returns no priority.
+ */
+export function priorityOfRun(
+  { priority }: WorkflowDefinition,
+  { id, readArgs, label }: { id: EntityKey; readArgs: () => unknown[]; label: string },
+): number | undefined {
+  if (typeof priority !== "function") return priority;
+  return checkOption(label, "priority", priority(id, ...readArgs()) ?? NaN, PRIORITY);
+}
+
+/**
+ * Returns the key under which a run takes turns at a rate limit. The key of an `overlap` names a
+ * thing such as a document, of which one tenant may have many, so it does not count.
+ */
+export function turnKeyOf(id: EntityKey, slot: StoredRunSlot | undefined): string {
+  if (slot?.key && slot.claim === undefined) return slot.key;
+  return typeof id === "string" ? "" : id[0] ?? "";
 }
 
 /**

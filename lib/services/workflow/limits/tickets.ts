@@ -21,7 +21,7 @@ import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 import type { ExactId } from "../messages/run_calls.ts";
 
 /** What a new run does while another one has its key. */
-export type Overlap = "wait" | "skip" | "latest";
+export type Overlap = "wait" | "skip" | "latest" | "replace";
 
 /** One request of one run for a slot. Tickets are stored, so their fields are fixed. */
 export interface RunTicket extends ExactId {

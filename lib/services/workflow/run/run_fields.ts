@@ -59,6 +59,10 @@ export interface RunSummary {
    * is set if the workflow had the option `concurrency` when the run started.
    */
   slot?: StoredRunSlot;
+  /** The priority with which the run has started; absent for 0. */
+  priority?: number;
+  /** Why a failed run has failed, for listings. A failure before 0.8.0 lacks the field. */
+  failure?: StoredFailure | undefined;
   /**
    * The concurrency keys that the ancestors of a child keep under an `overlap`, each as
    * `<workflow>/<key>`; absent if there are none.
@@ -95,6 +99,12 @@ export interface RunSummary {
  */
 export interface StoredPause extends RunPause {
   readonly isForced?: true;
+}
+
+/** The beginning of the message of a run's error, and the step or child that has caused it. */
+export interface StoredFailure {
+  readonly error: string;
+  readonly failedStep?: string;
 }
 
 /** The stored fields of a run: its summary, its journal and its output. */
