@@ -143,7 +143,8 @@ export class TestCluster implements AsyncDisposable {
    * Lets days pass in milliseconds, for the timers of entities and the sleeps of workflows.
    *
    * The wall clock jumps from one stored timer to the next, and time passes as usual around each.
-   * {@link TestCluster.now}, `setTimeout` and the deadlines of calls do not notice the jumps.
+   * {@link TestCluster.now}, `setTimeout` and the deadlines of calls do not notice the jumps. A
+   * stored timer that is due at the very end fires too.
    *
    * @param ms How much, in milliseconds.
    */

@@ -24,7 +24,9 @@
 import { runningNodes, type ServiceHost } from "../../actors/system/services/service_host.ts";
 import { Router } from "./calls/router.ts";
 import type { EntityDefinition } from "./entity_types.ts";
+import { asOneWait } from "../../actors/system/services/waiting.ts";
 import { HostLifecycle } from "./host/host_lifecycle.ts";
+import { subjectOf } from "./key.ts";
 import { MemoryStorage } from "./storage/memory_storage.ts";
 
 /** The classes that one system calls or runs, by name. */
@@ -87,7 +89,8 @@ export async function unhost(definition: EntityDefinition): Promise<void> {
     runningNodes().map((services) => {
       const lifecycle = services.service(NodeEntities).lifecycles.get(definition.name);
       const isHosted = lifecycle?.definition.declaration === definition.declaration;
-      return isHosted ? lifecycle.close() : undefined;
+      const what = () => `the disposal of ${subjectOf(definition.name)}`;
+      return isHosted ? asOneWait(services.clock, what, () => lifecycle.close()) : undefined;
     }),
   );
 }

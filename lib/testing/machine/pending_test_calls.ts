@@ -73,8 +73,10 @@ export class PendingTestCalls implements Demand {
     }, (error) => {
       if (!node.isKilled) onError(error);
     });
-    if (node.isKilled && this.#time.isOver) call.fail(killed(call));
-    else if (node.isKilled) this.#clock.setTimer(() => call.fail(killed(call)), REFUSAL_MS);
+    // The node stays dead, so a loop that repeats retryable calls through it has to end here.
+    const refuse = () => call.fail(killed(call, { retryable: false }));
+    if (node.isKilled && this.#time.isOver) refuse();
+    else if (node.isKilled) this.#clock.setTimer(refuse, REFUSAL_MS);
     return promise;
   }
 
@@ -89,7 +91,9 @@ export class PendingTestCalls implements Demand {
 
   /** Fails the calls through a node that was killed. */
   failOf(node: CallingNode): void {
-    for (const call of this.#pending) if (call.node === node) call.fail(killed(call));
+    for (const call of this.#pending) {
+      if (call.node === node) call.fail(killed(call, { retryable: true }));
+    }
   }
 
   failAll(error: unknown): void {
@@ -122,9 +126,12 @@ export class PendingTestCalls implements Demand {
   }
 }
 
-function killed({ what, node }: PendingCall): PulsingRuntimeError {
+function killed(
+  { what, node }: PendingCall,
+  { retryable }: { retryable: boolean },
+): PulsingRuntimeError {
   return new PulsingRuntimeError(`Cannot finish ${what}: the caller's ${node.lane} was killed`, {
     kind: "node-lost",
-    retryable: false,
+    retryable,
   });
 }

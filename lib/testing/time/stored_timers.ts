@@ -17,6 +17,8 @@ import { checkSpan, type ManualClock } from "./manual_clock.ts";
 const NEAR_MS = 4_100;
 /** The time between two jumps, in which the nodes find the timer and run it. */
 export const STRIDE_MS = 2_050;
+/** An alarm rings this long after its timer is due; see `alarms.ts`. */
+const ALARM_LAG_MS = 1;
 /** A timer that is this late is waiting for something other than time, such as a node. */
 const OVERDUE_MS = 60_000;
 
@@ -43,6 +45,8 @@ export class StoredTimers {
       await advance(Math.min(leftMs, STRIDE_MS));
       this.#jump(until);
     }
+    const isDueAtEnd = (at: number) => at > until - ALARM_LAG_MS && at <= until;
+    if (this.#dueAt.values().some(isDueAtEnd)) await advance(ALARM_LAG_MS);
   }
 
   /**

@@ -50,9 +50,8 @@ test("what the test has begun through a node settles when that node is killed", 
     reader.get({ wait: true }),
   ];
   cluster.kill(1);
-  for (const call of [...pending, counter.add(1)]) {
-    await assert.rejects(call, { kind: "node-lost" });
-  }
+  for (const call of pending) await assert.rejects(call, { kind: "node-lost", retryable: true });
+  await assert.rejects(counter.add(1), { kind: "node-lost", retryable: false });
 });
 
 test("a call by name succeeds right after its node is restarted", async () => {
