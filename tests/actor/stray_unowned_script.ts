@@ -112,8 +112,8 @@ const PROGRAMS: Record<string, (actor: Actor) => unknown> = {
   "simulate": async () => {
     const { simulate } = await import("../../lib/testing/mod.ts");
     const scenario = simulate({ name: "stray", seeds: 1 }, async (_seed, run) => {
-      await run.start(1);
-      await (await Runner.spawn(options)).stray();
+      const { system } = (await run.start(1)).at(0);
+      await (await Runner.spawn({ ...options, system })).stray();
     });
     await scenario.catch(({ message }) => say(`${/nobody handles/.test(message)}`));
   },
