@@ -22,6 +22,9 @@ import type { StoredLease } from "./lease.ts";
 /** The name of a run's timer and of the method that it calls. Both are stored, so it is fixed. */
 export const TIMER = "wake";
 
+/** How much of an error's message the summary has. */
+const MAX_ERROR_LENGTH = 256;
+
 /**
  * The `state` of the entity: the facts about a run that can be read without waking it. The names of
  * its fields are stored, and so are fixed.
@@ -128,6 +131,15 @@ export function dropEarlierRounds({ state, journal }: RunFields, history: Histor
   if (firstIndex === firstIndexOf(state)) return;
   state.round = { number, firstIndex };
   journal.deleteBefore(firstIndex);
+}
+
+/** Why a run has failed; `undefined` if it has not. */
+export function failureOf(end: History["end"]): StoredFailure | undefined {
+  if (end?.state !== "failed") return undefined;
+  const { error: { message = "" } = {}, culprit } = end;
+  const isLong = message.length > MAX_ERROR_LENGTH;
+  const error = isLong ? `${message.slice(0, MAX_ERROR_LENGTH - 1)}…`.toWellFormed() : message;
+  return { error, ...(culprit !== undefined && { failedStep: culprit }) };
 }
 
 export function hasEnded({ state }: RunSummary): boolean {
