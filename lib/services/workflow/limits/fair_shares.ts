@@ -1,99 +1,133 @@
 /**
  * Shares the slots of a workflow's `concurrency` fairly. A slot lets one run work, and each run has
- * a concurrency key, such as its tenant. The next slot goes to the key that holds the fewest. Keys
- * that hold equally many are served round-robin.
+ * a priority and a concurrency key, such as its tenant. The highest priority is served first.
+ * Within it, the next slot goes to the key that holds the fewest, and keys that hold equally many
+ * are served round-robin.
  *
  * So a tenant that holds no slot gets the next one before a tenant that holds five, however many
  * runs the latter has queued. The concurrency limiter's `SlotTable` asks this class for the next
  * key, and then picks a run of that key.
  *
+ * A key has one share for each of its priorities. With only one place in the order, a tenant's
+ * urgent runs would keep sending its other runs to the end.
+ *
  * @module
  */
 
-/** The counts of a key that has slots or queued runs. They are stored, so their names are fixed. */
+import { LinkedQueue, type LinkedQueueNode } from "../../../base/platform/linked_queue.ts";
+
+/** In a rank, one level of priority outweighs any number of slots. */
+const PRIORITY_WEIGHT = 2 ** 32;
+
+/** The counts of a key's runs of one priority. They are stored, so their names are fixed. */
 export interface Share {
   readonly key: string;
+  /** It is absent for 0. */
+  readonly priority?: number;
   held: number;
   queued: number;
   /**
-   * The key's position in the round-robin order. A lower number is served first, and a key that
+   * The share's position in the round-robin order. A lower number is served first, and a share that
    * goes to the end gets the highest number.
    */
   turn: number;
 }
 
+/** What to add to the counts of a key, and for which priority. Each is 0 by default. */
+export interface ShareChange {
+  readonly held?: number;
+  readonly queued?: number;
+  readonly priority?: number | undefined;
+}
+
+/** A share, and its place in a line. */
+interface Entry {
+  readonly share: Share;
+  node: LinkedQueueNode<Entry> | undefined;
+}
+
+/** Returns the name under which a share is stored. */
+export function nameOfShare({ key, priority }: Share): string {
+  return `share/${JSON.stringify(key)}${priority ? `/${priority}` : ""}`;
+}
+
 /**
  * Shares slots fairly among keys. It keeps only counts, so its size does not grow with the runs.
+ * The cost of a turn does not grow with the keys.
  */
 export class FairShares {
   held = 0;
   queued = 0;
   readonly #limitOf: (key: string) => number;
-  readonly #shares = new Map<string, Share>();
-  /**
-   * The keys that could use a slot, grouped by how many slots they hold. Each set is in round-robin
-   * order, and none is empty.
-   */
-  readonly #lines = new Map<number, Set<Share>>();
-  /** The keys that have queued runs, and are at their own limit. */
-  readonly #full = new Set<Share>();
+  /** The shares of each key that has slots or queued runs. */
+  readonly #entries = new Map<string, Entry[]>();
+  /** The shares with queued runs, by rank. Each line is in round-robin order, and none is empty. */
+  readonly #lines = new Map<number, LinkedQueue<Entry>>();
+  /** The shares whose key was at its own limit when their turn came. They are in no line. */
+  readonly #full = new Set<Entry>();
   readonly #changed = new Set<Share>();
   /** The highest `Share.turn` so far. */
   #lastTurn = 0;
 
+  /** @param limitOf Gives the most slots that a key may hold, whatever their priorities. */
   constructor(limitOf: (key: string) => number, stored: readonly Share[]) {
     this.#limitOf = limitOf;
     for (const share of stored.toSorted((one, other) => one.turn - other.turn)) {
-      this.#shares.set(share.key, share);
       this.held += share.held;
       this.queued += share.queued;
       this.#lastTurn = share.turn;
-      this.#enter(share);
+      this.#enter(this.#create(share));
     }
   }
 
   /** The keys that have slots or queued runs. */
   get keys(): string[] {
-    return [...this.#shares.keys()];
+    return [...this.#entries.keys()];
   }
 
   /** How many runs of a key are queued. */
   queuedOf(key: string): number {
-    return this.#shares.get(key)?.queued ?? 0;
+    return this.#sumOf(key, "queued");
   }
 
-  /** Adds to the counts of a key. A key that only gets more queued runs keeps its place. */
-  add(key: string, { held = 0, queued = 0 }: { held?: number; queued?: number }): void {
-    const share = this.#shares.get(key) ?? { key, held: 0, queued: 0, turn: 0 };
+  /** Adds to the counts of a share. One that only gets more queued runs keeps its place. */
+  add(key: string, { held = 0, queued = 0, priority = 0 }: ShareChange): void {
+    const entry = this.#entriesOf(key).find(({ share }) => (share.priority ?? 0) === priority) ??
+      this.#create({ key, ...(priority > 0 && { priority }), held: 0, queued: 0, turn: 0 });
+    const { share } = entry;
     const keepsPlace = held === 0 && share.queued > 0 && share.queued + queued > 0;
-    if (!keepsPlace) this.#leave(share);
+    if (!keepsPlace) this.#leave(entry);
     share.held += held;
     share.queued += queued;
     this.held += held;
     this.queued += queued;
     this.#changed.add(share);
-    if (share.held + share.queued === 0) this.#shares.delete(key);
-    else this.#shares.set(key, share);
+    if (share.held + share.queued === 0) this.#remove(entry);
+    if (held < 0) this.#readmit(this.#entriesOf(key));
     if (keepsPlace) return;
     this.#lastTurn++;
     share.turn = this.#lastTurn;
-    this.#enter(share);
+    this.#enter(entry);
   }
 
-  /** Gives a slot to the next key, and returns that key; `undefined` if none can use one. */
-  grantNext(): string | undefined {
-    const fewest = Math.min(...this.#lines.keys());
-    const [share] = this.#lines.get(fewest) ?? [];
-    if (share !== undefined) this.add(share.key, { held: 1, queued: -1 });
-    return share?.key;
-  }
-
-  /** Reads the limits of the full keys again, since a `perKey` function may have raised them. */
-  reconsider(): void {
-    for (const share of [...this.#full]) {
-      this.#full.delete(share);
-      this.#enter(share);
+  /** Gives a slot to the next share, and returns that share; `undefined` if none can use one. */
+  grantNext(): Readonly<Share> | undefined {
+    while (true) {
+      const [entry] = this.#lines.get(Math.min(...this.#lines.keys()))?.list(1) ?? [];
+      if (entry === undefined) return undefined;
+      const { key, priority } = entry.share;
+      if (this.#sumOf(key, "held") < this.#limitOf(key)) {
+        this.add(key, { held: 1, queued: -1, priority });
+        return entry.share;
+      }
+      this.#leave(entry);
+      this.#full.add(entry);
     }
+  }
+
+  /** Gives the full keys another turn, since a `perKey` function may have raised their limits. */
+  reconsider(): void {
+    this.#readmit([...this.#full]);
   }
 
   /** The shares that have changed since the last call, in that order. */
@@ -103,17 +137,51 @@ export class FairShares {
     return changed;
   }
 
-  /** Puts a key with queued runs at the end of its round-robin order, or among the full keys. */
-  #enter(share: Share): void {
-    const { key, held, queued } = share;
-    if (queued === 0) return;
-    if (held >= this.#limitOf(key)) this.#full.add(share);
-    else this.#lines.set(held, (this.#lines.get(held) ?? new Set()).add(share));
+  #entriesOf(key: string): Entry[] {
+    return this.#entries.get(key) ?? [];
   }
 
-  #leave(share: Share): void {
-    const line = this.#lines.get(share.held);
-    this.#full.delete(share);
-    if (line?.delete(share) && line.size === 0) this.#lines.delete(share.held);
+  #sumOf(key: string, count: "held" | "queued"): number {
+    return this.#entriesOf(key).reduce((sum, { share }) => sum + share[count], 0);
   }
+
+  #create(share: Share): Entry {
+    const entry = { share, node: undefined };
+    this.#entries.set(share.key, [...this.#entriesOf(share.key), entry]);
+    return entry;
+  }
+
+  #remove(entry: Entry): void {
+    const { key } = entry.share;
+    const others = this.#entriesOf(key).filter((other) => other !== entry);
+    if (others.length === 0) this.#entries.delete(key);
+    else this.#entries.set(key, others);
+  }
+
+  /** Puts those of some shares that are full back into their lines. */
+  #readmit(entries: readonly Entry[]): void {
+    for (const entry of entries) if (this.#full.delete(entry)) this.#enter(entry);
+  }
+
+  /** Puts a share with queued runs at the end of its line. */
+  #enter(entry: Entry): void {
+    if (entry.share.queued === 0) return;
+    const rank = rankOf(entry.share);
+    const line = this.#lines.get(rank) ?? new LinkedQueue();
+    entry.node = line.add(entry);
+    this.#lines.set(rank, line);
+  }
+
+  #leave(entry: Entry): void {
+    const rank = rankOf(entry.share);
+    const line = this.#lines.get(rank);
+    this.#full.delete(entry);
+    line?.delete(entry.node);
+    if (line?.size === 0) this.#lines.delete(rank);
+  }
+}
+
+/** The line with the lowest rank is served first. */
+function rankOf({ held, priority = 0 }: Share): number {
+  return held - priority * PRIORITY_WEIGHT;
 }

@@ -187,7 +187,8 @@ export class RunSlot {
    */
   #ticket({ key, number, since, claim }: StoredRunSlot): RunTicket {
     const { uid = "", at: startedAt = 0 } = this.#run.journal.history.start ?? {};
-    const ticket = { id: this.#run.env.entity.key, uid, number, key, startedAt, since };
+    const { priority, env: { entity: { key: id } } } = this.#run;
+    const ticket = { id, uid, number, key, startedAt, since, ...(priority > 0 && { priority }) };
     if (claim === undefined) return ticket;
     return { ...ticket, claim: claim.number, ...(number === 1 && { overlap: claim.overlap }) };
   }

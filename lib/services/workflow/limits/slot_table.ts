@@ -52,17 +52,18 @@ export class SlotTable {
     for (const { kind, ticket } of changes) {
       const name = nameOfTicket(ticket);
       const place = places.get(name);
+      const priority = this.store.priorityOf(ticket);
       // Each change also returns the run's previous ticket. A run sends only its latest message, so
       // a new request may have replaced that return before it was delivered.
       this.#release(nameOfTicket({ ...ticket, number: ticket.number - 1 }));
       if (kind === "return") this.#release(name);
       if (kind === "request" && place === undefined && !this.held.has(name)) {
         places.set(name, this.#enqueue(ticket));
-        this.shares.add(ticket.key, { queued: 1 });
+        this.shares.add(ticket.key, { queued: 1, priority });
       } else if (kind === "return" && place !== undefined) {
         places.delete(name);
         this.#dequeue(ticket, place);
-        this.shares.add(ticket.key, { queued: -1 });
+        this.shares.add(ticket.key, { queued: -1, priority });
       }
     }
   }
@@ -73,7 +74,7 @@ export class SlotTable {
   async grant(total: number): Promise<RunTicket[]> {
     const counts = new Map<string, number>();
     for (let left = Math.min(MAX_GRANTS, total - this.shares.held); left > 0; left--) {
-      const key = this.shares.grantNext();
+      const key = this.shares.grantNext()?.key;
       if (key === undefined) break;
       counts.set(key, (counts.get(key) ?? 0) + 1);
     }
@@ -88,7 +89,10 @@ export class SlotTable {
     return granted.map(([, ticket]) => ticket);
   }
 
-  /** Removes the first queued ticket of a key, if any, and returns it without granting a slot. */
+  /**
+   * Removes the first queued ticket of a key, if any, and returns it without granting a slot. It is
+   * only for a queue without priorities.
+   */
   async takeFirst(key: string): Promise<RunTicket | undefined> {
     if (this.shares.queuedOf(key) === 0) return undefined;
     this.shares.add(key, { queued: -1 });
@@ -137,7 +141,7 @@ export class SlotTable {
     if (ticket === undefined) return;
     this.held.delete(name);
     this.store.release(ticket);
-    this.shares.add(ticket.key, { held: -1 });
+    this.shares.add(ticket.key, { held: -1, priority: ticket.priority });
   }
 
   async #placesOf(tickets: readonly RunTicket[]): Promise<Map<string, string | undefined>> {

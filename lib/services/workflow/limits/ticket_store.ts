@@ -5,28 +5,31 @@
  *
  * ```text
  * share/<key>                                        the counts of a concurrency key
+ * share/<key>/<priority>                             the same for a priority above 0
  * held/<uid>/<number>                                a ticket that has a slot
  * queue/<key>/<0 or 1>/<startedAt>/<arrival>         a queued ticket; 1 if its run has not begun
+ * queue/<key>/!<9 - priority>/<0 or 1>/…             the same for a priority above 0
  * since/<since>/<uid>/<number>                       where that ticket is in "queue/"
  * arrivals                                           how many tickets have been queued
  * ```
  *
- * So within a concurrency key, runs that have already begun come before new ones, and then older
- * runs before younger ones. A run that has begun queues again because it gives its slot back while
- * it sleeps or waits.
+ * So within a concurrency key, the highest priority comes first, since `!` sorts before the digits.
+ * Then runs that have already begun come before new ones, and then older runs before younger ones.
+ * A run that has begun queues again because it gives its slot back while it sleeps or waits.
  *
  * `key` is a run's concurrency key, such as its tenant. `uid` is the random id of a run's start,
  * and `number` counts that run's tickets from 1. `since` is when the ticket was requested.
  * `tickets.ts` has all fields.
  *
  * The tickets that wait for their key (`key_lines.ts`) have the same layout below `lines/`, but are
- * ordered by their arrival alone, since the clocks of two nodes may disagree.
+ * ordered by their arrival alone. Priorities do not count there, and the clocks of two nodes may
+ * disagree.
  *
  * @module
  */
 
 import type { StoredMap } from "../../entity/stored_collections.ts";
-import type { Share } from "./fair_shares.ts";
+import { nameOfShare, type Share } from "./fair_shares.ts";
 import { nameOfTicket, type RunTicket } from "./tickets.ts";
 
 /** Numbers are padded to this many digits, so that they sort as texts. */
@@ -62,7 +65,7 @@ export class TicketStore {
   }
 
   setShare(share: Share): void {
-    const name = `${this.#area}share/${JSON.stringify(share.key)}`;
+    const name = this.#area + nameOfShare(share);
     if (share.held + share.queued === 0) this.#map.delete(name);
     else this.#map.set(name, share);
   }
@@ -75,6 +78,11 @@ export class TicketStore {
     this.#map.delete(`held/${nameOfTicket(ticket)}`);
   }
 
+  /** The priority that a ticket has in this queue. */
+  priorityOf({ priority = 0 }: RunTicket): number {
+    return this.#area === "" ? priority : 0;
+  }
+
   /** The place of a ticket in the queue; `undefined` if it is not there. */
   placeOf(ticket: RunTicket): Promise<string | undefined> {
     return this.#map.get(this.#area + sinceName(ticket)) as Promise<string | undefined>; // as set
@@ -82,8 +90,7 @@ export class TicketStore {
 
   /** Adds a ticket to the queue, and returns its place. */
   enqueue(ticket: RunTicket): string {
-    const rank = ticket.number === 1 ? 1 : 0;
-    const order = this.#area === "" ? `${rank}/${padded(ticket.startedAt)}/` : "";
+    const order = this.#area === "" ? orderOf(ticket) : "";
     const place = this.#area + queuePrefix(ticket.key) + order + padded(this.#arrivals);
     this.#arrivals++;
     this.#map.set(`${this.#area}arrivals`, this.#arrivals);
@@ -118,6 +125,11 @@ export class TicketStore {
 
 function queuePrefix(key: string): string {
   return `queue/${JSON.stringify(key)}/`;
+}
+
+function orderOf({ priority, number, startedAt }: RunTicket): string {
+  const urgency = priority ? `!${9 - priority}/` : "";
+  return `${urgency}${number === 1 ? 1 : 0}/${padded(startedAt)}/`;
 }
 
 function sinceName(ticket: RunTicket): string {

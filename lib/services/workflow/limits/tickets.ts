@@ -31,6 +31,8 @@ export interface RunTicket extends ExactId {
   readonly number: number;
   /** The run's concurrency key, as `concurrency.key` has returned it. */
   readonly key: string;
+  /** The run's priority, which is the same in all of its tickets; absent for 0. */
+  readonly priority?: number;
   /** The wall time at which the run has started. */
   readonly startedAt: number;
   /** The wall time at which the run has created this ticket. */
