@@ -15,11 +15,11 @@ const MINUTE = 60_000;
 const GENEROUS = { count: 100, perMs: MINUTE };
 
 /** A workflow that asks the model once, and notes when its requests are sent. */
-function asking(script: (request: number) => Line[]) {
+function asking(script: (request: number) => Line[], tokens = 0) {
   const times: number[] = [];
   const { model } = scripted(() => script(times.push(Date.now())));
   const body = async (run: pul.WorkflowContext, rateLimit: pul.StepRateLimit) => {
-    const settings = durable(run, { model, steps: { model: { rateLimit } } });
+    const settings = durable(run, { model, steps: { model: { rateLimit, tokens } } });
     await ai.streamText({ ...settings, prompt: "Hi" }).text;
   };
   const seconds = () => times.map((time) => Math.floor((time - times[0]!) / 1_000));
@@ -65,6 +65,15 @@ test("no step starts while the model steps of the window have reported more inpu
   for (const id of "abcd") await (await rig.started(id)).result();
   assert.deepEqual(seconds(), [0, 0, 0, 60]); // 1 000 tokens are not more than the limit
 });
+
+for (const [estimate, used, fit] of [[300, 400, 3], [400, 100, 2]] as const) {
+  test(`a model step with an estimate of ${estimate} that uses ${used} counts the higher number`, async () => {
+    const { body, seconds } = asking(() => ["Hello", finish({ input: used, output: 0 })], estimate);
+    await using rig = await RateRig.start(body, { limit: { ...GENEROUS, tokens: 1_100 } });
+    for (const id of "abcd") await (await rig.started(id)).result();
+    assert.equal(seconds().filter((second) => second < 60).length, fit);
+  });
+}
 
 test("the tokens of a model step that ends during a shutdown count after the restart", async () => {
   const usage = finish({ input: 2_000, output: 1 });

@@ -8,7 +8,7 @@ import { pause } from "./rig.ts";
 
 type Body = (run: pul.WorkflowContext, limit: pul.StepRateLimit, ...args: unknown[]) => unknown;
 
-interface RateRigOptions extends Pick<pul.WorkflowOptions, "concurrency" | "backend"> {
+interface RateRigOptions extends Pick<pul.WorkflowOptions, "concurrency" | "backend" | "priority"> {
   readonly limit: pul.RateLimitOptions;
   readonly hosts?: number;
   readonly cluster?: TestClusterOptions;
@@ -25,7 +25,7 @@ export class RateRig implements AsyncDisposable {
     this.limit = limit;
   }
 
-  /** Both workflows have the same code, and only "w" gets `concurrency` and `backend`. */
+  /** Both workflows have the same code, and only "w" gets `concurrency`, `backend` and `priority`. */
   static async start(body: Body, options: RateRigOptions): Promise<RateRig> {
     const { limit, hosts = 1, cluster, ...limits } = options;
     const rig = new RateRig(limit);
@@ -49,11 +49,11 @@ export class RateRig implements AsyncDisposable {
     return rig;
   }
 
-  at(id: string, workflow = "w"): pul.WorkflowRun {
+  at(id: pul.EntityKey, workflow = "w"): pul.WorkflowRun {
     return pul.workflow(workflow).at(id, { system: this.cluster.at(0).system });
   }
 
-  async started(id = "r", workflow = "w"): Promise<pul.WorkflowRun> {
+  async started(id: pul.EntityKey = "r", workflow = "w"): Promise<pul.WorkflowRun> {
     await this.at(id, workflow).start();
     return this.at(id, workflow);
   }

@@ -21,13 +21,9 @@ import {
   withDefault,
 } from "../../base/options.ts";
 import { LateModule } from "../../base/platform/late_module.ts";
-import type { RateLimiter, RateState } from "./rates/rate_limiter.ts";
-import {
-  IS_RATE_LIMIT,
-  RATE_LIMIT_PREFIX,
-  type RateBatch,
-  type Waiter,
-} from "./rates/rate_messages.ts";
+import type { RateState } from "./rates/admission.ts";
+import type { RateLimiter } from "./rates/rate_limiter.ts";
+import { IS_RATE_LIMIT, RATE_LIMIT_PREFIX, type RateBatch } from "./rates/rate_messages.ts";
 import type { RateRule } from "./rates/rate_window.ts";
 import type { StepRateLimit, WorkflowOptions } from "./workflow_types.ts";
 
@@ -45,9 +41,12 @@ export interface RateLimitOptions extends
   /** The most attempts that start in any `perMs`. */
   readonly count: number;
   /**
-   * No attempt starts while the steps in which `durable` (the wrapper for the AI SDK) calls a model
-   * have reported more tokens than this in the last `perMs`, input plus output. A step reports its
-   * tokens when it ends, so the steps that are running can exceed this number.
+   * The most tokens in any `perMs`. An attempt starts only when its estimate, the step's option
+   * `tokens`, fits. An estimate above this number starts when no other tokens count.
+   *
+   * A step in which `durable` (the wrapper for the AI SDK) calls a model adds what it has used beyond
+   * its estimate, input plus output. It does so when it ends, so running steps whose estimates are
+   * too low can exceed this number.
    *
    * @default Infinity
    */
@@ -73,9 +72,10 @@ const code = new LateModule(() => import("./rates/rate_limiter.ts"), "in simulat
  * Declares a limit for the attempts of steps. Give it to them as their option `rateLimit`.
  *
  * The limit holds by its name across the workflows and nodes of a cluster, also over a restart.
- * Steps wait for it in order, and waiting costs no attempt and no slot of `concurrency`. Declare it
- * once in each process, beside the workflows that use it. A second declaration replaces the first,
- * as in a hot reload. `docs/workflows.md` has the details.
+ * The highest `priority` goes first, and within a priority the keys of the runs, such as tenants,
+ * take turns. Waiting costs no attempt and no slot of `concurrency`. Declare the limit once in each
+ * process, beside the workflows that use it. A second declaration replaces the first, as in a hot
+ * reload. `docs/workflows.md` has the details.
  *
  * An attempt costs the limit one commit before it starts, and up to two for reporting its start and
  * its tokens. It shares those commits with the other attempts of its node.
@@ -129,7 +129,7 @@ export function rateLimit(name: string, options: RateLimitOptions): StepRateLimi
 function limitClass(rule: RateRule) {
   class Limit {
     state: RateState = { usage: [], heldUntil: 0, turns: [], waiting: 0, lastPlace: 0 };
-    line = storedMap<Waiter>();
+    line = storedMap<unknown>();
     #limiter!: RateLimiter;
 
     onStart() {

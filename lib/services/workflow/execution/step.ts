@@ -45,10 +45,10 @@ export class Step {
     this.#run = run;
     this.id = id;
     this.code = code;
-    const { rateLimit } = code.options;
+    const { rateLimit, tokens } = code.options;
     this.#throttle = rateLimit === undefined
       ? undefined
-      : new StepThrottle(run, { step: id, rateLimit });
+      : new StepThrottle(run, { step: id, rateLimit, tokens });
   }
 
   /** Begins the next attempt, unless it is too early or none is left. */

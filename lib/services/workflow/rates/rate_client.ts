@@ -18,6 +18,7 @@ import { Backoff } from "../../../base/platform/backoff.ts";
 import { sleep } from "../../../base/platform/clock.ts";
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
 import {
+  type CountedPermit,
   RATE_LIMIT_KEY,
   RATE_LIMIT_PREFIX,
   type RateAnswer,
@@ -27,6 +28,7 @@ import {
   type Waiter,
 } from "./rate_messages.ts";
 import { RatePermit } from "./rate_permit.ts";
+import { type Rank, TurnOrder } from "./turn_order.ts";
 
 const MAX_BATCH_ASKS = 256;
 /** The longest pause that a provider can impose on all users of a limit. */
@@ -70,11 +72,10 @@ export class RateClient {
   readonly #warnings: RateLimitedWarnings;
   /** The requests that have no answer yet, by the {@link keyOf} of their steps. */
   readonly #asks = new Map<string, OpenAsk>();
-  /**
-   * The used and the unused permits that the next batch reports. Each is identified by its
-   * `countedAt`, the time at which the limiter's window counts it.
-   */
-  readonly #reported: Record<"used" | "unused", number[]> = { used: [], unused: [] };
+  /** The same requests, in the order in which they are sent. */
+  readonly #order = new TurnOrder<OpenAsk>();
+  /** The used and the unused permits that the next batch reports. */
+  readonly #reported: Record<"used" | "unused", CountedPermit[]> = { used: [], unused: [] };
   /** The tokens that models have used, and that the limiter has not confirmed yet. */
   #tokens = 0;
   /** The end of a pause that the limiter does not know yet, on the node's clock. */
@@ -91,7 +92,11 @@ export class RateClient {
 
   /** Asks for a permit, and returns a function that withdraws the request. */
   ask(open: OpenAsk): () => void {
-    this.#asks.set(keyOf(open.ask.waiter), open);
+    const key = keyOf(open.ask.waiter);
+    const replaced = this.#asks.get(key);
+    if (replaced !== undefined) this.#remove(replaced);
+    this.#asks.set(key, open);
+    this.#order.add(open, rankOf(open.ask));
     this.#sendSoon();
     return () => this.#remove(open);
   }
@@ -107,8 +112,8 @@ export class RateClient {
     void permit.ended.then(() => this.#running.delete(permit));
   }
 
-  report(outcome: "used" | "unused", countedAt: number): void {
-    this.#reported[outcome].push(countedAt);
+  report(outcome: "used" | "unused", permit: CountedPermit): void {
+    this.#reported[outcome].push(permit);
     this.#sendSoon();
   }
 
@@ -141,6 +146,7 @@ export class RateClient {
    */
   #remove(open: OpenAsk): boolean {
     const key = keyOf(open.ask.waiter);
+    this.#order.delete(open, rankOf(open.ask));
     return this.#asks.get(key) === open && this.#asks.delete(key);
   }
 
@@ -179,7 +185,7 @@ export class RateClient {
     const { clock } = this.#services;
     const sentAt = clock.now();
     const pausedUntil = this.#pausedUntil;
-    const asks = [...this.#asks.values().take(MAX_BATCH_ASKS)];
+    const asks = this.#order.first(MAX_BATCH_ASKS);
     const batch: RateBatch = {
       asks: asks.map(({ ask }) => ask),
       used: this.#reported.used.splice(0),
@@ -211,6 +217,11 @@ export function callLimit<Answer>(
   const target = { className: RATE_LIMIT_PREFIX + name, key: RATE_LIMIT_KEY };
   // The caller knows the answer of its method.
   return callEntity(services, { ...target, method, args: [argument] }) as Promise<Answer>;
+}
+
+/** A called step does not wait behind the other requests of its key, since its room would expire. */
+function rankOf({ priority, key, isCalled }: RateAsk): Rank {
+  return { priority, key: `${isCalled}/${key}` };
 }
 
 function keyOf({ run, step }: Waiter): string {

@@ -3,7 +3,7 @@
  * limit. They travel between nodes.
  *
  * ```text
- * StepThrottle ─ asks ─► RateClient ═ exchange ═► RateLimiter ─► RateWindow
+ * StepThrottle ─ asks ─► RateClient ═ exchange ═► RateLimiter ─► Admission ─► RateWindow, StoredLine
  *    ▲                      ▲                         ║
  *    │                  RatePermit ◄─ Attempt         ║
  *    └────────── the run ◄══════ callSteps ═══════════╝
@@ -16,7 +16,7 @@
  *
  * Only a permit lets an attempt start, and only the stored window gives permits. So a lost, late or
  * repeated message can waste room or delay a step, but never lets more attempts start than the
- * limit's `count`.
+ * limit's `count` and `tokens` allow.
  *
  * @module
  */
@@ -47,35 +47,50 @@ export interface Waiter {
 /** A request for a permit. */
 export interface RateAsk {
   readonly waiter: Waiter;
+  /** The priority of the step's run. */
+  readonly priority: number;
+  /** The key, such as a tenant, whose turn the step takes. */
+  readonly key: string;
+  /** The step's estimate of its tokens, as an integer. */
+  readonly tokens: number;
   /** The place in the queue that the step has got before, if any. The step keeps that place. */
   readonly place: number | undefined;
-  /** Whether the limiter has called the step, which then goes before the queued steps. */
+  /** Whether the limiter has called the step, and so has taken it from the queue. */
   readonly isCalled: boolean;
 }
 
-/** The requests and reports of one node. The limiter applies the reports first. */
+/**
+ * The requests and reports of one node. The limiter applies the reports first, and then answers the
+ * requests, which are in the order of their turns.
+ */
 export interface RateBatch {
   readonly asks: readonly RateAsk[];
-  /** The `countedAt` of permits whose request has reached the provider. Each is sent only once. */
-  readonly used: readonly number[];
+  /** The permits whose request has reached the provider. Each is sent only once. */
+  readonly used: readonly CountedPermit[];
   /** The same for permits that have started no attempt. */
-  readonly unused: readonly number[];
-  /** The tokens that models have used since the node's last successful batch. */
+  readonly unused: readonly CountedPermit[];
+  /** The tokens that models have used beyond their estimates, since the last successful batch. */
   readonly tokens: number;
   /** For how long the provider wants no requests, as it has said with `Retry-After`. */
   readonly holdMs: number;
 }
 
-/** Allows one attempt to start. */
-export interface RateGrant {
-  readonly kind: "permit";
+/** What the window has counted for a permit. */
+export interface CountedPermit {
   /** The wall time at which the window counts the start, until the node reports an earlier one. */
   readonly countedAt: number;
+  /** The estimate that counts with the start. */
+  readonly tokens: number;
+}
+
+/** Allows one attempt to start. */
+export interface RateGrant extends CountedPermit {
+  readonly kind: "permit";
   /** How long the request of an attempt may take to reach its provider. */
   readonly travelMs: number;
 }
 
-/** Tells a step to wait in the limiter's queue. Lower places are served first. */
+/** Tells a step to wait in the limiter's queue. Within a key, lower places are served first. */
 export interface RatePlace {
   readonly kind: "wait";
   readonly place: number;

@@ -11,12 +11,12 @@
 
 import { outsideCalls } from "../../../actors/actor/current_call.ts";
 import type { Clock, Timer } from "../../../base/platform/clock.ts";
-import { PERMIT_MS, type RateGrant } from "./rate_messages.ts";
+import { type CountedPermit, PERMIT_MS, type RateGrant } from "./rate_messages.ts";
 
 /** Passes the reports of an attempt on to its rate limiter. `RateClient` implements it. */
 export interface PermitClient {
   track(permit: RatePermit): void;
-  report(outcome: "used" | "unused", countedAt: number): void;
+  report(outcome: "used" | "unused", permit: CountedPermit): void;
   addTokens(tokens: number): void;
   pause(ms: number): void;
 }
@@ -69,6 +69,11 @@ export class RatePermit {
     this.client.track(this);
   }
 
+  /** Reports the tokens that a model has used, as far as they exceed the step's estimate. */
+  countTokens(used: number): void {
+    if (used > this.#grant.tokens) this.client.addTokens(used - this.#grant.tokens);
+  }
+
   /** Notes that the attempt has ended, or that none will start. A second call is harmless. */
   end(): void {
     this.#timer?.cancel();
@@ -79,6 +84,7 @@ export class RatePermit {
   #report(outcome: "used" | "unused"): void {
     if (this.#isReported) return;
     this.#isReported = true;
-    this.client.report(outcome, this.#grant.countedAt);
+    const { countedAt, tokens } = this.#grant;
+    this.client.report(outcome, { countedAt, tokens });
   }
 }

@@ -7,13 +7,13 @@
  * window counts each start at the latest time at which its request may arrive. For a new permit,
  * that is the end of its validity plus the travel time: with a window of a minute, about 13 seconds
  * from now. When the node reports that the request has arrived, the start moves to the time of that
- * report, and so leaves the window sooner.
+ * report, and so leaves the window sooner. A step's estimate of its tokens counts with its start.
  *
  * @module
  */
 
 import { isSetBack } from "../../hosting/clock_set_back.ts";
-import { PERMIT_MS, type RateBatch, type RateGrant } from "./rate_messages.ts";
+import { type CountedPermit, PERMIT_MS, type RateBatch, type RateGrant } from "./rate_messages.ts";
 
 /** Times are rounded up to this fraction of the window, which bounds the stored list. */
 const GRAINS = 128;
@@ -27,6 +27,12 @@ export interface RateRule {
   readonly count: number;
   readonly tokens: number;
   readonly perMs: number;
+}
+
+/** What some steps need of a window. */
+export interface Demand {
+  readonly steps: number;
+  readonly tokens: number;
 }
 
 /** The starts and tokens that count at one time. */
@@ -65,7 +71,7 @@ export class RateWindow {
     for (const usage of usages) if (this.#endOf(usage) > now) this.#add(usage);
   }
 
-  /** How many attempts may start now. */
+  /** How many attempts may start now, if they need no tokens. */
   get room(): number {
     const { count, tokens } = this.#rule;
     const isClosed = this.#pausedUntil > this.now || this.#tokens > tokens;
@@ -82,25 +88,34 @@ export class RateWindow {
     return { usage: [...this.#usage.values()], heldUntil: this.#pausedUntil, setAt: this.#setAt };
   }
 
-  /** Counts one start. The caller has checked that there is room. */
-  grant(): RateGrant {
+  /**
+   * Whether an attempt with this estimate may start now, and leave room for the steps ahead of it.
+   * An estimate above the whole limit would never fit, so it only needs a window without tokens.
+   */
+  admits(tokens: number, ahead: Demand): boolean {
+    const taken = this.#tokens + ahead.tokens;
+    return this.room > ahead.steps && (taken === 0 || taken + tokens <= this.#rule.tokens);
+  }
+
+  /** Counts one start with its estimate. The caller has checked that the window admits it. */
+  grant(tokens: number): RateGrant {
     const travelMs = Math.min(MAX_TRAVEL_MS, TRAVEL_SHARE * this.#rule.perMs);
     const countedAt = this.#rounded(this.now + PERMIT_MS + travelMs);
-    this.#add({ at: countedAt, starts: 1, tokens: 0 });
+    this.#add({ at: countedAt, starts: 1, tokens });
     this.#setAt = this.now;
-    return { kind: "permit", countedAt, travelMs };
+    return { kind: "permit", countedAt, tokens, travelMs };
   }
 
   /**
-   * Applies the reports of a node. `used` and `unused` list permits by the time at which each is
-   * counted: a used one moves to now, and an unused one is removed. `holdMs` is a pause that the
-   * provider has asked for.
+   * Applies the reports of a node. A used permit moves to now, and an unused one is removed.
+   * `holdMs` is a pause that the provider has asked for.
    */
   apply({ used, unused, tokens, holdMs }: Omit<RateBatch, "asks">): void {
     const at = this.#rounded(this.now);
-    for (const countedAt of unused) this.#removeStart(countedAt);
-    for (const countedAt of used) {
-      if (countedAt > at && this.#removeStart(countedAt)) this.#add({ at, starts: 1, tokens: 0 });
+    for (const permit of unused) this.#remove(permit);
+    for (const permit of used) {
+      const isMoved = permit.countedAt > at && this.#remove(permit);
+      if (isMoved) this.#add({ at, starts: 1, tokens: permit.tokens });
     }
     if (tokens > 0) this.#add({ at, starts: 0, tokens });
     if (holdMs > 0) this.#pausedUntil = Math.max(this.#pausedUntil, this.now + holdMs);
@@ -118,9 +133,10 @@ export class RateWindow {
   }
 
   /** Returns whether the window still had a start at that time. */
-  #removeStart(at: number): boolean {
-    if (!this.#usage.get(at)?.starts) return false;
-    this.#add({ at, starts: -1, tokens: 0 });
+  #remove({ countedAt: at, tokens }: CountedPermit): boolean {
+    const usage = this.#usage.get(at);
+    if (!usage?.starts || usage.tokens < tokens) return false;
+    this.#add({ at, starts: -1, tokens: -tokens });
     return true;
   }
 
