@@ -35,6 +35,7 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   h: 3_600_000,
   d: 86_400_000,
 };
+const ISO_TIME = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/;
 
 /** Parsed arguments. The constructor and all methods throw a {@link CommandError} for misuse. */
 export class Arguments {
@@ -78,6 +79,24 @@ export class Arguments {
     const ms = Number(amount) * (UNITS_MS[unit] ?? NaN);
     if (ms > 0) return Math.ceil(ms);
     throw misused(name, `expected a time such as 500ms, 10s, 2m or 30d, not "${text}"`);
+  }
+
+  /**
+   * A point in time, in milliseconds since 1970: an age, or ISO text, which is in UTC unless it has
+   * an offset.
+   */
+  time(name: string, now: number): number | undefined {
+    const text = this.text(name);
+    if (text === undefined) return undefined;
+    if (/^[\d.]+[a-z]+$/.test(text)) return now - this.durationMs(name, 0);
+    const [, day = "", time = "00:00", offset = "Z"] = ISO_TIME.exec(text) ?? [];
+    const at = Date.parse(`${day}T${time}${offset}`);
+    // Runtimes read February 30 as a day in March.
+    if (day !== "" && !Number.isNaN(at) && new Date(day).toISOString().startsWith(day)) return at;
+    throw misused(
+      name,
+      `expected an age such as 24h, or a time such as 2027-01-31T09:00Z, not "${text}"`,
+    );
   }
 
   choice<T extends string>(name: string, choices: readonly T[]): T | undefined {

@@ -51,13 +51,22 @@ export interface ClientRuns<R> extends ClientEntities<R> {
 export async function* listRuns(
   host: CallHost,
   name: string,
-  { prefix, state, paused, after, limit = Infinity, ...options }: RunFilter & ClientCallOptions =
-    {},
+  { prefix, state, paused, endedAfter, endedBefore, after, limit = Infinity, ...options }:
+    & RunFilter
+    & ClientCallOptions = {},
 ): AsyncGenerator<RunRow> {
   const callOptions = checkCallOptions(options);
   let last = after;
   for (let left = limit; left !== 0; left -= Math.min(left, PAGE_ROWS)) {
-    const filter = { prefix, state, paused, after: last, limit: Math.min(left, PAGE_ROWS) };
+    const filter = {
+      prefix,
+      state,
+      paused,
+      endedAfter,
+      endedBefore,
+      after: last,
+      limit: Math.min(left, PAGE_ROWS),
+    };
     const { reply } = new Call(host, ["workflow", name, "list"], [filter], callOptions);
     const page = await reply as RunRow[]; // the protocol says so
     yield* page;

@@ -41,6 +41,9 @@ export interface ViewLocation {
   readonly key: string;
   /** What the ids of the listed runs begin with. */
   readonly prefix: string;
+  /** The times between which the listed runs have ended, in milliseconds since 1970. */
+  readonly endedAfter: string;
+  readonly endedBefore: string;
   /**
    * The state of the listed runs. For running calls and alerts, `"all"` lists each one, where
    * similar ones are otherwise grouped or left out.
@@ -65,6 +68,8 @@ export function locationOf(query: URLSearchParams): ViewLocation {
     name: text("name"),
     key: text("key"),
     prefix: text("prefix"),
+    endedAfter: text("endedAfter"),
+    endedBefore: text("endedBefore"),
     state: text("state"),
     step: text("step"),
     items: text("items"),

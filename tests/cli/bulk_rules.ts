@@ -35,7 +35,7 @@ export async function checkBulk(storage: Parameters<typeof declareFates>[1]): Pr
   assert.deepEqual(deleted, summary({ matched: 5, deleted: 1, skipped: 4 }));
   assert.equal((await Array.fromAsync(runs.keys())).join(), "again,late,mended,reborn,w1,w2,w3");
 
-  const cancelled = await bulk("--cancel --prefix w", async () => {
+  const cancelled = await bulk("--cancel --prefix w --allow-partial", async () => {
     await runs.at("w2").send("go");
     await runs.at("w2").result();
     await runs.at("w3").$delete();
@@ -45,7 +45,7 @@ export async function checkBulk(storage: Parameters<typeof declareFates>[1]): Pr
   await assert.rejects(runs.at("w1").result(), { kind: "cancelled" });
 
   repaired.add("late");
-  assert.deepEqual(await bulk("--retry --prefix la"), summary({ matched: 1, retried: 1 }));
+  assert.deepEqual(await bulk("--retry --prefix late"), summary({ matched: 1, retried: 1 }));
   await runs.at("late").result();
 
   await sleep(3);

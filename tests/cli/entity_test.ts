@@ -32,9 +32,7 @@ test("a word as --prefix also finds the array keys whose first part it is", asyn
   await chats.at("acme-eve").say("hi");
   assert.deepEqual(await run("acme").values(), ["acme-eve", ["acme", "ann"], ["acme", "bob"]]);
   assert.deepEqual(await run('"acme"').values(), ["acme-eve"]);
-  const ambiguous = exportAcme();
-  assert.equal((await ambiguous.values())[0].entities, 1);
-  await ambiguous.noted("Only string keys are exported");
+  assert.equal((await exportAcme().values())[0].entities, 3);
 });
 
 test("pulsing entity lists, shows, deletes, exports and imports", async () => {

@@ -38,6 +38,13 @@ test("a bulk command refuses arguments that may select other runs than were mean
     "--delete --yes --prefix a --counts": /--counts: it does not apply/,
     "--delete --yes --prefix a --retry": /--delete: it does not apply/,
     "--cancel --yes --older-than 1d": /selects runs that have ended/,
+    "--cancel --yes --ended-after 1d": /selects runs that have ended/,
+    "--delete --yes --ended-before 1800000000": /expected an age/,
+    "--delete --yes --ended-before 2027-02-30": /expected an age/,
+    "--delete --yes --ended-before 2027-02-01T25:00": /expected an age/,
+    "--delete --yes --ended-before ": /expected an age/,
+    "--delete --yes --ended-after 1h --ended-before 2h": /it is later/,
+    "--delete --yes --ended-before 1d --older-than 2d": /use one of them/,
     "--retry --yes --state done": /can be retried/,
   };
   for (const [words, message] of Object.entries(wrong)) {
@@ -51,7 +58,7 @@ test("a bulk command prints the count, and changes nothing without a yes", async
   await bring("a1", "done");
   await bring("a2", "waiting");
   const asking = (answer: () => string | Promise<string>) =>
-    commandFor(system)("workflow fate --delete --prefix a --text", { answer });
+    commandFor(system)("workflow fate --delete --prefix a --allow-partial --text", { answer });
   for (const typed of ["", "\n", "n\n", "yes, but\n"]) {
     assert.equal(await asking(() => typed).code, 1);
   }

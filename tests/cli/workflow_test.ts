@@ -139,7 +139,7 @@ test("pulsing workflow refuses flags that would be ignored", async () => {
       "refund a --send x",
       "refund a --retry --limit 1",
       "refund a --force",
-      "refund --paused --counts",
+      "refund --limit 1 --counts",
       "refund --paused --retry",
       "refund a --delete --force",
     ],

@@ -119,8 +119,8 @@ for (const backend of ["sqlite", "memory"] as const) {
     const list = "view=workflows&name=w";
     const texts = {
       "view=overview": /Paused runs workflow w 2 runs. .*a <b>bug/,
-      [list]: /fine waiting .* b paused .*a <b>bug/,
-      [`${list}&state=paused`]: /waiting 3 .* Time b paused .* a paused .*a <b>bug/,
+      [list]: /fine waiting .* b .* paused .*a <b>bug/,
+      [`${list}&state=paused`]: /waiting 3 .* Time b .* paused .* a .* paused .*a <b>bug/,
       [`${list}&key=a`]: / paused Paused .*a <b>bug/,
     };
     for (const [query, expected] of Object.entries(texts)) {

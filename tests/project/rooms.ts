@@ -117,6 +117,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
 
     "lib/services/entity/key.ts",
     "lib/services/entity/export/entity_management.ts",
+    "lib/services/entity/export/management.ts",
     "lib/services/entity/export/exported_entities.ts",
     "lib/services/entity/aws_cron.ts",
     "lib/services/entity/workflow_support.ts",
@@ -162,6 +163,8 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/services/entity/entity_types.ts",
     "lib/services/entity/stored_collections.ts",
     "lib/services/entity/key.ts",
+    "lib/services/entity/export/entity_management.ts",
+    "lib/services/entity/export/management.ts",
     "lib/services/workflow/workflow.ts",
     "lib/services/workflow/run_handle.ts",
   ],
@@ -183,6 +186,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/services/workflow/workflow.ts",
     "lib/services/workflow/run_handle.ts",
     "lib/services/workflow/workflow_types.ts",
+    "lib/services/workflow/run_class.ts", // to load the listing of runs
     "lib/services/queue/bucket_name.ts",
     "transports/port/request_target.ts",
   ],
@@ -255,6 +259,8 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/services/entity/entity.ts",
     "lib/services/entity/key.ts",
     "lib/services/entity/export/entity_management.ts",
+    "lib/services/entity/bulk_changes.ts",
+    "lib/services/workflow/bulk_runs.ts",
 
     "lib/actors/actor",
     "lib/actors/system",

@@ -3,7 +3,6 @@
 import assert from "node:assert/strict";
 import * as pul from "../../mod.ts";
 import { Relations } from "../../lib/services/workflow/run/relations.ts";
-import { changeListedRun } from "../../lib/operations/queries/run_steering.ts";
 import { replaced } from "../entity/check/planting.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, fail, ONCE, pause } from "./rig.ts";
@@ -49,11 +48,8 @@ test("a bulk delete deletes the descendants of a waiting run", async () => {
   await team.started("parent");
   await team.cluster.advance(1_000);
   const { system } = team.cluster.at(0);
-  const [row] = await Array.fromAsync(pul.workflow("parent").list({ system }));
-  const filter = { state: ["waiting"] } as const;
-  const change = { workflow: "parent", verb: "delete", filter, force: false, timeoutMs: 9_000 };
-  const deleting = changeListedRun(system, Object(row), Object(change));
-  assert.equal(await team.cluster.run(deleting), "changed");
+  const result = await pul.workflow("parent").deleteAll({ state: "waiting", system });
+  assert.deepEqual(result, { changed: 1, skipped: 0, refused: [] });
   assert.deepEqual(await stored(team), []);
 });
 

@@ -22,7 +22,7 @@ export function declareFates(system: pul.ActorSystem, storage: Storage): Fates {
   const repaired = new Set<string>();
   const runs = pul.workflow("fate", async (run, fate: Fate) => {
     if (fate === "waiting") await run.waitFor("go");
-    assert.ok(fate !== "failed" || repaired.has(`${run.id}`));
+    if (fate === "failed" && !repaired.has(`${run.id}`)) throw new Error(`${run.id} is broken`);
   }, { ...storage, system });
   const bring = async (id: pul.EntityKey, fate: Fate) => {
     const run = runs.at(id);
@@ -41,13 +41,16 @@ export function startNode(logger: pul.Logger = pul.silentLogger): Promise<pul.Ac
 export async function assertFound(runs: pul.Workflows<never>): Promise<void> {
   const ids = await Array.fromAsync(runs.keys());
   const all = await Promise.all(ids.map(async (id) => {
-    const { state, startedAt, endedAt } = await runs.at(id).status({ lastSteps: 0 });
-    return { id, state, startedAt: startedAt!, ...(endedAt !== undefined && { endedAt }) };
+    const { state, startedAt, endedAt, error } = await runs.at(id).status({ lastSteps: 0 });
+    const end = { ...(endedAt !== undefined && { endedAt }), ...(state === "failed" && { error }) };
+    return { id, state, startedAt: startedAt!, ...end };
   }));
   all.reverse().sort((one, other) => other.startedAt - one.startedAt); // ties by key, descending
-  for (const prefix of [undefined, [], ["acme"], ["acme", "1"], ['a"\0'], "text", "te", "none"]) {
+  for (const prefix of [undefined, [], ["acme"], ["acme", "1"], ['a"\0'], "acme", "te", "none"]) {
     const start = prefix === undefined ? "" : JSON.stringify(prefix).slice(0, -1);
-    const within = all.filter(({ id }) => JSON.stringify(id).startsWith(start));
+    const within = all.filter(({ id }) =>
+      JSON.stringify(id).startsWith(start) || (Array.isArray(id) && id[0] === prefix)
+    );
     const counts: Record<string, number> = { ...NO_RUNS };
     for (const { state } of within) counts[state]!++;
     assert.deepEqual(await runs.counts(prefix ? { prefix } : {}), counts, start);
@@ -57,6 +60,34 @@ export async function assertFound(runs: pul.Workflows<never>): Promise<void> {
       assert.deepEqual(await list(), expected, `${start} ${state}`);
       assert.deepEqual(await list({ after: expected[0], limit: 2 }), expected.slice(1, 3));
     }
+    if (prefix?.length !== 0) await assertFoundByEnds(runs, prefix, within);
+  }
+}
+
+/** The first instant of a time belongs to it, and the last one does not. */
+async function assertFoundByEnds(
+  runs: pul.Workflows<never>,
+  prefix: pul.RunFilter["prefix"],
+  rows: readonly Pick<pul.RunRow, "id" | "startedAt" | "endedAt">[],
+): Promise<void> {
+  const ends = rows.flatMap(({ endedAt }) => endedAt ?? []).sort((one, other) => one - other);
+  const [endedAfter = 0, endedBefore = 0] = [0.1, 0.6].map((at) =>
+    ends[Math.floor(at * ends.length)]
+  );
+  for (
+    const times of [{ endedAfter }, { endedBefore }, {
+      endedAfter,
+      endedBefore: new Date(endedBefore),
+    }]
+  ) {
+    const { endedAfter: from = 0, endedBefore: until = Infinity } = times as pul.RunFilter;
+    const expected = rows.filter(({ endedAt = NaN }) => endedAt >= +from && endedAt < +until);
+    const list = (more = {}) => Array.fromAsync(runs.list({ prefix, ...times, ...more }));
+    assert.deepEqual(await list(), expected);
+    assert.deepEqual(await list({ after: expected[0], limit: 2 }), expected.slice(1, 3));
+    const { done, failed, cancelled, ...open } = await runs.counts({ prefix, ...times });
+    assert.equal(done + failed + cancelled, expected.length);
+    assert.deepEqual(open, { queued: 0, running: 0, waiting: 0 });
   }
 }
 

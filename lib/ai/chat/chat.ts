@@ -8,6 +8,7 @@
 
 import type * as ai from "ai";
 import { DECLARED_AS, entity, servicesOf } from "../../services/entity/entity.ts";
+import { deleteByFirstPart } from "../../services/entity/export/management.ts";
 import { isPulsingError } from "../../base/errors.ts";
 import { HttpError } from "../../http/http_error.ts";
 import {
@@ -174,6 +175,17 @@ export function chat(
       checkOptions("at", given, { system: anything });
       const services = () => servicesOf(given.system, storage.system);
       return new Handle(new UserChat([user, chatId], { parts, services }));
+    },
+    async deleteAll(given) {
+      const services = servicesOf(given?.system, storage.system);
+      const access = { parts, services: () => services };
+      // A user's list of chats may lag behind the conversations, so it goes by their keys.
+      return await deleteByFirstPart(
+        `chat-${name}`,
+        services,
+        given,
+        ([user = "", chatId = ""]) => new UserChat([user, chatId], access).delete(),
+      );
     },
     async [Symbol.asyncDispose]() {
       disposal.abort();

@@ -6,6 +6,10 @@
  */
 
 import type * as ai from "ai";
+import type {
+  BulkResult,
+  DeleteAllOptions,
+} from "../../services/entity/export/entity_management.ts";
 import type { EntityAtOptions } from "../../services/entity/entity_types.ts";
 import type {
   Workflow,
@@ -282,4 +286,11 @@ export interface Chat<Message extends UIMessage = UIMessage> extends AsyncDispos
    * @throws {TypeError} The user or the id is empty or too long, or has control characters.
    */
   at(user: string, chatId: string, options?: EntityAtOptions): ChatHandle<Message>;
+  /**
+   * Deletes all chats of some users, each as its `$delete` does. `["ann"]` selects exactly one user,
+   * and `"acme/"` those whose ids begin with that. The call is not stored, so repeat it after a crash.
+   *
+   * @throws {TypeError} The prefix is missing or empty, or needs `allowPartial`.
+   */
+  deleteAll(options: DeleteAllOptions): Promise<BulkResult>;
 }

@@ -16,7 +16,6 @@ import {
   type EntityClass,
   entityClasses,
   findClass,
-  keysMatching,
   parseKey,
   parsePrefixes,
   shownKey,
@@ -142,34 +141,20 @@ function wanted(classes: readonly string[], name: string | undefined): readonly 
   throw notInStorage("entities of", name, classes);
 }
 
-/**
- * The keys to export. An export has one prefix, so plain text stands for the array keys only if no
- * string key matches it.
- */
-async function exportedKeys(found: Found): Promise<KeysOptions> {
-  const { args, system, entities, output, terminal: { signal } } = found;
-  const [first, second] = parsePrefixes(args.text("prefix"));
-  if (first === undefined) return { system, signal };
-  const chosen = { system, signal, prefix: first };
-  if (second === undefined) return chosen;
-  const arrays = { system, signal, prefix: second };
-  if (await isEmpty(entities.keys(chosen))) return arrays;
-  if (await isEmpty(entities.keys(arrays))) return chosen;
-  output.note(`Only string keys are exported. For the lists, use --prefix '${shownKey(second)}'.`);
-  return chosen;
-}
-
-async function isEmpty(keys: AsyncIterable<unknown>): Promise<boolean> {
-  for await (const _ of keys) return false;
-  return true;
+/** The options of `keys` and `export` for the flag `--prefix`. */
+function selectedKeys({ args, system, terminal: { signal } }: Found): KeysOptions {
+  const typed = args.text("prefix");
+  return { system, signal, ...(typed && { prefix: parseKey(typed) }) };
 }
 
 async function list(found: Found): Promise<void> {
-  const { args, system, entities, output, terminal: { signal } } = found;
+  const { args, entities, output } = found;
   const limit = args.integer("limit", Infinity);
+  const prefixes = parsePrefixes(args.text("prefix")); // a string in quotes matches no array
   let listed = 0;
   await output.gather(async () => {
-    for await (const key of keysMatching(entities, args.text("prefix"), { system, signal })) {
+    for await (const key of entities.keys(selectedKeys(found))) {
+      if (!prefixes.some((one) => JSON.stringify(key).startsWith(one))) continue;
       await output.result(key, () => [[shownKey(key)]]);
       listed++;
       if (listed === limit) break;
@@ -239,7 +224,7 @@ async function exportTo(found: Found): Promise<void> {
   const { system } = direct ?? found;
   const call = { timeoutMs, signal: terminal.signal };
   const [{ awake = 0, asleep = 0 } = {}] = await entityClasses(system, call, (one) => one === name);
-  const keys = await exportedKeys({ ...found, system });
+  const keys = selectedKeys({ ...found, system });
   let done: TransferProgress = { entities: 0, bytes: 0 };
   {
     using progress = new Progress(found);

@@ -33,7 +33,11 @@ import {
 } from "../../operations/queries/workflow_queries.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { workflow as workflowNamed } from "../../services/workflow/workflow.ts";
-import type { RunStatus, WorkflowRun } from "../../services/workflow/workflow_types.ts";
+import type {
+  ListedState,
+  RunStatus,
+  WorkflowRun,
+} from "../../services/workflow/workflow_types.ts";
 import { type Action, chooseAction } from "../action.ts";
 import { type Command, type CommandVisitor, type Invocation, withoutHosts } from "../command.ts";
 import { CommandError } from "../exit_codes.ts";
@@ -69,7 +73,7 @@ const ACTIONS = {
     flags: ["retry", "from", "only-item", "keep", "repeat", "force", "yes"],
   },
   delete: { run: remove, words: 2, flags: ["delete", "yes"] },
-  counts: { run: count, words: 1, flags: ["counts", "prefix"], isReading: true },
+  counts: { run: count, words: 1, flags: ["counts", ...FILTERS], isReading: true },
   show: { run: show, words: 2, flags: ["limit", "full"], isReading: true },
   list: { run: list, words: 1, flags: [...FILTERS, "limit"], isReading: true },
 } satisfies Record<string, Action<Found>>;
@@ -82,16 +86,23 @@ export const workflow: Command = {
   usage: "[name] [id]",
   summary: "List, show, answer, retry, cancel or delete the runs of a workflow",
   details:
-    "Without a name, lists the workflows, and the next run of each schedule. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors, and for an agent what its model has said, and its tokens. An id is a word, or a JSON list of strings. Without an id, --retry, --cancel and --delete work on all runs that match --state, --prefix, --paused and --older-than. They need at least one of these filters, print the count, and ask before they begin.",
+    "Without a name, lists the workflows, and the next run of each schedule. With one, lists its runs, the newest first; with an id, shows that run with its arguments, steps, results and errors, and for an agent what its model has said, and its tokens. An id is a word, or a JSON list of strings. Without an id, --retry, --cancel and --delete work on all runs that match --state, --prefix, --paused, --ended-after and --ended-before. They need at least one of these filters, print the count, and ask before they begin.",
   flags: {
     state: { value: "a,b", help: `Only the runs in these states: ${RUN_STATES.join(", ")}` },
     paused: { help: "Only the runs that do not fit their code; a list has the reasons" },
     prefix: { value: "id", help: "Only the runs of this tenant, or with this id prefix" },
-    "older-than": {
-      value: "time",
-      help: "Only the runs that ended longer ago than this, such as 30d",
+    "allow-partial": {
+      help:
+        "Let a change of many runs take ids that only begin with --prefix, such as acme-corp for acme",
     },
-    counts: { help: "Count the runs in each state" },
+    "ended-after": {
+      value: "time",
+      help:
+        "Only the runs that ended at this time or later: an age such as 24h, or a date such as 2027-01-31",
+    },
+    "ended-before": { value: "time", help: "Only the runs that ended before this time" },
+    "older-than": { value: "age", help: "The same as --ended-before with an age, such as 30d" },
+    counts: { help: "Count the runs that match, by state" },
     limit: {
       value: "n",
       help: "Show the newest n runs, or the last n steps; default 100 in a table",
@@ -137,7 +148,7 @@ export const workflow: Command = {
   },
   changes: ["send", "cancel", "retry", "delete"],
   notes: [
-    "Listing wakes no runs. --older-than uses the clock of this machine.",
+    "Listing wakes no runs. An age uses the clock of this machine. A date or time is in UTC, unless it has an offset, as in 2027-01-31T09:00+01:00.",
     "--cancel does not wait for the clean-up, and fails if the run is done or has failed. Without --force, it affects a paused run only when that continues.",
     "--paused reads all runs, except on SQLite and PostgreSQL. If counting the paused runs takes over half a second, the command shows the metric pulsing_workflow_paused instead, which can lag.",
     "--retry of a paused run waits up to 5 s to see whether it continues.",
@@ -160,6 +171,8 @@ export const workflow: Command = {
     "Repair one item of a batch, and send its summary again":
       "workflow payouts may --retry --from 'pay#=bob' --keep 'read page' --repeat summary",
     "Retry all runs that have failed": "workflow refund --retry --state failed",
+    "Retry what has failed for one tenant within a day":
+      "workflow refund --retry --prefix acme --ended-after 24h",
     "Delete old runs from a script": "workflow refund --delete --older-than 30d --yes",
   },
   async run(invocation) {
@@ -223,6 +236,7 @@ function actionOf(invocation: Invocation): Action<Found>["run"] {
     throw new CommandError("usage", "Cannot use --only-item alone: name the failed item in --from");
   }
   choicesOf(invocation);
+  filterOf(invocation);
   const verb = BULK_VERBS.find((one) => args.has(one));
   if (verb === undefined || words.length !== 1) {
     return chooseAction<Found>(ACTIONS, invocation, nouns).run;
@@ -233,14 +247,15 @@ function actionOf(invocation: Invocation): Action<Found>["run"] {
   }
   const request = bulkRequest(verb, invocation);
   const run = (found: Found) => runBulk({ ...found, ...request });
-  const bulk = { run, words: 1, flags: [...ACTIONS[verb].flags, ...FILTERS] };
+  const bulk = { run, words: 1, flags: [...ACTIONS[verb].flags, ...FILTERS, "allow-partial"] };
   return chooseAction<Found>({ ...ACTIONS, [verb]: bulk }, invocation, nouns).run;
 }
 
 async function list(found: Found): Promise<void> {
   const { args, system, name, output, terminal: { clock } } = found;
   const limit = limitOf(found);
-  const runs = runRows(system, name, { ...filterOf(found), limit, showsPauses: !output.isJson });
+  const detailed: ListedState[] = output.isJson ? ["failed"] : ["failed", "waiting"];
+  const runs = runRows(system, name, { ...filterOf(found), limit, detailed });
   if (output.isJson) {
     let running: Stateful[] = [];
     await output.gather(async () => {
@@ -262,8 +277,9 @@ async function list(found: Found): Promise<void> {
   }
 }
 
-async function count({ args, system, name, output, terminal: { signal } }: Found): Promise<void> {
-  const counts = await runCounts(system, name, { prefix: args.text("prefix"), signal });
+async function count(found: Found): Promise<void> {
+  const { system, name, output } = found;
+  const counts = await runCounts(system, name, filterOf(found));
   await output.result(counts, (width) => countTable(counts, width));
 }
 

@@ -11,34 +11,34 @@
 import { isPulsingError } from "../../base/errors.ts";
 import { parseKey, shownKey } from "../../operations/queries/entity_queries.ts";
 import { RUN_STATES, runRows, type TypedFilter } from "../../operations/queries/run_lists.ts";
-import { changeListedRun, type Verb } from "../../operations/queries/run_steering.ts";
 import { findWorkflow, shownState } from "../../operations/queries/workflow_queries.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { changeEach, isPartialMatch } from "../../services/entity/bulk_changes.ts";
+import {
+  changeListedRun,
+  inOrder,
+  remainingPause,
+  statesFor,
+  type Verb,
+  VERBS,
+} from "../../services/workflow/bulk_runs.ts";
 import { checkRetryOptions } from "../../services/workflow/run_handle.ts";
 import type { ListedState, RetryOptions, RunRow } from "../../services/workflow/workflow_types.ts";
+import { misused } from "../arguments.ts";
 import type { Invocation } from "../command.ts";
 import { CommandError, UNCHANGED } from "../exit_codes.ts";
 import { linesOf } from "../input_values.ts";
 import { Progress } from "../progress.ts";
 
+const TIMES = ["ended-after", "ended-before", "older-than"];
+
 /** The flags that select runs. */
-export const FILTERS: readonly string[] = ["state", "prefix", "paused", "older-than"];
-
-const OPEN_STATES: readonly ListedState[] = ["queued", "running", "waiting"];
-
-/** How many runs are changed at a time. The others wait in the list. */
-const MAX_IN_FLIGHT = 64;
+export const FILTERS: readonly string[] = ["state", "prefix", "paused", ...TIMES];
 
 const AFTER_ERRORS =
   "A change that has timed out may have been stored. Repeat the command for the rest, " +
   "with --keep, --repeat or --force if an error asks for that.";
-
-/** Each verb's participle, and the states of the runs that it can change. */
-const VERBS: Record<Verb, { readonly done: string; readonly states: readonly ListedState[] }> = {
-  retry: { done: "retried", states: ["failed", "waiting"] }, // a paused run is waiting
-  cancel: { done: "cancelled", states: OPEN_STATES },
-  delete: { done: "deleted", states: RUN_STATES },
-};
 
 /** A checked command line. */
 export interface BulkRequest {
@@ -51,13 +51,19 @@ type Tally = Record<"changed" | "skipped" | "paused" | "errors" | "left", number
 
 /** Reads the flags that select runs. */
 export function filterOf({ args, terminal: { clock, signal } }: Invocation): BulkRequest["filter"] {
+  const now = clock.wallTime();
   const ageMs = args.durationMs("older-than", 0);
+  if (ageMs > 0 && args.has("ended-before")) {
+    throw misused("older-than", "it means the same as --ended-before, use one of them");
+  }
+  const endedAfter = args.time("ended-after", now);
+  const endedBefore = ageMs > 0 ? now - ageMs : args.time("ended-before", now);
+  if (Number(endedAfter) > Number(endedBefore)) {
+    throw misused("ended-after", "it is later than the time before which the runs must have ended");
+  }
+  const state = args.choices("state", RUN_STATES) ?? RUN_STATES;
   const paused = args.has("paused") || undefined;
-  const state = (args.choices("state", RUN_STATES) ?? RUN_STATES)
-    .filter((one) => !paused || one === "waiting")
-    .filter((one) => ageMs === 0 || !OPEN_STATES.includes(one));
-  const endedBefore = ageMs === 0 ? undefined : Math.max(0, Math.floor(clock.wallTime() - ageMs));
-  return { state, prefix: args.text("prefix"), paused, endedBefore, signal };
+  return { state, prefix: args.text("prefix"), paused, endedAfter, endedBefore, signal };
 }
 
 /** @throws {TypeError} A name is in both `--keep` and `--repeat`. */
@@ -73,23 +79,23 @@ export function choicesOf({ args }: Invocation): Pick<RetryOptions, "keep" | "re
  */
 export function bulkRequest(verb: Verb, invocation: Invocation): BulkRequest {
   const { args, terminal } = invocation;
-  const misused = (why: string) => new CommandError("usage", `Cannot use --${verb}: ${why}`);
   if (!FILTERS.some((flag) => args.has(flag))) {
-    throw misused(`expected a run id, or one of --${FILTERS.join(", --")}`);
+    throw misused(verb, `expected a run id, or one of --${FILTERS.join(", --")}`);
   }
   const repeated = FILTERS.find((flag) => args.all(flag).length > 1);
-  if (repeated) throw misused(`--${repeated} is given twice`);
+  if (repeated) throw misused(verb, `--${repeated} is given twice`);
   const filter = filterOf(invocation);
   if (filter.prefix !== undefined && parseKey(filter.prefix).length === 0) {
-    throw misused("--prefix is empty");
+    throw misused(verb, "--prefix is empty");
   }
-  const state = filter.state.filter((one) => VERBS[verb].states.includes(one));
+  const state = statesFor(verb, filter);
   if (state.length === 0) {
-    const hint = args.has("older-than") ? ", --older-than selects runs that have ended" : "";
-    throw misused(`no run that matches these filters can be ${VERBS[verb].done}${hint}`);
+    const time = TIMES.find((flag) => args.has(flag));
+    const hint = time ? `, --${time} selects runs that have ended` : "";
+    throw misused(verb, `no run that matches these filters can be ${VERBS[verb].done}${hint}`);
   }
   if (!args.has("yes") && !terminal.isInteractive?.()) {
-    throw misused("there is no terminal to confirm on, add --yes");
+    throw misused(verb, "there is no terminal to confirm on, add --yes");
   }
   return { verb, filter: { ...filter, state } };
 }
@@ -99,6 +105,7 @@ export async function runBulk(bulk: Bulk): Promise<void> {
   const { verb, output } = bulk;
   output.leftBehind = UNCHANGED;
   const rows = await select(bulk);
+  refusePartialMatches(bulk, rows);
   if (rows.length > 0) await confirm(bulk, rows);
   output.leftBehind = "Some runs may be changed already. Repeat the command for the rest.";
   const tally = { changed: 0, skipped: 0, paused: 0, errors: 0, left: rows.length };
@@ -123,12 +130,25 @@ async function select(bulk: Bulk): Promise<RunRow[]> {
   const { system, name, verb, filter } = bulk;
   using progress = new Progress(bulk);
   const rows: RunRow[] = [];
-  for await (const row of runRows(system, name, { ...filter, showsPauses: verb !== "delete" })) {
+  const detailed = verb === "delete" ? [] : ["waiting" as const];
+  for await (const row of runRows(system, name, { ...filter, detailed })) {
     if (verb !== "retry" || shownState(row) !== "waiting") rows.push(row);
     progress.show(`${rows.length} found`, NaN);
   }
-  // Retried runs queue in their old order. Other verbs empty the queue before they free slots.
-  return verb === "retry" ? rows.reverse() : rows;
+  return rows;
+}
+
+/** @throws {CommandError} The prefix ends within the name in an id, which may be another tenant's. */
+function refusePartialMatches({ args, filter }: Bulk, rows: readonly RunRow[]): void {
+  const prefix = filter.prefix && parseKey(filter.prefix);
+  const rule = { prefix, allowPartial: args.has("allow-partial") };
+  const other = rows.find(({ id }) => isPartialMatch(id, rule));
+  if (other === undefined) return;
+  throw misused(
+    "prefix",
+    `it also matches "${other.id}". Write '${JSON.stringify([prefix])}' to match whole parts, ` +
+      'end it with "/" or ":", or add --allow-partial',
+  );
 }
 
 async function confirm(bulk: Bulk, rows: readonly RunRow[]): Promise<void> {
@@ -150,38 +170,31 @@ async function confirm(bulk: Bulk, rows: readonly RunRow[]): Promise<void> {
 async function changeAll(bulk: Bulk, rows: readonly RunRow[], tally: Tally): Promise<void> {
   const { system, name, verb, filter, args, output, timeoutMs, terminal: { signal } } = bulk;
   const force = args.has("force");
-  const change = { workflow: name, verb, filter, force, ...choicesOf(bulk), timeoutMs };
-  using progress = new Progress(bulk);
-  const work = async (queue: Iterable<RunRow>) => {
-    for (const row of queue) {
-      signal.throwIfAborted();
-      tally.left--;
-      try {
-        const outcome = await changeListedRun(system, row, change);
-        tally[outcome]++;
-      } catch (thrown) {
-        tally.errors++;
-        progress.clear();
-        output.error(thrown, `  run: ${shownKey(row.id)}`, { id: row.id });
-        // Without a host, each of the remaining runs would wait for its timeout.
-        const hasAnswered = isPulsingError(thrown, "wrong-state");
-        if (!hasAnswered) await findWorkflow(system, name, { timeoutMs, signal });
-      }
-      progress.show(`${tally.left} of ${rows.length} left`, 1 - tally.left / rows.length);
-    }
+  const services = hostOf(system);
+  const change = { name, services, verb, filter, force, ...choicesOf(bulk), timeoutMs };
+  const outcomeOf = async (row: RunRow) => {
+    if (!await changeListedRun(change, row)) return "skipped";
+    return await remainingPause(change, row) ? "paused" : "changed";
   };
-  for (const generation of parentsFirst(rows)) {
-    const queue = generation.values();
-    const workers = Array.from({ length: MAX_IN_FLIGHT }, () => work(queue));
-    await Promise.allSettled(workers);
-    await Promise.all(workers); // throws the first failure
+  using progress = new Progress(bulk);
+  const changeAndCount = async (row: RunRow) => {
+    tally.left--;
+    try {
+      const outcome = await outcomeOf(row);
+      tally[outcome]++;
+    } catch (thrown) {
+      tally.errors++;
+      progress.clear();
+      output.error(thrown, `  run: ${shownKey(row.id)}`, { id: row.id });
+      // Without a host, each of the remaining runs would wait for its timeout.
+      const hasAnswered = isPulsingError(thrown, "wrong-state");
+      if (!hasAnswered) await findWorkflow(system, name, { timeoutMs, signal });
+    }
+    progress.show(`${tally.left} of ${rows.length} left`, 1 - tally.left / rows.length);
+  };
+  for (const generation of inOrder(verb, rows)) {
+    await changeEach(generation, changeAndCount, signal);
   }
-}
-
-/** Groups runs by their depth. A parent would react to the end of its child, usually by failing. */
-function parentsFirst(rows: readonly RunRow[]): RunRow[][] {
-  const byDepth = Map.groupBy(rows, ({ id, parent }) => parent === undefined ? 0 : id.length);
-  return [...byDepth].sort(([one], [other]) => one - other).map(([, generation]) => generation);
 }
 
 /** `matched: 3, deleted: 2, skipped: 1`, without the figures that are 0. */

@@ -9,6 +9,7 @@ import { shownKey } from "../../operations/queries/entity_queries.ts";
 import { age } from "../../operations/queries/number_formats.ts";
 import { RUN_STATES } from "../../operations/queries/run_lists.ts";
 import {
+  failureText,
   nextRunText,
   pauseText,
   RUN_TONES,
@@ -40,14 +41,15 @@ export function workflowTable(rows: readonly WorkflowRow[], width: number): Line
   return table(hasSchedule ? [...WORKFLOW_COLUMNS, NEXT_RUN] : WORKFLOW_COLUMNS, rows, width);
 }
 
-/** A paused run has its reason below it, which is never cut. */
+/** A paused run has its reason below it, and a failed one its error. Neither is cut to the width. */
 export function runTable(rows: readonly RunRow[], now: number, width: number): Line[] {
   const id: Column<RunRow> = { title: "RUN", rank: 0, cell: ({ id }) => shownKey(id) };
   if (rows.length === 0) return [["No runs."]];
   const [titles = [], ...lines] = table([id, ...spanColumns(now)], rows, width);
   const runLines = lines.flatMap((line, at) => {
-    const paused = rows[at]?.paused;
-    return paused ? [line, ["  ", toned("bad", pauseText(paused, now))]] : [line];
+    const row = rows[at];
+    const reason = row?.paused ? pauseText(row.paused, now) : row && failureText(row);
+    return reason ? [line, ["  ", toned("bad", reason)]] : [line];
   });
   return [titles, ...runLines];
 }

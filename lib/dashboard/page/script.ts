@@ -97,9 +97,18 @@ function show(answer) {
   }
   morph(content, template.content);
   if (select?.isConnected) keepChoice(select, chosen);
+  fillTimes(":not(:focus)");
   version = answer.version;
   const trouble = content.querySelector(".states .bad") ?? content.querySelector(".states .warn");
   document.title = trouble ? trouble.textContent + " | Pulsing" : "Pulsing";
+}
+
+/** The URL has times as milliseconds, and their inputs show them in the viewer's zone. */
+function fillTimes(selector = "") {
+  for (const input of content.querySelectorAll("[type=datetime-local]" + selector)) {
+    const at = new Date(Number(new URLSearchParams(location.search).get(input.name) || NaN));
+    input.valueAsNumber = 6e4 * (Math.floor(at / 6e4) - at.getTimezoneOffset());
+  }
 }
 
 /** A call must not go to another node because the list has changed. */
@@ -140,6 +149,7 @@ function arrive() {
   calling?.abort();
   const place = new URLSearchParams(location.search);
   for (const input of content.querySelectorAll("[type=search]")) input.value = place.get(input.name);
+  fillTimes();
   schedule(0);
 }
 
@@ -257,9 +267,11 @@ addEventListener("click", (event) => {
   arrive();
 });
 addEventListener("input", ({ target }) => {
-  if (target.type !== "search") return;
+  const isTime = target.type === "datetime-local";
+  if (target.type !== "search" && !isTime) return;
   const place = new URLSearchParams(location.search);
-  place.set(target.name, target.value);
+  place.set(target.name, isTime ? Date.parse(target.value) || "" : target.value);
+  place.delete("after");
   history.replaceState(null, "", "?" + place);
   schedule(TYPING_MS);
 });

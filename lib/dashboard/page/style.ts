@@ -73,6 +73,8 @@ main, .split, .tiles { display: grid; grid-template-columns: minmax(0, 1fr); gap
   justify-content: space-between; padding: 14px var(--pad) 10px; }
 .aside { display: flex; flex-wrap: wrap; align-items: center; gap: 12px; color: var(--muted); font-size: 13px; }
 .aside input { width: 250px; color: var(--text); }
+.aside label { display: flex; align-items: center; gap: 6px; white-space: nowrap; }
+.aside label input { width: auto; }
 .empty { padding: 22px var(--pad) 32px; color: var(--muted); text-align: center; overflow-wrap: anywhere; }
 .aside button { color: var(--text); }
 .note { display: flex; flex-wrap: wrap; gap: 4px 20px; padding: 10px var(--pad); border-top: 1px solid var(--line);
@@ -215,6 +217,10 @@ output { flex-basis: 100%; }
   .tile p { flex-direction: column; min-height: 54px; }
   .tile b { line-height: 1.2; }
   .aside:has(input), .aside input, .call input { flex: 100%; }
+  .aside label { flex: 100%; justify-content: space-between; }
+  .aside label input { flex: 0 1 68%; min-width: 0; }
+  .reason { display: -webkit-box; -webkit-box-orient: vertical; -webkit-line-clamp: 3; white-space: normal;
+    overflow-wrap: anywhere; }
   .entry { grid-template-columns: auto minmax(0, 1fr); }
   .entry > :last-child { grid-column: 2; }
   .job { grid-template-columns: auto minmax(0, 1fr) auto; gap: 4px 12px; }

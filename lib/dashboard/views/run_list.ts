@@ -12,6 +12,7 @@ import { parseKey, shownKey } from "../../operations/queries/entity_queries.ts";
 import { count, counted, sum } from "../../operations/queries/number_formats.ts";
 import { RUN_STATES, runOverview } from "../../operations/queries/run_lists.ts";
 import {
+  failureText,
   RUN_TONES,
   shownState,
   type Stateful,
@@ -27,11 +28,7 @@ import type { Scene } from "../view.ts";
 /** The runs on one page. */
 const PAGE_ROWS = 100;
 
-const REASON: Column<RunRow> = {
-  title: "Reason",
-  kind: "prose minor",
-  cell: (run) => run.paused?.error,
-};
+const REASON: Column<RunRow> = { title: "Reason", kind: "prose minor", cell: reasonOf };
 
 export async function runsCard(
   { system, location: given, timeoutMs }: Scene,
@@ -41,7 +38,19 @@ export async function runsCard(
   const state = RUN_STATES.find((one) => one === location.state);
   const after = positionIn(location.after);
   const paused = location.state === "paused" || undefined;
-  const filter = { prefix: location.prefix, state, paused, after, limit: PAGE_ROWS + 1, timeoutMs };
+  const endedAfter = timeIn(location.endedAfter);
+  const endedBefore = timeIn(location.endedBefore);
+  const { prefix } = location;
+  const filter = {
+    prefix,
+    state,
+    paused,
+    endedAfter,
+    endedBefore,
+    after,
+    limit: PAGE_ROWS + 1,
+    timeoutMs,
+  };
   const { rows, counts, scanned, isCutShort } = await runOverview(system, name, filter);
   const shown = rows.slice(0, PAGE_ROWS);
   const last = rows.length > PAGE_ROWS ? shown.at(-1) : undefined;
@@ -50,7 +59,7 @@ export async function runsCard(
     last && link({ ...location, after: `${last.startedAt} ${shownKey(last.id)}` }, "Older"),
   ];
   const columns = columnsOf(name, hostOf(system).clock.wallTime());
-  if (shown.some((row) => row.paused)) columns.splice(2, 0, REASON);
+  if (shown.some(reasonOf)) columns.splice(2, 0, REASON);
   const flags = paused ? "--paused" : `--state ${state ?? "failed"}`;
   const command = markup`<code>pulsing workflow ${name} ${flags}</code>`;
   const body = [
@@ -63,9 +72,13 @@ export async function runsCard(
       command,
     ]),
     isCutShort &&
-    note(["There was no time to check all waiting runs. For the rest, use ", command]),
+    note(["There was no time to check all runs. For the rest, use ", command]),
   ];
-  return card(`Runs of ${name}`, body, search(location, "prefix", "Tenant, or start of an id"));
+  return card(`Runs of ${name}`, body, [
+    timeInput("endedAfter", "Ended after"),
+    timeInput("endedBefore", "Ended before"),
+    search(location, "prefix", "Tenant, or start of an id"),
+  ]);
 }
 
 /** The state of a run, in its colour. */
@@ -95,11 +108,32 @@ function stateLinks(location: ViewLocation, counts: RunCounts | undefined): Html
 function columnsOf(name: string, now: number): Column<RunRow>[] {
   const linkOf = (key: string) => link({ view: "workflows", name, key }, key);
   return [
-    { title: "Run", cell: ({ id }) => linkOf(shownKey(id)) },
+    { title: "Run", cell: (run) => [linkOf(shownKey(run.id)), narrowReasonOf(run)] },
     { title: "State", cell: statePill },
     { title: "Started", kind: "number minor", cell: ({ startedAt }) => time(startedAt) },
     { title: "Time", kind: "number", cell: (run) => timeTaken(run, now) },
   ];
+}
+
+/** Why a run is paused, or has failed. */
+function reasonOf(run: RunRow): string | undefined {
+  return run.paused?.error ?? failureText(run);
+}
+
+/** A phone has no room for the column of reasons, so it shows them below the ids. */
+function narrowReasonOf(run: RunRow): Part {
+  const reason = reasonOf(run);
+  return reason !== undefined && markup`<small class="narrow reason">${reason}</small>`;
+}
+
+/** An input for a time of the location. The page's script converts it from the viewer's zone. */
+function timeInput(field: "endedAfter" | "endedBefore", label: string): Html {
+  return markup`<label>${label}<input type="datetime-local" name="${field}"></label>`;
+}
+
+/** Reads a time of a URL. */
+function timeIn(text: string): number | undefined {
+  return /^-?\d{1,16}$/.test(text) ? Number(text) : undefined;
 }
 
 /** Reads `<startedAt> <id>` of a URL. */

@@ -8,7 +8,10 @@ import type { EntityKey } from "../../actors/actor/entity_context.ts";
 import { checkOptions, integer } from "../../base/options.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
-import { RUN_FILTER, workflow } from "../../services/workflow/workflow.ts";
+import { hostOf } from "../../actors/system/services/service_host.ts";
+import { prefixText } from "../../services/entity/key.ts";
+import { workflowCode } from "../../services/workflow/run_class.ts";
+import { readFilter, RUN_FILTER } from "../../services/workflow/workflow.ts";
 import type { RunFilter, RunRow } from "../../services/workflow/workflow_types.ts";
 import type { Target } from "../exposure.ts";
 
@@ -33,6 +36,7 @@ export function checkedFilter(given: unknown): RunFilter {
   const copy = { ...propertiesOf(given) };
   checkOptions("list", copy, OPTIONS);
   const filter = copy as RunFilter; // it has passed the check
+  readFilter("list", filter);
   const { prefix, limit = DEFAULT_ROWS } = filter;
   return Object.freeze({ ...filter, prefix: Object.freeze(prefix), limit });
 }
@@ -46,13 +50,23 @@ export function listedPrefix(args: readonly unknown[]): EntityKey | undefined {
   return prefix?.length ? prefix : undefined;
 }
 
-/** @param args Their filter has been checked. */
-export function listPage(
+/**
+ * Lists one page. Its rows have no error, which may quote anything. A string prefix selects only
+ * string ids, since a rule that allows `"ann"` has not allowed `["ann"]`.
+ *
+ * @param args Their filter has been checked.
+ */
+export async function listPage(
   name: string,
   args: readonly unknown[],
-  options: { readonly system: ActorSystem; readonly signal: AbortSignal },
+  { system, signal }: { readonly system: ActorSystem; readonly signal: AbortSignal },
 ): Promise<RunRow[]> {
-  return Array.fromAsync(workflow(name).list({ ...filterIn(args), ...options }));
+  const filter = { ...filterIn(args), signal };
+  const { listRuns } = await workflowCode.load();
+  const searched = { name, services: hostOf(system) };
+  return await Array.fromAsync(
+    listRuns(searched, filter, { prefixes: [prefixText(filter.prefix)], hidesErrors: true }),
+  );
 }
 
 function filterIn([filter]: readonly unknown[]): RunFilter | undefined {

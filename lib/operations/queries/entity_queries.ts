@@ -8,14 +8,9 @@
 
 import type { ActorRef, ActorTarget } from "../../actors/actor/actor_ref.ts";
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
-import type { EntityKey } from "../../actors/actor/entity_context.ts";
-import type {
-  EntityManagement,
-  KeysOptions,
-} from "../../services/entity/export/entity_management.ts";
 import { entity } from "../../services/entity/entity.ts";
 import { EntityTarget } from "../../services/entity/entity_target.ts";
-import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
+import { prefixText, prefixTexts, WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import type { HostStats, InspectedEntity } from "../../services/entity/protocol.ts";
 import { isPulsingError, PulsingRuntimeError } from "../../base/errors.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
@@ -191,26 +186,16 @@ export function parseKey(text: string): string | string[] {
 }
 
 /**
- * Reads a prefix that a person has typed; the result is in the order of the keys.
+ * Reads a prefix that a person has typed, and returns the texts with which the JSON of its keys
+ * begins.
  *
- * Plain text matches the string keys that begin with it, and the array keys whose first part it is.
- * JSON matches one of the two kinds.
+ * Plain text matches as a string does in code: the string keys that begin with it, and the array
+ * keys whose first part it is. JSON matches one of the two kinds.
  */
-export function parsePrefixes(text = ""): (string | string[] | undefined)[] {
-  if (text === "") return [undefined];
+export function parsePrefixes(text = ""): string[] {
+  if (text === "") return [""];
   const key = parseKey(text);
-  return key === text ? [text, [text]] : [key];
-}
-
-/** The keys that match a prefix that a person has typed; see {@link parsePrefixes}. */
-export async function* keysMatching(
-  stored: Pick<EntityManagement, "keys">,
-  text: string | undefined,
-  options: Omit<KeysOptions, "prefix">,
-): AsyncGenerator<EntityKey> {
-  for (const prefix of parsePrefixes(text)) {
-    yield* stored.keys(prefix === undefined ? options : { ...options, prefix });
-  }
+  return key === text ? prefixTexts(text) : [prefixText(key)];
 }
 
 /**

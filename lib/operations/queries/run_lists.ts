@@ -11,22 +11,25 @@
  * @module
  */
 
-import { newestFirst, NewestRuns } from "../../services/entity/runs/newest_runs.ts";
-import { type IndexedRun, runSearch } from "../../services/entity/workflow_support.ts";
-import type { StateCounts } from "../../services/entity/storage/run_index.ts";
-import { prefixText } from "../../services/entity/key.ts";
+import { hasEndedIn, NewestRuns } from "../../services/entity/runs/newest_runs.ts";
+import { runSearch } from "../../services/entity/workflow_support.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
 import {
+  countMatches,
   findRuns,
   isPaused,
   queryOf,
-  readPauses,
+  readRecords,
   rowOf,
-  rowWithPause,
 } from "../../services/workflow/run_queries.ts";
 import { NO_RUNS, RUN_STATES } from "../../services/workflow/workflow.ts";
-import type { RunCounts, RunFilter, RunRow } from "../../services/workflow/workflow_types.ts";
+import type {
+  ListedState,
+  RunCounts,
+  RunFilter,
+  RunRow,
+} from "../../services/workflow/workflow_types.ts";
 import { parsePrefixes } from "./entity_queries.ts";
 import { timeLimit } from "./timeout_signal.ts";
 
@@ -44,24 +47,22 @@ export interface TypedFilter extends Omit<RunFilter, "prefix"> {
    * Their state is `"waiting"`, so only a read of the run shows the pause.
    */
   readonly paused?: true | undefined;
-  /** For {@link runRows}: only the runs that have ended before this time. */
-  readonly endedBefore?: number | undefined;
   /**
-   * Whether the rows of paused runs get their field `paused` even without the filter `paused`. That
-   * costs a read of each waiting run.
+   * The states of the runs whose records are read, one by one. Only then does the row of a waiting
+   * run show its pause, and that of a failed one its error.
    */
-  readonly showsPauses?: boolean;
+  readonly detailed?: readonly ListedState[];
   readonly signal: AbortSignal;
 }
 
-/** One page of runs, with the numbers of all that have the prefix. */
+/** One page of runs, with the numbers of all that match its prefix and its times. */
 export interface RunOverview {
   readonly rows: readonly RunRow[];
   /** Absent if counting takes too long. */
   readonly counts: RunCounts | undefined;
   /** Set if there is no index and the time was too short: the number of runs that were read. */
   readonly scanned?: number;
-  /** Set if the time was too short to look for all paused runs of the page. */
+  /** Set if the time was too short to fill a page of paused runs, or of runs by their ends. */
   readonly isCutShort?: true;
 }
 
@@ -75,32 +76,21 @@ export interface RunTally {
 export async function* runRows(
   system: ActorSystem,
   name: string,
-  { prefix, showsPauses, endedBefore, signal, ...filter }: TypedFilter,
+  { prefix, detailed = [], signal, ...filter }: TypedFilter,
 ): AsyncGenerator<RunRow> {
   const search = runSearch(hostOf(system), name, signal);
-  // No index knows of ends, but a run that has ended before a time has also started before it.
-  const query = endedBefore === undefined
-    ? filter
-    : { ...filter, after: filter.after ?? { id: "", startedAt: endedBefore }, limit: Infinity };
-  const lists = parsePrefixes(prefix).map((prefix) => findRuns(search, { ...query, prefix }));
-  let left = filter.limit ?? Infinity;
-  const runs = showsPauses && !filter.paused ? readPauses(search, merged(lists)) : merged(lists);
-  for await (const run of runs) {
-    if (endedBefore !== undefined && (run.endedAt ?? Infinity) >= endedBefore) continue;
-    yield showsPauses || filter.paused ? rowWithPause(run) : rowOf(run);
-    left--;
-    if (left === 0) return;
-  }
+  const runs = findRuns(search, filter, parsePrefixes(prefix));
+  for await (const run of readRecords(search, runs, detailed)) yield rowOf(run);
 }
 
-export async function runCounts(
+/** Counts the runs that match, by state. */
+export function runCounts(
   system: ActorSystem,
   name: string,
-  { prefix, signal }: Pick<TypedFilter, "prefix" | "signal">,
+  { prefix, signal, ...filter }: TypedFilter,
 ): Promise<RunCounts> {
   const search = runSearch(hostOf(system), name, signal);
-  const parts = parsePrefixes(prefix).map((one) => search.counts(prefixText(one)));
-  return total(await Promise.all(parts));
+  return countMatches(search, filter, parsePrefixes(prefix));
 }
 
 /**
@@ -118,7 +108,7 @@ export async function tallyRuns(
     all.add(batch);
     paused += batch.filter(isPaused).length;
   }
-  return { counts: total([all.counts]), paused };
+  return { counts: { ...NO_RUNS, ...all.counts }, paused };
 }
 
 /** Answers within `timeoutMs`. Without an index, it shows what it could read in that time. */
@@ -133,16 +123,23 @@ export async function runOverview(
   const hasIndex = await runSearch(services, name, limit.signal).hasIndex();
   if (!hasIndex) return await scannedOverview(system, name, filter);
   const rows: RunRow[] = [];
+  const { prefix, endedAfter, endedBefore } = filter;
+  const hasTimes = (endedAfter ?? endedBefore) !== undefined;
   try {
-    for await (const row of runRows(system, name, { ...filter, showsPauses: true })) rows.push(row);
+    const found = runRows(system, name, { ...filter, detailed: ["waiting", "failed"] });
+    for await (const row of found) rows.push(row);
   } catch (error) {
-    if (!filter.paused || !limit.signal.aborted) throw error;
+    if (!(filter.paused || hasTimes) || !limit.signal.aborted) throw error;
     return { rows, counts: undefined, isCutShort: true };
   }
-  const countLimit = { timeoutMs: filter.prefix ? COUNT_MS : timeoutMs, signal: limit.signal };
+  const countLimit = {
+    timeoutMs: prefix || hasTimes ? COUNT_MS : timeoutMs,
+    signal: limit.signal,
+  };
   using counting = timeLimit(services.clock, "count the runs", countLimit);
   try {
-    return { rows, counts: await runCounts(system, name, { ...filter, signal: counting.signal }) };
+    const counted = { prefix, endedAfter, endedBefore, signal: counting.signal };
+    return { rows, counts: await runCounts(system, name, counted) };
   } catch (error) {
     if (!counting.signal.aborted) throw error;
     return { rows, counts: undefined };
@@ -155,14 +152,18 @@ async function scannedOverview(
   { prefix, signal, ...filter }: TypedFilter,
 ): Promise<RunOverview> {
   const search = runSearch(hostOf(system), name, signal);
-  const runs = new NewestRuns(queryOf(filter));
+  const query = queryOf(filter);
+  const runs = new NewestRuns(query);
   const all = new NewestRuns(queryOf({ limit: 0 }));
-  const overview = () => ({ rows: runs.toArray().map(rowWithPause), counts: total([all.counts]) });
+  const overview = () => ({
+    rows: runs.toArray().map(rowOf),
+    counts: { ...NO_RUNS, ...all.counts },
+  });
   let scanned = 0;
   try {
     for (const one of parsePrefixes(prefix)) {
-      for await (const batch of search.scan(prefixText(one))) {
-        all.add(batch);
+      for await (const batch of search.scan(one)) {
+        all.add(batch.filter((run) => hasEndedIn(run, query.ended)));
         runs.add(filter.paused ? batch.filter(isPaused) : batch);
         scanned += batch.length;
       }
@@ -172,30 +173,6 @@ async function scannedOverview(
     if (scanned === 0 || !signal.aborted) throw error;
     return { ...overview(), scanned };
   }
-}
-
-/** Merges lists that each have the newest run first. */
-async function* merged(lists: AsyncIterator<IndexedRun, void>[]): AsyncGenerator<IndexedRun> {
-  const heads: { run: IndexedRun; list: AsyncIterator<IndexedRun, void> }[] = [];
-  const advance = async (list: AsyncIterator<IndexedRun, void>) => {
-    const { value: run } = await list.next();
-    if (run) heads.push({ run, list });
-  };
-  await Promise.all(lists.map(advance));
-  for (;;) {
-    const newest = heads.sort((one, other) => newestFirst(one.run, other.run)).shift();
-    if (newest === undefined) return;
-    yield newest.run;
-    await advance(newest.list);
-  }
-}
-
-function total(parts: readonly StateCounts[]): RunCounts {
-  const counts = { ...NO_RUNS };
-  for (const state of RUN_STATES) {
-    for (const part of parts) counts[state] += part[state] ?? 0;
-  }
-  return counts;
 }
 
 /** Counts the paused runs in the storage; `undefined` if that takes too long. */

@@ -11,6 +11,7 @@ import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import type {
   AttemptStatus,
   RunPause,
+  RunRow,
   RunState,
   RunStatus,
   StepStatus,
@@ -201,4 +202,12 @@ function failureOf({ state, error }: AttemptStatus): string[] {
   if (state === "lost") return ["An attempt died with its process"];
   if (state === "interrupted") return ["An attempt was interrupted"];
   return error === undefined ? [] : [error];
+}
+
+/** The error of a listed run on one line, behind its failed step; `undefined` if it has none. */
+export function failureText(
+  { error, failedStep }: Pick<RunRow, "error" | "failedStep">,
+): string | undefined {
+  const message = error?.replace(/\s+/g, " ");
+  return failedStep === undefined ? message : `${failedStep}: ${message}`;
 }

@@ -64,6 +64,14 @@ export function prefixText(prefix: string | readonly string[] | undefined): stri
   return prefix === undefined ? "" : JSON.stringify(prefix).slice(0, -1);
 }
 
+/**
+ * Returns the texts with one of which the JSON of each key with this prefix begins, in the order of
+ * the keys. A string also selects the arrays whose first part it is.
+ */
+export function prefixTexts(prefix: string | readonly string[] | undefined): string[] {
+  return (typeof prefix === "string" ? [prefix, [prefix]] : [prefix]).map(prefixText);
+}
+
 /** Whether a text from another node is exactly what {@link keyText} returns for some key. */
 export function isKeyText(text: string): boolean {
   try {

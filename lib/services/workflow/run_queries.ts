@@ -7,10 +7,11 @@
  */
 
 import type { EntityKey } from "../../actors/actor/entity_context.ts";
-import type { EntityManagement, KeysOptions } from "../entity/export/entity_management.ts";
-import { prefixText, RESERVED_KEYS } from "../entity/key.ts";
+import type { EntityManagement } from "../entity/export/entity_management.ts";
+import { prefixTexts, RESERVED_KEYS } from "../entity/key.ts";
 import {
   type IndexedRun,
+  newestFirst,
   type RunQuery,
   type RunSearch,
   runSearch,
@@ -37,6 +38,10 @@ const STATE = oneOf("not-started", ...RUN_STATES);
 const BATCH = 64;
 /** The timer of a paused run is due within this time, even if the clocks of hosts differ. */
 const PAUSED_DUE_MS = 2 * MAX_DELAY_MS;
+/** A run has started before its end, unless the clocks of its hosts differ by more than this. */
+const CLOCK_SKEW_MS = 3_600_000;
+/** The states in which a run has an end. */
+const ENDED_STATES: readonly ListedState[] = ["done", "failed", "cancelled"];
 
 /** The workflow to search, and the services of the node that searches. */
 export interface Searched {
@@ -44,16 +49,26 @@ export interface Searched {
   readonly services: ServiceHost;
 }
 
+/** How a listing for the clients of a gateway differs from one in code. */
+export interface Narrowing {
+  readonly prefixes?: readonly string[];
+  readonly hidesErrors?: boolean;
+}
+
 export async function* listRuns(
   searched: Searched,
   options: RunListOptions,
+  { prefixes, hidesErrors }: Narrowing = {},
 ): AsyncGenerator<RunRow> {
-  const { name, services } = searched;
-  const runs = findRuns(runSearch(services, name, options.signal), options);
+  const search = runSearch(searched.services, searched.name, options.signal);
+  const found = findRuns(search, options, prefixes);
+  const runs = hidesErrors ? found : readRecords(search, found, ["failed"]);
   for (;;) {
     const { value: run } = await perform(searched, "list", () => runs.next());
     if (!run) return;
-    yield options.paused ? rowWithPause(run) : rowOf(run);
+    // A scan has read every record, but the rows must be the same on every backend.
+    const hasDetails = run.state === "failed" ? !hidesErrors : options.paused;
+    yield rowOf(hasDetails ? run : { ...run, stored: undefined });
   }
 }
 
@@ -64,33 +79,48 @@ export async function* listRuns(
  * of pauses, so `paused` reads the records of waiting runs. To read fewer of them, the query asks
  * only for runs whose timer is due soon. A paused run always has such a timer, for the next try of
  * its replay.
+ *
+ * @param prefixes The texts with which the JSON of the ids begins.
  */
 export async function* findRuns(
   search: RunSearch,
   filter: RunFilter,
+  prefixes: readonly string[] = prefixTexts(filter.prefix),
 ): AsyncGenerator<IndexedRun, void> {
-  const query = queryOf(filter);
   const { paused } = filter;
-  if (paused === undefined || query.limit === 0) return yield* search.list(query);
-  const states = query.states.filter((state) => state === "waiting");
-  const candidates = paused ? { ...query, states, dueWithinMs: PAUSED_DUE_MS } : query;
+  let query = queryOf(filter);
   let left = query.limit;
-  for await (const run of readPauses(search, search.list({ ...candidates, limit: Infinity }))) {
-    search.signal.throwIfAborted();
-    if (isPaused(run) !== paused) continue;
+  if (left === 0) return;
+  if (paused !== undefined) query = { ...query, limit: Infinity };
+  if (paused) {
+    const states = query.states.filter((state) => state === "waiting");
+    query = { ...query, states, dueWithinMs: PAUSED_DUE_MS };
+  }
+  const runs = merged(prefixes.map((prefix) => search.list({ ...query, prefix })));
+  for await (const run of paused === undefined ? runs : readRecords(search, runs, ["waiting"])) {
+    if (paused !== undefined && isPaused(run) !== paused) continue;
     yield run;
     left--;
     if (left === 0) return;
   }
 }
 
-/** Yields the given runs, and adds the stored state to each waiting run, since it may be paused. */
-export async function* readPauses(
+/**
+ * Yields the given runs, and adds the stored state to those in some states. That has the pause of a
+ * waiting run, and the error of a failed one.
+ */
+export async function* readRecords(
   search: RunSearch,
   runs: AsyncIterable<IndexedRun>,
+  states: readonly string[],
 ): AsyncGenerator<IndexedRun, void> {
-  const read = (run: IndexedRun) => run.state === "waiting" ? search.withStored(run) : run;
-  for await (const batch of inBatches(runs)) yield* await Promise.all(batch.map(read));
+  const read = (run: IndexedRun) => states.includes(run.state) ? search.withStored(run) : run;
+  for await (const batch of inBatches(runs)) {
+    for (const run of await Promise.all(batch.map(read))) {
+      search.signal.throwIfAborted();
+      yield run;
+    }
+  }
 }
 
 /** Whether the record of a run has been read, and has a pause. */
@@ -98,13 +128,30 @@ export function isPaused(run: IndexedRun): boolean {
   return storedPauseOf(run) !== undefined;
 }
 
-export async function countRuns(
-  searched: Searched,
-  { prefix, signal }: KeysOptions,
+export async function countRuns(searched: Searched, options: RunListOptions): Promise<RunCounts> {
+  const search = runSearch(searched.services, searched.name, options.signal);
+  return await perform(searched, "counts", () => countMatches(search, options));
+}
+
+/** Counts what {@link findRuns} would yield. An index has the counts by prefix and state ready. */
+export async function countMatches(
+  search: RunSearch,
+  filter: RunFilter,
+  prefixes: readonly string[] = prefixTexts(filter.prefix),
 ): Promise<RunCounts> {
-  const search = runSearch(searched.services, searched.name, signal);
-  const counts = await perform(searched, "counts", () => search.counts(prefixText(prefix)));
-  return { ...NO_RUNS, ...counts };
+  const { states, ended, after, limit } = queryOf(filter);
+  const counts: Record<string, number> & RunCounts = { ...NO_RUNS };
+  const add = (state: string, count = 0) => {
+    counts[state] = (counts[state] ?? 0) + count;
+  };
+  if (ended || after || limit < Infinity || filter.paused !== undefined) {
+    for await (const run of findRuns(search, filter, prefixes)) add(run.state, 1);
+    return counts;
+  }
+  for (const part of await Promise.all(prefixes.map((prefix) => search.counts(prefix)))) {
+    for (const state of states) add(state, part[state]);
+  }
+  return counts;
 }
 
 /** Lists the ids in their order. For a `state`, it reads each run's record at its owner. */
@@ -123,31 +170,46 @@ export async function* runKeys(
   }
 }
 
-/** Converts checked options into the query that is sent to the workflow's hosts. */
-export function queryOf({ prefix, state = RUN_STATES, after, limit }: RunFilter): RunQuery {
+/** Converts checked options into a query for the workflow's hosts, but for their prefix. */
+export function queryOf(filter: RunFilter): RunQuery {
+  const { state = RUN_STATES, after, limit = Infinity, endedAfter, endedBefore } = filter;
+  const states = [...new Set([state].flat())];
+  const position = after && { key: JSON.stringify(after.id), startedAt: after.startedAt };
+  const query = { prefix: "", states, after: position, limit };
+  if ((endedAfter ?? endedBefore) === undefined) return query;
+  const ended = { from: Number(endedAfter ?? -Infinity), until: Number(endedBefore ?? Infinity) };
+  const latestStart = { key: "", startedAt: ended.until + CLOCK_SKEW_MS };
   return {
-    prefix: prefixText(prefix),
-    states: [...new Set([state].flat())],
-    after: after && { key: JSON.stringify(after.id), startedAt: after.startedAt },
-    limit: limit ?? Infinity,
+    ...query,
+    states: states.filter((one) => ENDED_STATES.includes(one)),
+    after: position ?? (endedBefore === undefined ? undefined : latestStart),
+    ended,
   };
 }
 
-/** Converts a run that a host has found into a row of `list`. */
-export function rowOf({ key, state, startedAt, endedAt, parent }: IndexedRun): RunRow {
+/** Converts a run that a host has found into a row, with what is known if its record was read. */
+export function rowOf(run: IndexedRun): RunRow {
+  const { key, state, startedAt, endedAt, parent } = run;
+  const paused = storedPauseOf(run);
   return {
     id: JSON.parse(key),
     state: state as ListedState, // a query selects only such states
     startedAt,
     ...(endedAt !== null && { endedAt }),
     ...(parent !== null && { parent: JSON.parse(parent) }),
+    ...(paused && { paused }),
+    ...storedFailureOf(run),
   };
 }
 
-/** Like {@link rowOf}, with the pause of a run whose record has been read. */
-export function rowWithPause(run: IndexedRun): RunRow {
-  const paused = storedPauseOf(run);
-  return { ...rowOf(run), ...(paused && { paused }) };
+/** The record is read after the index, so it may be about a later try of the run. */
+function storedFailureOf(
+  { state, endedAt, stored }: IndexedRun,
+): Pick<RunRow, "error" | "failedStep"> {
+  const summary = stored as RunSummary | undefined; // as in `storedPauseOf`
+  if (state !== "failed" || !summary?.failure || summary.endedAt !== endedAt) return {};
+  const { error, failedStep } = summary.failure;
+  return { error, ...(failedStep !== undefined && { failedStep }) };
 }
 
 function storedPauseOf({ stored }: IndexedRun): RunPause | undefined {
@@ -162,6 +224,22 @@ async function perform<R>(
   begin: () => Promise<R>,
 ): Promise<R> {
   return await asOneWait(services.clock, () => `${method}() of workflow "${name}"`, begin);
+}
+
+/** Merges lists that each have the newest run first. */
+async function* merged(lists: AsyncIterator<IndexedRun, void>[]): AsyncGenerator<IndexedRun> {
+  const heads: { run: IndexedRun; list: AsyncIterator<IndexedRun, void> }[] = [];
+  const advance = async (list: AsyncIterator<IndexedRun, void>) => {
+    const { value: run } = await list.next();
+    if (run) heads.push({ run, list });
+  };
+  await Promise.all(lists.map(advance));
+  for (;;) {
+    const newest = heads.sort((one, other) => newestFirst(one.run, other.run)).shift();
+    if (newest === undefined) return;
+    yield newest.run;
+    await advance(newest.list);
+  }
 }
 
 async function* inBatches<T>(items: AsyncIterable<T>): AsyncGenerator<T[]> {

@@ -12,18 +12,16 @@
  */
 
 import { DECLARED_AS, entity, servicesOf } from "../entity/entity.ts";
-import type { KeysOptions } from "../entity/export/entity_management.ts";
+import { KEYS_OPTIONS } from "../entity/export/management.ts";
 import type { Entities, EntityOptions } from "../entity/entity_types.ts";
 import { RESERVED_KEYS, WORKFLOW_PREFIX } from "../entity/key.ts";
 import {
-  abortSignal,
   anything,
   boolean,
   callback,
   type Check,
   check,
   checkArgument,
-  checkOptions,
   duration,
   type Filled,
   integer,
@@ -42,11 +40,14 @@ import type { RunProxy } from "./handle_calls.ts";
 import { runClass, workflowCode } from "./run_class.ts";
 import { handleOf } from "./run_handle.ts";
 import { readSchedule } from "./schedule_option.ts";
+import type { Verb } from "./bulk_runs.ts";
 import type {
+  BulkOptions,
   ConcurrencyOptions,
   ListedState,
   RunCounts,
   RunFilter,
+  RunListOptions,
   Workflow,
   WorkflowContext,
   WorkflowDefinition,
@@ -68,32 +69,26 @@ export const NO_RUNS: RunCounts = {
 export const RUN_STATES = Object.keys(NO_RUNS) as readonly ListedState[]; // it has no other keys
 
 const STATE = oneOf(...RUN_STATES);
-const ID = check(
-  "a text or a list of texts",
-  (one) => isText(one) || (Array.isArray(one) && one.every(isText)),
-);
+const ID = KEYS_OPTIONS.prefix;
+/** Times before 1973 or after 5138 are in another unit, or are durations, and would select all runs or none. */
+const TIME = check("a Date, or milliseconds since 1970, not seconds", (one) => {
+  const ms = one instanceof Date ? one.getTime() : one;
+  return typeof ms === "number" && (ms === 0 || (ms >= 1e11 && ms < 1e14));
+});
 
 /** The checks of the options that select runs. */
 export const RUN_FILTER: OptionTable<RunFilter> = {
   prefix: ID,
   state: check(`${STATE.expected}, or a list of them`, (one) => [one].flat().every(STATE.accepts)),
   paused: boolean,
+  endedAfter: TIME,
+  endedBefore: TIME,
   after: check(
     "a row of an earlier list",
     (row) => isObject(row) && ID.accepts(row["id"]) && Number.isFinite(row["startedAt"]),
   ),
   limit: integer(0),
 };
-
-/** The options of `counts`. */
-const COUNTS_OPTIONS: OptionTable<KeysOptions> = {
-  prefix: ID,
-  signal: abortSignal,
-  system: anything,
-};
-
-/** The options of `list`. */
-const LIST_OPTIONS: Readonly<Record<string, Check>> = { ...COUNTS_OPTIONS, ...RUN_FILTER };
 
 /** The options of `workflow` that are passed on to `entity`, which checks them. */
 const ENTITY_OPTIONS = {
@@ -226,6 +221,23 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   return declared;
 }
 
+/**
+ * Checks the options of a method that selects runs, and returns a copy.
+ *
+ * @param others The checks of the method's further options.
+ */
+export function readFilter(
+  method: string,
+  given: RunListOptions | undefined,
+  others?: Readonly<Record<string, Check>>,
+): RunListOptions {
+  const filter = readOptionBag(method, given, { ...KEYS_OPTIONS, ...RUN_FILTER, ...others });
+  if (Number(filter.endedAfter) > Number(filter.endedBefore)) {
+    throw new RangeError(`Cannot use ${method}: "endedAfter" is later than "endedBefore"`);
+  }
+  return filter;
+}
+
 function readConcurrency(what: string, given: ConcurrencyOptions): ConcurrencyOptions {
   const limits = readOptionBag(`the concurrency of ${what}`, given, CONCURRENCY);
   const { overlap = "allow", perKey } = limits;
@@ -274,6 +286,10 @@ function workflowsOf(
   runs: Entities<{ $any(): unknown }>,
   defaultSystem: ActorSystem | undefined,
 ): Workflows {
+  const changeAll = (verb: Verb) => async (options: BulkOptions) => {
+    const services = servicesOf(options?.system, defaultSystem);
+    return await (await workflowCode.load()).changeRuns({ name, services }, verb, options);
+  };
   return {
     name,
     at(id, options) {
@@ -288,18 +304,21 @@ function workflowsOf(
       const services = servicesOf(options.system, defaultSystem);
       yield* (await workflowCode.load()).runKeys({ name, runs, services }, options);
     },
-    list(options = {}) {
-      checkOptions("list", options, LIST_OPTIONS);
+    list(given) {
+      const options = readFilter("list", given);
       const services = servicesOf(options.system, defaultSystem);
       return (async function* () {
         yield* (await workflowCode.load()).listRuns({ name, services }, options);
       })();
     },
-    async counts(options = {}) {
-      checkOptions("counts", options, COUNTS_OPTIONS);
+    async counts(given) {
+      const options = readFilter("counts", given);
       const services = servicesOf(options.system, defaultSystem);
       return await (await workflowCode.load()).countRuns({ name, services }, options);
     },
+    retryAll: changeAll("retry"),
+    cancelAll: changeAll("cancel"),
+    deleteAll: changeAll("delete"),
     export: (options) => runs.export(options),
     import: (bytes, options) => runs.import(bytes, options),
   };

@@ -1,6 +1,6 @@
 /**
- * The public contract of the methods `keys`, `export` and `import` of an entity class, which list,
- * copy out and restore its stored entities, with their options and results.
+ * The public contract of the methods `keys`, `export`, `import` and `deleteAll` of an entity class,
+ * which list, copy out, restore and delete its stored entities, with their options and results.
  *
  * @module
  */
@@ -15,13 +15,52 @@ import type { ActorSystem } from "../../../actors/system/actor_system.ts";
  */
 export interface KeysOptions {
   /**
-   * Only the string keys that begin with this text, or the array keys that begin with these parts.
+   * Selects only the array keys that begin with these parts. A string selects the string keys that
+   * begin with it, and the array keys whose first part it is.
    */
   readonly prefix?: string | readonly string[];
   /** Aborts the operation, which then fails with the signal's reason. */
   readonly signal?: AbortSignal;
   /** The system that sends the calls, as for `at`. */
   readonly system?: ActorSystem;
+}
+
+/**
+ * Options of `deleteAll` of an entity class or a chat.
+ *
+ * @category Entities
+ */
+export interface DeleteAllOptions extends KeysOptions {
+  /** Selects the keys, as for `keys`: `["acme"]` is exactly one tenant. It must not be empty. */
+  readonly prefix: string | readonly string[];
+  /**
+   * Whether a string prefix may select names that only begin with it, as `"acme"` would select
+   * `"acme-corp"`. Otherwise the call throws a `TypeError` if it finds one, before it changes
+   * anything. A prefix that ends with `/` or `:` does not need this option.
+   *
+   * @default false
+   */
+  readonly allowPartial?: boolean | undefined;
+}
+
+/**
+ * What a bulk change, such as `deleteAll`, has done.
+ *
+ * @category Entities
+ */
+export interface BulkResult {
+  /** How many runs, entities or chats it has changed. */
+  readonly changed: number;
+  /**
+   * How many runs were gone, or no longer as they were listed, when their turn came. That includes
+   * the children that were changed with their parents.
+   */
+  readonly skipped: number;
+  /**
+   * Those that have refused with the kind `"wrong-state"`, each with the message. At any other
+   * error the call rejects, and the changes so far stay.
+   */
+  readonly refused: readonly { readonly id: EntityKey; readonly error: string }[];
 }
 
 /**
@@ -79,7 +118,8 @@ export interface ImportResult {
 }
 
 /**
- * Lists, backs up and restores the entities of a class, from any node. No entity wakes.
+ * Lists, backs up, restores and deletes the entities of a class, from any node. Only a delete wakes
+ * an entity.
  *
  * The methods survive changes of hosts, and also work through `entity("Name")`. Neither an export
  * nor an import holds a whole entity in memory.
@@ -113,4 +153,11 @@ export interface EntityManagement {
     bytes: ReadableStream<Uint8Array> | AsyncIterable<Uint8Array> | Uint8Array,
     options?: ImportOptions,
   ) => Promise<ImportResult>;
+  /**
+   * Deletes the stored entities with a prefix, each as `$delete` does. One that is written during
+   * the call may stay. The call is not stored, so repeat it after a crash, or put it into a step.
+   *
+   * @throws {TypeError} The prefix is missing or empty, or needs `allowPartial`.
+   */
+  deleteAll(options: DeleteAllOptions): Promise<BulkResult>;
 }

@@ -18,7 +18,7 @@ import { keyPages } from "./listing.ts";
 /** Yields the bytes of an export. */
 export async function* exportBytes(
   calls: HostCalls,
-  prefix: string,
+  prefixes: readonly string[],
   onProgress: ((progress: TransferProgress) => void) | undefined,
 ): AsyncGenerator<Uint8Array, void> {
   const { name, services: { refs } } = calls.owners;
@@ -32,7 +32,7 @@ export async function* exportBytes(
   };
   await calls.hosts();
   yield counted(writer.write([{ kind: "head", name }]));
-  for await (const keys of keyPages(calls, prefix)) {
+  for await (const keys of keyPages(calls, ...prefixes)) {
     for await (const parts of partsOf(calls, new Set(keys))) {
       entities += parts.filter(({ kind }) => kind === "done").length;
       if (parts.length > 0) yield counted(writer.write(parts));

@@ -10,8 +10,17 @@ import type { HostCalls } from "./host_calls.ts";
 
 /**
  * Yields the stored keys as JSON, in pages. Each comes once and in order, even while hosts change.
+ *
+ * @param prefixes The texts with which the JSON of the keys begins, in order and without overlap.
  */
-export async function* keyPages(calls: HostCalls, prefix: string): AsyncGenerator<string[], void> {
+export async function* keyPages(
+  calls: HostCalls,
+  ...prefixes: readonly string[]
+): AsyncGenerator<string[], void> {
+  for (const prefix of prefixes) yield* pagesWithin(calls, prefix);
+}
+
+async function* pagesWithin(calls: HostCalls, prefix: string): AsyncGenerator<string[], void> {
   let after: string | undefined;
   while (true) {
     const hosts = await calls.hosts();

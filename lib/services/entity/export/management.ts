@@ -1,6 +1,6 @@
 /**
- * Creates the methods `keys`, `export` and `import` of an entity class. They check their options at
- * once, and load their implementation, `operations.ts`, on first use.
+ * Creates the methods `keys`, `export`, `import` and `deleteAll` of an entity class. They load their
+ * implementation, `operations.ts`, on first use.
  *
  * @module
  */
@@ -18,27 +18,32 @@ import {
   nonEmptyText,
   type OptionTable,
 } from "../../../base/options.ts";
+import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 import type { ActorSystem } from "../../../actors/system/actor_system.ts";
 import type { ServiceHost } from "../../../actors/system/services/service_host.ts";
 import { streamOf } from "../../../base/platform/byte_stream.ts";
 import { LateModule } from "../../../base/platform/late_module.ts";
-import { prefixText } from "../key.ts";
+import { prefixTexts } from "../key.ts";
 import type {
+  BulkResult,
+  DeleteAllOptions,
   EntityManagement,
   ExportOptions,
   ImportOptions,
   KeysOptions,
 } from "./entity_management.ts";
+import type { Operations } from "./operations.ts";
 
 const SHARED = { signal: abortSignal, system: anything };
-const KEYS = {
+/** The options of `keys`. */
+export const KEYS_OPTIONS: OptionTable<KeysOptions> = {
   ...SHARED,
   prefix: check(
     "a text or a list of texts",
     (one) => isText(one) || (Array.isArray(one) && one.every(isText)),
   ),
-} satisfies OptionTable<KeysOptions>;
-const EXPORT = { ...KEYS, onProgress: callback } satisfies OptionTable<ExportOptions>;
+};
+const EXPORT = { ...KEYS_OPTIONS, onProgress: callback } satisfies OptionTable<ExportOptions>;
 const IMPORT = {
   ...SHARED,
   onProgress: callback,
@@ -50,7 +55,7 @@ const code = new LateModule(() => import("./operations.ts"), "in simulations too
 const routers = new LateModule(() => import("../node_entities.ts"), "in simulations too");
 
 /**
- * Builds `keys`, `export` and `import` for the class of this name.
+ * Builds these methods for the class of this name.
  *
  * @param servicesOf Finds the calling node, given the option `system`.
  */
@@ -58,17 +63,14 @@ export function managementOf(
   name: string,
   servicesOf: (system: ActorSystem | undefined) => ServiceHost,
 ): EntityManagement {
-  const operations = async (services: ServiceHost, signal: AbortSignal | undefined) => {
-    const { Operations } = await code.load();
-    const { routerOf } = await routers.load();
-    return new Operations(routerOf(services, name).owners, signal);
-  };
   return {
     keys(options = {}) {
-      checkOptions("keys", options, KEYS);
+      checkOptions("keys", options, KEYS_OPTIONS);
       const services = servicesOf(options.system);
       return (async function* () {
-        yield* (await operations(services, options.signal)).keys(prefixText(options.prefix));
+        yield* (await operationsOn(name, services, options.signal)).keys(
+          prefixTexts(options.prefix),
+        );
       })();
     },
     export(options = {}) {
@@ -76,14 +78,45 @@ export function managementOf(
       const services = servicesOf(options.system);
       return streamOf(async function* (cancelled) {
         const signal = AbortSignal.any([cancelled, options.signal ?? cancelled]);
-        yield* (await operations(services, signal)).export(prefixText(options.prefix), options);
+        yield* (await operationsOn(name, services, signal)).export(
+          prefixTexts(options.prefix),
+          options,
+        );
       });
     },
     import: async (bytes, options = {}) => {
       checkOptions("import", options, IMPORT);
       const source = checkArgument("bytes", bytes, byteSource);
-      const loaded = await operations(servicesOf(options.system), options.signal);
+      const loaded = await operationsOn(name, servicesOf(options.system), options.signal);
       return await loaded.importFrom(source, options);
     },
+    async deleteAll(options) {
+      const loaded = await operationsOn(name, servicesOf(options?.system), options?.signal);
+      return await loaded.deleteAll(options);
+    },
   };
+}
+
+/**
+ * Like `deleteAll`, for a class whose keys are all arrays, such as `[user, chatId]`. A string prefix
+ * is compared with their first part, and `remove` deletes one key.
+ */
+export async function deleteByFirstPart(
+  name: string,
+  services: ServiceHost,
+  options: DeleteAllOptions,
+  remove: (key: EntityKey) => Promise<void>,
+): Promise<BulkResult> {
+  const loaded = await operationsOn(name, services, options?.signal);
+  return await loaded.deleteByFirstPart(options, remove);
+}
+
+async function operationsOn(
+  name: string,
+  services: ServiceHost,
+  signal: AbortSignal | undefined,
+): Promise<Operations> {
+  const { Operations } = await code.load();
+  const { routerOf } = await routers.load();
+  return new Operations(routerOf(services, name).owners, signal);
 }

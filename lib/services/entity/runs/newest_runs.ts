@@ -26,9 +26,10 @@ export class NewestRuns {
   }
 
   add(runs: readonly IndexedRun[]): void {
-    const { prefix, states, after, limit } = this.#query;
+    const { prefix, states, after, limit, ended } = this.#query;
     for (const run of runs) {
       this.counts[run.state] = (this.counts[run.state] ?? 0) + 1;
+      if (!hasEndedIn(run, ended)) continue;
       const isOlder = after === undefined || newestFirst(after, run) < 0;
       if (isOlder && run.key.startsWith(prefix) && states.includes(run.state)) this.#runs.push(run);
     }
@@ -60,6 +61,11 @@ export function runOf(key: string, stored: unknown): IndexedRun | undefined {
     endedAt: isTime(endedAt) ? endedAt : null,
     parent: parent ? JSON.stringify({ workflow, id }) : null,
   };
+}
+
+/** Whether a run has ended in the time that a query asks for, or the query asks for none. */
+export function hasEndedIn({ endedAt }: IndexedRun, time: RunQuery["ended"]): boolean {
+  return time === undefined || (endedAt !== null && endedAt >= time.from && endedAt < time.until);
 }
 
 function isTime(value: unknown): value is number {

@@ -105,26 +105,32 @@ export class RunIndexer {
    * and for each whole tenant, so any other prefix needs a search. Reading its runs by key is fast
    * if they are few, and going back in time is fast if they are many. So the two take turns until
    * one is done.
+   *
+   * No index knows of ends, so a query for them goes back in time too, one page at a time.
    */
   async *list(query: RunQuery): IndexWork<readonly IndexedRun[]> {
     if (!(yield* this.#untilCurrent())) return undefined;
     const { prefix, dueWithinMs } = query;
     const now = this.#host.services.clock.wallTime();
     const dueBy = dueWithinMs === undefined ? undefined : Math.ceil(now + dueWithinMs);
-    if (prefix === tenantOf(prefix)) return await this.#index.newest(query, dueBy);
+    const isIndexed = prefix === tenantOf(prefix);
+    if (isIndexed && query.ended === undefined) return await this.#index.newest(query, dueBy);
     const byKey = new NewestRuns(query);
     const byAge = new NewestRuns(query);
-    let { after } = query;
-    for await (const page of this.#pagesWithin(prefix)) {
-      byKey.add(page);
-      if (page.length < INDEX_PAGE) break;
+    const pagesByKey = isIndexed ? undefined : this.#pagesWithin(prefix);
+    for (let { after } = query;;) {
+      if (pagesByKey === undefined) await this.#letOthersRun();
+      else {
+        const { value: page = [] } = await pagesByKey.next();
+        byKey.add(page);
+        if (page.length < INDEX_PAGE) return byKey.toArray();
+      }
       const newest = await this.#index.newest({ ...query, after, limit: INDEX_PAGE }, dueBy);
       byAge.add(newest);
       if (byAge.isFull || newest.length < INDEX_PAGE) return byAge.toArray();
       after = newest.at(-1);
       yield;
     }
-    return byKey.toArray();
   }
 
   async *counts(prefix: string): IndexWork<StateCounts> {
@@ -139,16 +145,19 @@ export class RunIndexer {
   }
 
   /** The last page is not full. The event loop runs between two pages. */
-  async *#pagesWithin(prefix: string): AsyncGenerator<readonly IndexedRun[]> {
-    const { clock } = this.#host.services;
+  async *#pagesWithin(prefix: string): AsyncGenerator<readonly IndexedRun[], undefined> {
     let after: string | undefined;
     for (;;) {
       const page = await this.#index.within(prefix, after);
       yield page;
       after = page[INDEX_PAGE - 1]?.key;
       if (after === undefined) return;
-      await new Promise<void>((resolve) => clock.defer(resolve));
+      await this.#letOthersRun();
     }
+  }
+
+  #letOthersRun(): Promise<void> {
+    return new Promise((resolve) => this.#host.services.clock.defer(resolve));
   }
 
   async *#untilCurrent(): AsyncGenerator<undefined, boolean> {

@@ -43,6 +43,8 @@ export interface RunQuery {
   readonly limit: number;
   /** Lets an index leave out the runs that have no timer within this time. */
   readonly dueWithinMs?: number;
+  /** Only runs that have ended in this time, without its last instant. An index ignores it. */
+  readonly ended?: { readonly from: number; readonly until: number } | undefined;
 }
 
 /** The number of runs by state. A state without runs may be absent. */

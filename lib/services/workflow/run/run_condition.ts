@@ -1,7 +1,7 @@
 /**
- * Guards bulk commands that retry, cancel or delete many workflow runs. Such a command lists the
+ * Guards bulk calls that retry, cancel or delete many workflow runs. Such a call lists the
  * runs first and changes them later, so each run checks that it still is as it was listed.
- * `operations/queries/run_steering.ts` sends the condition, and `RunController.changeIf` checks it.
+ * `../bulk_runs.ts` sends the condition, and `RunController.changeIf` checks it.
  *
  * @module
  */
@@ -29,11 +29,13 @@ export interface RunCondition {
    * fit its journal; see `pause.ts`.
    */
   readonly mustBePaused: boolean;
+  readonly mustNotBePaused: boolean;
 }
 
 export function meetsCondition(run: RunSummary, condition: RunCondition): boolean {
   if (run.startedAt !== condition.startedAt) return false;
   if (condition.endedAt !== undefined && run.endedAt !== condition.endedAt) return false;
   if (condition.mustBePaused && run.state === "waiting" && !pauseOf(run)) return false;
+  if (condition.mustNotBePaused && pauseOf(run)) return false;
   return condition.states.includes(run.state);
 }
