@@ -83,6 +83,11 @@ const CHECKS: NamedCommands = {
   workflows: script("tests/workflow/check/run.ts", "workflows in real processes under faults"),
   deploy: script("tests/workflow/check/deploy.ts", "a rolling update under runs in long steps"),
   backlog: checks("workflow/check/backlog", "runs that wake together, under a small heap"),
+  tenants: checks(
+    "workflow/check/tenants/",
+    "turns, priorities and memory beside one tenant's backlog, also after a crash",
+    { options: `${CHECK_OPTIONS}\n  --size N     the queued runs: 3 000, or 100 000 with --long` },
+  ),
   versions: checks("postgres/versions", "waiting agents under a broken deploy and its rollback"),
   "postgres-faults": {
     about: "entities, workflows and queue on PostgreSQL: directly, pooled and with a failover",
@@ -145,14 +150,14 @@ await runTool((args) => runNamed("check", CHECKS, args));
 function checks(
   prefix: string,
   about: string,
-  { runtimes = ["deno"], without = "" } = {},
+  { runtimes = ["deno"], without = "", options = CHECK_OPTIONS } = {},
 ): NamedCommand {
   const files = globSync(`tests/${prefix}*_check.ts`)
     .map((path) => path.replaceAll("\\", "/"))
     .filter((path) => path !== without);
   return {
     about,
-    options: CHECK_OPTIONS,
+    options,
     steps: [["run", "-A", "tests/run.ts", ...runtimes, ...files.sort()]],
   };
 }

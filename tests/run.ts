@@ -54,6 +54,7 @@ Runs the first tier of the tests, or both tiers of the given folders and files.
   --all        both tiers
   --long       both tiers in their long form, with a fresh seed unless PULSING_TEST_SEED is set
   --only TEXT  only the tests whose name contains this text
+  --size N     the size of the checks that have one, such as the backlog of "tenants"
   --as-tested  lets a newer runtime pass for a tested one, which turns on the sockets' shortcut;
                processes that a test starts are not affected
   --verbose    prints the output of all tests, every skipped test, and the slowest files`;
@@ -64,6 +65,7 @@ const OPTIONS = {
   all: { type: "boolean" },
   long: { type: "boolean" },
   only: { type: "string" },
+  size: { type: "string" },
   "as-tested": { type: "boolean" },
   verbose: { type: "boolean" },
   help: { type: "boolean", short: "h" },
@@ -140,6 +142,10 @@ async function main(args: readonly string[]): Promise<number> {
   const { names, versions } = takeVersions(positionals);
   const request = readRequest(names, values);
   if (values.long) Deno.env.set("PULSING_TEST_LONG", "1");
+  if (values.size !== undefined && !/^[1-9]\d*$/.test(values.size)) {
+    throw new UsageError(`Cannot use the size "${values.size}": expected an integer from 1 on`);
+  }
+  if (values.size) Deno.env.set("PULSING_TEST_SIZE", values.size);
   if (values["as-tested"]) Deno.env.set("PULSING_TEST_AS_TESTED", "1");
   Deno.env.set("PULSING_TEST_ONLY", values.only ?? "");
   // Deno's update check opens sockets in each process, which upsets tests of descriptors.

@@ -22,7 +22,7 @@ export const RELATED_CHECKS: Readonly<Record<string, readonly string[]>> = {
   sqlite: ["syncs"],
   system: ["postgres"],
   transports: ["postgres"],
-  workflow: ["postgres", "nats", "backlog"],
+  workflow: ["postgres", "nats", "backlog", "tenants"],
 };
 
 /** Says in one line which checks a run of these test files has left out, if there are any. */
