@@ -17,7 +17,12 @@ const TIMEOUT_MS = 10_000;
 /** The states in which a run accepts no more events. */
 const ENDED: readonly RunState[] = ["done", "failed", "cancelled"];
 /** The error kinds that mean that the request itself is unacceptable, so it is not tried again. */
-const REFUSALS: readonly ErrorKind[] = ["limit-exceeded", "not-encodable", "actor-error"];
+const REFUSALS: readonly ErrorKind[] = [
+  "limit-exceeded",
+  "not-encodable",
+  "actor-error",
+  "business",
+];
 
 /**
  * Delivers a stored request. Doing so twice is harmless: a repeated start finds its run, and a
