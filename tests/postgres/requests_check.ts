@@ -358,6 +358,36 @@ test("postgres: under an overlap, the starts of a key go in the order of their r
   }]);
 });
 
+test('postgres: with "replace", the last start from SQL cancels all earlier runs of its key', async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = storageAt(server.url);
+  const system = await nodes.start({ discovery: storage });
+  const log: string[] = [];
+  const hooks = pul.workflow("hook", async (run, _priority: number) => {
+    await run.step("begin", () => void log.push(`+${run.id}`));
+    await run.waitFor("go").finally(() => run.step("undo", () => void log.push(`~${run.id}`)));
+  }, {
+    ...storage,
+    system,
+    concurrency: { perKey: 1, overlap: "replace" },
+    priority: (_id, priority) => priority,
+  });
+  await server.sql(`SELECT pulsing.start_run('hook', '"0"', '[9]')`);
+  await eventually(async () => (await hooks.at("0").status()).state === "waiting", PATIENT);
+  await server.sql(
+    `SELECT pulsing.start_run('hook', to_jsonb(n::text), '[0]') FROM generate_series(1, 20) n`,
+    `SELECT pulsing.start_run('hook', '"no priority"', '[10]')`,
+  );
+  await untilNoRequest(server);
+  await eventually(async () => (await hooks.at("20").status()).state === "waiting", PATIENT);
+  assert.deepEqual([...log.slice(0, 2), log.at(-1)], ["+0", "~0", "+20"]);
+  await eventually(async () => (await hooks.counts()).cancelled === 20, PATIENT);
+  assert.deepEqual(await server.sql("SELECT target FROM pulsing.requests"), [{
+    target: '"no priority"',
+  }]);
+});
+
 test("postgres: under an overlap, an old event whose start is still in the backlog gets no warning", async () => {
   await using server = await PostgresProcess.start();
   await using nodes = new Nodes();

@@ -81,10 +81,10 @@ for (const overlap of ["wait", "skip", "latest"] as const) {
   });
 }
 
-for (const overlap of ["wait", "skip", "latest"] as const) {
+for (const overlap of ["wait", "skip", "latest", "replace"] as const) {
   test(`with "${overlap}", nothing stays stored for a key whose runs have ended`, async () => {
     const storage = new LimiterStorage();
-    await using t = await GatedRuns.start(overlap, { backend: () => storage });
+    await using t = await GatedRuns.start(overlap, { backend: () => storage, priority: 5 });
     await t.start("a1", "b1");
     await t.start("a2", "a3", "a4");
     await t.rig.at("a3").$delete();
@@ -210,7 +210,7 @@ test('with "allow", a workflow stores exactly what it stores without the option'
   };
   const writes = await writesWith("allow");
   assert.deepEqual(writes, await writesWith(undefined));
-  assert.doesNotMatch(writes.join(), /claim|holder|lines|overlap/);
+  assert.doesNotMatch(writes.join(), /claim|holder|lines|overlap|priority/);
 });
 
 test("a read that fails for one key leaves no half-made change of another key", async () => {

@@ -32,7 +32,9 @@ export function teams(trace: Trace<TeamNote>): Subject {
       const body = (run: pul.WorkflowContext, plan: TeamPlan) =>
         follow(run, plan, { clock, random, trace });
       const concurrency = { key: (id: pul.EntityKey) => id[0]!, ...LIMITS };
-      pul.workflow(WORKFLOW, body, { ...options, concurrency });
+      // Each tenant has runs of several priorities, which share its limit.
+      const priority = (_id: pul.EntityKey, { children }: TeamPlan) => Math.min(9, children.length);
+      pul.workflow(WORKFLOW, body, { ...options, concurrency, priority });
     },
   };
 }

@@ -7,11 +7,14 @@
  * key. A late copy of a request brings back a claim that its run has given up. That claim is
  * removed when its turn comes, or before it costs another run its turn; see `confirmClaim`.
  *
+ * A run with `"latest"` or `"replace"` is a _rival_, and the last rival of a key replaces the others.
+ * With `"replace"` it also replaces the holder, which keeps its key until it has cleaned up.
+ *
  * The limiter's stored map has these entries beside those of `ticket_store.ts`:
  *
  * ```text
  * holder/<key>     the ticket with which a run has got the key; read on demand
- * rival/<uid>      the first ticket of a run with "latest", until the run returns it
+ * rival/<uid>      the first ticket of a rival, until the run returns it
  * lines/…          the waiting tickets, in the layout of `ticket_store.ts`
  * ```
  *
@@ -21,9 +24,9 @@
 import type { StoredMap } from "../../entity/stored_collections.ts";
 import { SlotTable } from "./slot_table.ts";
 import { TicketStore } from "./ticket_store.ts";
-import type { RunTicket, RunTicketChange } from "./tickets.ts";
+import { isReplacing, type RunTicket, type RunTicketChange } from "./tickets.ts";
 
-/** The first ticket of a run with `"latest"`. `order` sorts those of one key. */
+/** The first ticket of a run with `"latest"` or `"replace"`. `order` sorts those of one key. */
 type Rival = RunTicket & { readonly order: number };
 
 /** What follows from a list of changes. */
@@ -87,16 +90,17 @@ export class KeyLines {
     this.#rivals = Map.groupBy(rivals, ({ key }) => key);
   }
 
-  /** The tickets whose runs are to be replaced, and have not returned them yet. */
+  /** The rivals that are to be replaced, and have not returned their tickets yet. */
   get replaced(): RunTicket[] {
     return [...this.#rivals.values()].flatMap((rivals) => rivals.slice(0, -1));
   }
 
-  /** The ticket of the later run that replaces this one, if any. */
+  /** The ticket of the later run that replaces a rival or a holder, if any. */
   successorOf({ key, uid }: RunTicket): RunTicket | undefined {
     const rivals = this.#rivals.get(key) ?? [];
-    const index = rivals.findIndex((rival) => rival.uid === uid);
-    return index >= 0 && index < rivals.length - 1 ? rivals.at(-1) : undefined;
+    const last = rivals.at(-1);
+    if (last === undefined || last.uid === uid) return undefined;
+    return last.overlap === "replace" || rivals.some((one) => one.uid === uid) ? last : undefined;
   }
 
   /**
@@ -123,6 +127,7 @@ export class KeyLines {
   async #applyToKey(key: string, changes: RunTicketChange[], effects: LineEffects): Promise<void> {
     const stored = await holderOf(this.#map, key);
     const lined: RunTicketChange[] = [];
+    const successor = stored && this.successorOf(stored);
     let holder = stored;
     for (const change of changes) {
       const { kind, ticket } = change;
@@ -139,10 +144,13 @@ export class KeyLines {
       if (decision === "line") lined.push(change);
       if (decision === "skip") effects.skipped.set(ticket, holder as RunTicket); // it has one
       if (kind === "return" || ["take", "pass"].includes(decision)) effects.passed.push(change);
-      if (kind === "return" || ticket.overlap !== "latest") this.#dropRival(ticket);
+      if (kind === "return" || !isReplacing(ticket.overlap)) this.#dropRival(ticket);
       else if (decision !== "pass") this.#addRival(ticket, effects);
     }
     await this.waiting.apply(lined);
+    const next = holder && this.successorOf(holder);
+    const isNews = holder !== stored || next !== successor;
+    if (holder && next?.overlap === "replace" && isNews) effects.replaced.push(holder);
     if (holder === stored) return;
     if (holder === undefined) this.#map.delete(holderName(key));
     else this.#map.set(holderName(key), holder);

@@ -17,7 +17,12 @@ import { cancelled } from "../errors.ts";
 import type { Outbox } from "../messages/outbox.ts";
 import type { OwningRun } from "../owning_run.ts";
 import { confirmClaim, sendChange } from "./limiter_calls.ts";
-import type { RunTicket, RunTicketChange, StoredRunSlot } from "./tickets.ts";
+import {
+  isReplacing,
+  type RunTicket,
+  type RunTicketChange,
+  type StoredRunSlot,
+} from "./tickets.ts";
 
 /** The topic of the slot's messages in the outbox, which keeps only the latest of a topic. */
 const TOPIC = "slot";
@@ -100,6 +105,12 @@ export class RunSlot {
     return now + Math.max(REPEAT_MS, now - this.stored.since);
   }
 
+  /** The error of a run that was cancelled for a later one of its key after it had begun. */
+  get cancelReason(): Error | undefined {
+    const id = this.stored.claim?.replacedBy;
+    return id === undefined ? undefined : cancelled(this.#run.env.label, replacedBy(id));
+  }
+
   /** Accepts the slot, if the run waits for the grant of the ticket with this number. */
   accept(number: number): void {
     if (this.stored.phase !== "queued" || this.stored.number !== number) return;
@@ -119,6 +130,28 @@ export class RunSlot {
     const reason = cancelled(env.label, how);
     journal.add({ kind: "cancel" });
     this.#run.end({ outcome: { error: reason }, cancelReason: reason });
+  }
+
+  /**
+   * Cancels the run for a later one of its key. A run that has begun is cancelled only if both were
+   * started with `"replace"`, and it keeps its key while it cleans up.
+   *
+   * @returns Whether the run has changed.
+   */
+  replace({ uid, claim: number, replacedBy: successor }: RunTicket): boolean {
+    const { journal } = this.#run;
+    const { start, cancel, end } = journal.history;
+    const { claim } = this.stored;
+    // The message may be about a deleted run with this id, or from before a retry.
+    if (start?.uid !== uid || claim === undefined || claim.number !== number) return false;
+    if (cancel !== undefined || end !== undefined || !isReplacing(claim.overlap)) return false;
+    const id = JSON.stringify(successor?.id);
+    if (this.awaitsFirstSlot) this.giveWay(replacedBy(id));
+    else if (claim.overlap === "replace" && successor?.overlap === "replace") {
+      this.stored = { ...this.stored, claim: { ...claim, replacedBy: id } };
+      journal.add({ kind: "cancel" });
+    }
+    return journal.history.cancel !== undefined;
   }
 
   /**
@@ -168,7 +201,8 @@ export class RunSlot {
       return { ...stored, phase: "free", isTold: false, claim: { ...claim, phase: "free" } };
     }
     if (claim?.phase === "free") {
-      return { ...this.#request(), claim: { ...claim, number: number + 1, phase: "queued" } };
+      const { overlap } = claim;
+      return { ...this.#request(), claim: { number: number + 1, phase: "queued", overlap } };
     }
     if (phase === "free") return activity !== "blocked" || this.mayWork ? stored : this.#request();
     const isNeedless = activity === "idle" || (phase === "queued" && this.mayWork);
@@ -190,6 +224,12 @@ export class RunSlot {
     const { priority, env: { entity: { key: id } } } = this.#run;
     const ticket = { id, uid, number, key, startedAt, since, ...(priority > 0 && { priority }) };
     if (claim === undefined) return ticket;
-    return { ...ticket, claim: claim.number, ...(number === 1 && { overlap: claim.overlap }) };
+    const onlyWaits = number > 1 || (claim.isRetry && isReplacing(claim.overlap));
+    return { ...ticket, claim: claim.number, ...(!onlyWaits && { overlap: claim.overlap }) };
   }
+}
+
+/** Completes "it was …" in the error of a replaced run. `id` is JSON. */
+function replacedBy(id: string): string {
+  return `replaced by the later run ${id}`;
 }

@@ -17,7 +17,6 @@
  * @module
  */
 
-import type { EntityKey } from "../../../actors/actor/entity_context.ts";
 import type { ExactId } from "../messages/run_calls.ts";
 
 /** What a new run does while another one has its key. */
@@ -41,8 +40,8 @@ export interface RunTicket extends ExactId {
   readonly claim?: number;
   /** Only the first ticket has it, so a run that is retried waits, whatever the option says. */
   readonly overlap?: Overlap;
-  /** The later run with `"latest"`, in the limiter's message that it replaces this one. */
-  readonly replacedBy?: EntityKey;
+  /** In the limiter's message that a later run replaces this one: that run's ticket. */
+  readonly replacedBy?: RunTicket;
 }
 
 /** A run's message to the limiter. Both kinds also return the run's previous ticket. */
@@ -58,8 +57,23 @@ export interface StoredRunSlot extends Pick<RunTicket, "key" | "number" | "since
   readonly phase: "queued" | "held" | "free";
   /** Whether the limiter knows of this phase. The name is stored, and so is fixed. */
   readonly isTold: boolean;
-  /** The run's latest claim, and the `overlap` with which it has started. It needs version 5. */
-  readonly claim?: Pick<StoredRunSlot, "number" | "phase"> & { readonly overlap: Overlap };
+  /** The run's latest claim. It needs version 5. */
+  readonly claim?: StoredClaim;
+}
+
+/** A run's request for its key, as the run stores it. */
+export interface StoredClaim extends Pick<StoredRunSlot, "number" | "phase"> {
+  /** The value with which the run has started. */
+  readonly overlap: Overlap;
+  /** Whether the retry of a parent has started this child anew. It then replaces nobody. */
+  readonly isRetry?: true;
+  /** The id of the later run for which this one was cancelled after it had begun, as JSON. */
+  readonly replacedBy?: string;
+}
+
+/** Whether runs with this value replace earlier ones of their key, and are replaced by later ones. */
+export function isReplacing(overlap: Overlap | undefined): boolean {
+  return overlap === "latest" || overlap === "replace";
 }
 
 /** Returns a name that is unique among the tickets of a workflow. */

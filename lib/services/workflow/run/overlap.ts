@@ -11,6 +11,7 @@ import { lacksPlace } from "../errors.ts";
 import type { RunTicket } from "../limits/tickets.ts";
 import { callRun } from "../messages/run_calls.ts";
 import type { RunStatus } from "../workflow_types.ts";
+import type { LoadedRun } from "./loaded_run.ts";
 import { RESUME, UNCHANGED } from "./run_changes.ts";
 import { firstIndexOf, type RunSummary } from "./run_fields.ts";
 import type { RunLoader } from "./run_loader.ts";
@@ -52,14 +53,14 @@ export async function hasClaim({ fields }: RunLoader, ticket: RunTicket): Promis
   return first?.kind !== "start" || first.uid === ticket.uid;
 }
 
-/** Cancels a run for a later one with `"latest"`, unless it has begun. */
+/** Cancels a run for a later one with `"latest"` or `"replace"`; see `RunSlot.replace`. */
 export async function replaceRun(loader: RunLoader, ticket: RunTicket): Promise<void> {
-  if (!awaitsFirstKey(loader.fields.state)) return;
-  await loader.changeNow("replace", (run) => {
-    if (run.journal.history.start?.uid !== ticket.uid) return UNCHANGED;
-    run.relations?.slot?.giveWay(`replaced by the later run ${JSON.stringify(ticket.replacedBy)}`);
-    return RESUME;
-  });
+  const { state } = loader.fields;
+  const { overlap, phase, replacedBy } = state.slot?.claim ?? {};
+  const replace = (run: LoadedRun) => run.relations?.slot?.replace(ticket) ? RESUME : UNCHANGED;
+  if (awaitsFirstKey(state)) return await loader.changeNow("replace", replace);
+  if (overlap !== "replace" || phase === "free" || replacedBy !== undefined) return;
+  await loader.change("replace", replace); // the clean-up needs a replay, and so a load permit
 }
 
 /** Adds to a status the run that has the key for which this one waits. */
