@@ -13,8 +13,11 @@ import type * as ai from "ai";
 import {
   anything,
   boolean,
+  callback,
   check,
   checkArgument,
+  checkOptions,
+  duration,
   isObject,
   list,
   nonEmptyText,
@@ -26,7 +29,12 @@ import {
 import { controlOf } from "../services/workflow/run_control.ts";
 import type { StepOptions, WorkflowContext } from "../services/workflow/workflow_types.ts";
 import { agentOf, agentOfCall, type AgentState, itemOf } from "./agent_state.ts";
-import { type ApprovalContext, Approvals, type PolicyArgument } from "./tools/approvals.ts";
+import {
+  type ApprovalContext,
+  type ApprovalOptions,
+  Approvals,
+  type PolicyArgument,
+} from "./tools/approvals.ts";
 import { durableModel } from "./model/model_step.ts";
 import { watchedOptions, watcher } from "./telemetry/operation.ts";
 import { type Wrapper, wrapRegistered } from "./telemetry/registered_integrations.ts";
@@ -85,6 +93,12 @@ export interface DurableOptions<Tools extends ToolSet> {
    * instance of a class that `valueClass` has not declared, the run pauses.
    */
   readonly toolApproval?: ToolApproval<NoInfer<Tools>>;
+  /**
+   * When an approval expires, and who is told of it.
+   *
+   * A deploy that adds a `timeoutMs` or an `onRequest` does not affect the approvals that are open.
+   */
+  readonly approval?: ApprovalOptions;
   /**
    * The SDK's option of this name. Give it here if it has `integrations` or `isEnabled: false`.
    *
@@ -156,12 +170,17 @@ const OPTIONS = {
   name: nonEmptyText,
   tools: object,
   toolApproval: anything,
+  approval: object,
   telemetry: object,
   steps: object,
   inWorkflow: list,
   emit: boolean,
   exposeErrors: boolean,
 } satisfies OptionTable<DurableOptions<ToolSet>>;
+
+const APPROVAL = { timeoutMs: duration, onRequest: callback } satisfies OptionTable<
+  ApprovalOptions
+>;
 
 /**
  * Returns settings with which the AI SDK runs in a workflow, and continues after a crash.
@@ -211,6 +230,7 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
 ): DurableSettings<Tools> {
   checkArgument("run", run, RUN);
   readOptionBag("durable", options ?? {}, OPTIONS);
+  checkOptions("the approval of durable", options.approval, APPROVAL);
   // The SDK checks the inputs and the contexts of tools, so their types do not matter from here on.
   const given = options as unknown as DurableOptions<Record<string, ai.Tool>>;
   const { model, name = "model", steps: stepOptions = {}, exposeErrors = false } = given;
@@ -229,7 +249,8 @@ export function durable<Tools extends ToolSet = Record<never, never>>(
   // model whether its tool calls were valid and had approval rules, so that a replay treats them
   // alike even after a deploy has changed the tools (`tools/verdicts.ts`).
   const steps = new Steps(run, { isEmitting, clientTools });
-  const approvals = new Approvals(steps, { tools, policy: given.toolApproval });
+  const { toolApproval: policy, approval = {} } = given;
+  const approvals = new Approvals(steps, { tools, policy, options: approval });
   const hasRule = (tool: string) => approvals.hasRule(tool);
   const verdicts = new Verdicts(itemOf(run).toolCalls, { tools, inWorkflow, hasRule });
   const forAllTools = { steps, approvals, verdicts, exposeErrors, exposedErrors };

@@ -27,4 +27,5 @@ export { durable } from "./durable.ts";
 export type { DurableOptions, DurableSettings } from "./durable.ts";
 export { readAnswer } from "./answer/read_answer.ts";
 export type { ReadAnswerOptions } from "./answer/read_answer.ts";
+export type { ApprovalOptions, ApprovalRequest } from "./tools/approvals.ts";
 export type { DurableToolOptions } from "./tools/tool_step.ts";

@@ -52,10 +52,18 @@ export interface RunTelemetry {
 const BYPASSED = 'give "telemetry" to durable, not to the SDK: its "integrations" and ' +
   '"isEnabled: false" make replays repeat events or miss timeouts';
 
+/** A call of a tool that the SDK executes. */
+interface RunningTool {
+  readonly report: Report;
+  readonly event: { readonly toolCallId: string };
+  /** The shortest of the SDK's timeouts that cover the call, also those of the agents around it. */
+  readonly limitMs: number;
+}
+
 /** The current model call. It is set only while the SDK calls a model. */
 const modelCall = new AsyncScope<ModelCall>();
 /** The current tool call. It is set only while the SDK executes a tool. */
-const toolCall = new AsyncScope<{ report: Report; event: { readonly toolCallId: string } }>();
+const toolCall = new AsyncScope<RunningTool>();
 
 /**
  * Returns the model call that the SDK is making. If the app has given the SDK its own
@@ -67,6 +75,11 @@ export function currentModelCall(control: RunControl, { objectCalls }: RunTeleme
   if (call !== undefined) return call;
   control.warn(BYPASSED);
   return { timeouts: new Timeouts(control, {}), reported: async (call) => await call() };
+}
+
+/** Returns how long the SDK's `timeout` lets the current call of a tool take, in milliseconds. */
+export function toolLimitMs(): number {
+  return toolCall.get()?.limitMs ?? Infinity;
 }
 
 /**
@@ -168,7 +181,9 @@ export function watcher(
       const operation = of(event);
       if (operation === undefined) return execute();
       const { report, timeouts } = operation;
-      return timeouts.runTool(() => toolCall.run({ report, event }, execute)).catch((error) => {
+      const limitMs = Math.min(toolLimitMs(), timeouts.limitMsOf(event.toolCall?.toolName ?? ""));
+      const call = { report, event, limitMs };
+      return timeouts.runTool(() => toolCall.run(call, execute)).catch((error) => {
         // The SDK reports no execution of a tool call that was denied. Here the denial is an error
         // of `execute` (`../decision.ts`), so the events have to be suppressed.
         if (denialOf(error) !== undefined) report.omit(spanOf(event));

@@ -1,18 +1,27 @@
 /**
  * Makes the AI SDK's option `timeout` work when a model's calls run as workflow steps
  * (`../model/model_step.ts`). `operation.ts` makes a `Timeouts` for each call of `generateText` or
- * the like. Two things would break the option:
+ * the like. Three things would break the option:
  *
  * - The SDK gets an answer only when its step is complete, so it cannot see pauses in the model's
  *   stream. The step therefore enforces `firstChunkMs` and `chunkMs` itself.
  * - A replay is too fast for the SDK's timers to fire. If a timeout has ended the SDK's loop after
  *   the second model call, a replay would go on to a third. So the timeout is recorded in the run's
  *   journal, and a replay fails at the same place.
+ * - The SDK's timers end when a waiting run is unloaded. So the wait for an approval gets a stored
+ *   timeout of the same length.
  *
  * @module
  */
 
-import { type GenerateTextStartEvent, getChunkTimeoutMs, getFirstChunkTimeoutMs } from "ai";
+import {
+  type GenerateTextStartEvent,
+  getChunkTimeoutMs,
+  getFirstChunkTimeoutMs,
+  getStepTimeoutMs,
+  getToolTimeoutMs,
+  getTotalTimeoutMs,
+} from "ai";
 import type { RecordedTimeout, RunControl } from "../../services/workflow/run_control.ts";
 import type { ModelPart } from "../model_parts.ts";
 import { whenAborted } from "../../base/platform/when_aborted.ts";
@@ -81,6 +90,15 @@ export class Timeouts {
     return await (recorded && this.#isStream
       ? Promise.race([execute(), recorded.fired])
       : execute());
+  }
+
+  /** The shortest of the timeouts that cover a call of a tool; `Infinity` if there is none. */
+  limitMsOf(toolName: string): number {
+    return Math.min(
+      getToolTimeoutMs(this.#timeout, toolName) ?? Infinity,
+      getStepTimeoutMs(this.#timeout) ?? Infinity,
+      getTotalTimeoutMs(this.#timeout) ?? Infinity,
+    );
   }
 
   /** Stops watching for a timeout, since the operation has ended. */

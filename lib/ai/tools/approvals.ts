@@ -3,14 +3,16 @@
  * `tool_step.ts` calls this before it runs a tool.
  *
  * A tool has an approval rule if the option `toolApproval` or its own `needsApproval` covers it.
- * Before a call of such a tool runs, the run takes up to two steps and one wait:
+ * Before a call of such a tool runs, the run takes up to three steps and one wait:
  *
  * 1. The step `TOOL:approval` evaluates the rule, stores the tool's input, and emits the request.
  *    Its `stepId` is the id of the approval. If the rule does not apply, the tool runs next.
  * 2. The run waits for the event `approval:ID`, unless the rule has decided by itself. A chat's
  *    `ClientStream` then ends its response, and sends the client's next post to the run as that
- *    event. `chatTransport` does the same from the browser.
- * 3. The step `TOOL:decision` emits the decision, if the call is emitted at all.
+ *    event. `chatTransport` does the same from the browser. At its timeout, the wait ends as a
+ *    denial.
+ * 3. Beside that wait, the step `TOOL:notify` calls the app's `onRequest`, if there is one.
+ * 4. The step `TOOL:decision` emits the decision, if the call is emitted at all.
  *
  * The wait is part of the tool's `execute`, since a wait in the SDK's `toolApproval` would
  * deadlock. With two calls that need an approval, the SDK would not ask about the second before the
@@ -31,9 +33,11 @@ import {
 import { approvalEvent } from "../../client/chat/answer_stream.ts";
 import { propertiesOf } from "../../base/properties.ts";
 import { controlOf } from "../../services/workflow/run_control.ts";
+import type { StepContext } from "../../services/workflow/workflow_types.ts";
 import { type Decision, decisionChunks, deniedError } from "../decision.ts";
 import { isSameData, plainData, plainInput, restoreInput } from "../plain_data.ts";
 import { type EmitChunk, type Steps, withSignal } from "../steps.ts";
+import { toolLimitMs } from "../telemetry/operation.ts";
 import type { StoredCall } from "./verdicts.ts";
 
 /** The step that evaluates a tool's approval rule has the tool's name with this suffix. */
@@ -41,6 +45,44 @@ export const RULE_STEP_SUFFIX = ":approval";
 
 /** How much of a `stepId` the id of an approval has. The name of its event is limited. */
 const MAX_ID_LENGTH = 512;
+
+/** The decision about an approval that nobody has answered. The model reads its reason. */
+const EXPIRED = { approved: false, reason: "the approval has expired without an answer" };
+
+/** How long one attempt of `onRequest` may take. A chat's stream stays open meanwhile. */
+const NOTIFY_TIMEOUT_MS = 30_000;
+
+/** A call of a tool that waits for a person's decision. */
+export interface ApprovalRequest {
+  /** The id of the approval, as a chat's `approve` takes it. It is the same in each attempt. */
+  readonly approvalId: string;
+  /** The name of the event that carries the decision, as `send` of the run takes it. */
+  readonly event: string;
+  /** The name of the tool. */
+  readonly toolName: string;
+  /** The input with which the tool runs if it is approved. */
+  readonly input: unknown;
+}
+
+/** How an agent waits for a person's approvals. */
+export interface ApprovalOptions {
+  /**
+   * Milliseconds after which an approval expires. The call is then denied, the model is told why,
+   * and a later answer has no effect. The time is fixed when the approval is asked for, and begins
+   * anew if a retry reopens it.
+   *
+   * @default the shortest of the SDK's `toolMs`, `stepMs` and `totalMs`, or else Infinity
+   */
+  readonly timeoutMs?: number;
+  /**
+   * Tells a person about an approval, as by an email. It is the step `TOOL:notify`, so a crash can
+   * repeat it. The run already accepts the decision when it is called.
+   *
+   * It has five attempts of 30 s each. If they fail, that is logged and the approval stays open.
+   * The decision or the expiry aborts the step. Its result is not stored.
+   */
+  onRequest?(request: ApprovalRequest, step: StepContext): unknown;
+}
 
 /** The `runtimeContext` of the SDK's call, as `toolApproval` gets it. */
 export type ApprovalContext = Record<string, unknown>;
@@ -87,11 +129,20 @@ interface Subject {
 }
 
 /** The stored result of the step `TOOL:approval`. There is none if the rule does not apply. */
-interface ApprovalRequest extends Subject {
+interface StoredRequest extends Subject {
   readonly approvalId: string;
   readonly type: "approved" | "denied" | "user-approval";
   readonly reason: string | undefined;
   readonly relayedId?: string;
+  /** Set if the step `TOOL:notify` follows, so that a deploy changes no step of a waiting run. */
+  readonly notifies?: true;
+}
+
+/** The options of `durable` that concern approvals. */
+interface ApprovalRules {
+  readonly tools: Tools;
+  readonly policy: Policy | undefined;
+  readonly options: ApprovalOptions;
 }
 
 /**
@@ -102,15 +153,17 @@ export class Approvals {
   readonly #steps: Steps;
   readonly #tools: Tools;
   readonly #policy: Policy | undefined;
+  readonly #options: ApprovalOptions;
   #contexts: Pick<PolicyArgument, "toolsContext" | "runtimeContext"> = {
     toolsContext: {},
     runtimeContext: {},
   };
 
-  constructor(steps: Steps, { tools, policy }: { tools: Tools; policy: Policy | undefined }) {
+  constructor(steps: Steps, { tools, policy, options }: ApprovalRules) {
     this.#steps = steps;
     this.#tools = tools;
     this.#policy = policy;
+    this.#options = options;
   }
 
   /**
@@ -147,7 +200,7 @@ export class Approvals {
   }
 
   /** Evaluates the rule and emits the request. This is a step, since a rule may read a database. */
-  #request(call: ToolCall): Promise<ApprovalRequest | undefined> {
+  #request(call: ToolCall): Promise<StoredRequest | undefined> {
     const { name, relay, options: { toolCallId } } = call;
     return this.#steps.runStep(name + RULE_STEP_SUFFIX, async ({ stepId, emit }, emitChunk) => {
       const { type, reason } = rulingOf(await this.#evaluateRule(call), call.stored);
@@ -160,7 +213,8 @@ export class Approvals {
       const approvalId = stepId.slice(0, MAX_ID_LENGTH) + suffix;
       await emitChunk({ type: "tool-approval-request", approvalId, toolCallId, ...details });
       const input = plainInput(call.input);
-      const request = { input, toolCallId, approvalId, type, reason };
+      const notice = !isAutomatic && this.#options.onRequest && { notifies: true } as const;
+      const request = { input, toolCallId, approvalId, type, reason, ...notice };
       if (relay === undefined || isAutomatic) return request;
       // A sub-agent's `emitChunk` drops its chunks, so the step's own `emit` is needed.
       return { ...request, relayedId: await relayRequest(name, request, emit) };
@@ -170,13 +224,13 @@ export class Approvals {
   /** Gets the decision from the rule or from the user, and emits it. */
   async #decide(
     call: ToolCall,
-    request: ApprovalRequest,
+    request: StoredRequest,
   ): Promise<Decided & { decision: Decision }> {
-    const { name, relay, options: { toolCallId, abortSignal } } = call;
+    const { name, relay, options: { toolCallId } } = call;
     const input = await this.#inputFor(call, request);
     const { approvalId, type, relayedId } = request;
     const answer = type === "user-approval"
-      ? await this.#wait(approvalId, abortSignal)
+      ? await this.#wait({ ...call, input }, request)
       : { approved: type === "approved", reason: request.reason };
     const decision = { approvalId, ...answer };
     // The stored request says whether it was relayed (see `ToolCall.relay`). So a replay takes the
@@ -227,15 +281,42 @@ export class Approvals {
   }
 
   /** Waits for the user's decision. Any value but `true` and `{ approved: true }` is a denial. */
-  async #wait(id: string, signal: AbortSignal | undefined): Promise<Omit<Decision, "approvalId">> {
+  async #wait(
+    { name: toolName, input, options: { abortSignal } }: ToolCall,
+    { approvalId, notifies }: StoredRequest,
+  ): Promise<Omit<Decision, "approvalId">> {
     const { run } = this.#steps;
+    const { timeoutMs = toolLimitMs() } = this.#options;
+    const event = approvalEvent(approvalId);
     run.signal.throwIfAborted();
-    const event = await run.waitFor(approvalEvent(id), withSignal({}, signal));
-    const { approved, reason } = propertiesOf(event);
+    // `otherwise` is always given, since the wait may have a timeout from before a deploy.
+    const options = { ...withSignal({}, abortSignal), timeoutMs, otherwise: EXPIRED };
+    const waiting = run.waitFor(event, options);
+    if (notifies) await this.#notify({ approvalId, event, toolName, input }, waiting);
+    const answer = await waiting;
+    const { approved, reason } = propertiesOf(answer);
     return {
-      approved: event === true || approved === true,
+      approved: answer === true || approved === true,
       reason: typeof reason === "string" ? reason : undefined,
     };
+  }
+
+  /** Calls `onRequest` in a step, which ends with the wait at the latest. Never rejects. */
+  async #notify(request: ApprovalRequest, waiting: Promise<unknown>): Promise<void> {
+    const { run } = this.#steps;
+    const control = controlOf(run);
+    const decided = new AbortController();
+    const abort = () => decided.abort();
+    waiting.then(abort, abort);
+    try {
+      await run.step(`${request.toolName}:notify`, async (step) => {
+        await this.#options.onRequest?.(request, step);
+      }, { signal: decided.signal, timeoutMs: NOTIFY_TIMEOUT_MS });
+    } catch (error) {
+      if (decided.signal.aborted || run.signal.aborted || control.isReplaying()) return;
+      const { approvalId } = request;
+      control.warn("onRequest has failed, and the approval stays open", { approvalId, error });
+    }
   }
 
   /** Evaluates the rule of a call. As in the SDK, `toolApproval` comes before `needsApproval`. */
@@ -270,7 +351,7 @@ export class Approvals {
 function rulingOf(
   status: ToolApprovalStatus,
   { isValid }: StoredCall,
-): Partial<Pick<ApprovalRequest, "type" | "reason">> {
+): Partial<Pick<StoredRequest, "type" | "reason">> {
   const { type, reason } = typeof status === "object"
     ? status
     : { type: status, reason: undefined };
@@ -285,7 +366,7 @@ function rulingOf(
  */
 async function relayRequest(
   toolName: string,
-  request: ApprovalRequest,
+  request: StoredRequest,
   emit: EmitChunk,
 ): Promise<string> {
   const { input, approvalId, reason } = request;

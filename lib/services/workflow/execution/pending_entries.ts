@@ -39,6 +39,11 @@ export interface PendingEntry extends PromiseWithResolvers<unknown> {
   step?: Step;
   /** Whether the entry is a `waitFor` with a list of names. Its result is `{ name, value }`. */
   hasList?: true;
+  /**
+   * The encoded option `otherwise` of a wait. It is stored only at the timeout, so the code that is
+   * deployed by then decides whether the wait fails.
+   */
+  otherwise?: Uint8Array | undefined;
   signal?: AbortSignal;
   /** Stops listening to the signal. */
   unlisten?: () => void;
@@ -141,13 +146,15 @@ export class PendingEntries {
       const { entry, event } = this.waits.take(journal.history, clock.wallTime()) ?? {};
       const pending = entry && this.#byId.get(entry.step);
       if (entry === undefined || pending === undefined) return;
+      const { id: step, otherwise } = pending;
       if (pending.step !== undefined) this.steps.advance(pending.step);
-      else if (entry.kind !== "sleep" && event === undefined) {
-        this.reject(pending, "failed", timedOut(label, entry));
-      } else {
+      else if (entry.kind === "sleep" || event !== undefined) {
         this.markReady(pending, journal.history.length);
-        journal.add({ kind: "done", step: pending.id, ...(entry.names && { taken: event }) });
-      }
+        journal.add({ kind: "done", step, ...(entry.names && { taken: event }) });
+      } else if (otherwise !== undefined) {
+        this.markReady(pending, journal.history.length);
+        journal.add({ kind: "done", step, hasLapsed: true, value: otherwise });
+      } else this.reject(pending, "failed", timedOut(label, entry));
     }
   }
 

@@ -62,6 +62,8 @@ export interface Entry {
   call: { readonly eventId?: string | undefined } | undefined;
   /** The name of the event that a `waitFor` with a list has consumed. */
   taken: string | undefined;
+  /** Whether a wait has timed out, and is done with its `otherwise` instead of an event. */
+  hasLapsed: boolean;
   /** Whether the step's last attempt has emitted output that is still valid. */
   hasOutput: boolean;
   /** Whether a replay has gone on without the entry, since the code has changed. */
@@ -133,6 +135,7 @@ export function newEntry(
     names: undefined,
     call: undefined,
     taken: undefined,
+    hasLapsed: false,
     hasOutput: false,
     isSkipped: false,
     isAhead: false,
@@ -168,6 +171,7 @@ export function stepStatusOf(
     ...(error && { error: error.message }),
     ...(entry.names && { names: [...entry.names] }),
     ...(entry.taken !== undefined && { taken: entry.taken }),
+    ...(entry.hasLapsed && end && { hasLapsed: true }),
     ...(entry.isHeldBack && !ended && { isHeldBack: true }),
     ...(limited && !ended && { rateLimit: limited.rateLimit }),
     startedAt,
