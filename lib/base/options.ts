@@ -20,6 +20,9 @@
  * @module
  */
 
+import { propertiesOf } from "./properties.ts";
+import type { Schema } from "./schema.ts";
+
 /** What one option accepts. `T` is the type of the values that pass. */
 export interface Check<T = unknown> {
   /** Completes "expected …" in the error. */
@@ -241,6 +244,12 @@ export function isText(value: unknown): value is string {
 
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === "object" && value !== null;
+}
+
+/** Whether a value is a Standard Schema. Some libraries make functions, and others objects. */
+export function isSchema(value: unknown): value is Schema {
+  const standard = propertiesOf(value)["~standard"];
+  return typeof propertiesOf(standard)["validate"] === "function";
 }
 
 /** Whether a value is a non-negative safe integer. */

@@ -12,7 +12,8 @@
 import { CHANGES, isPublicName } from "../actors/actor/classes/methods.ts";
 import { DEFAULT_NAMESPACE, lookupPath } from "../base/address.ts";
 import { STATE_SUFFIX } from "../services/queue/bucket_name.ts";
-import { isSchema, type Schema } from "./schema.ts";
+import { isSchema } from "../base/options.ts";
+import type { Schema } from "../base/schema.ts";
 import { checkClassName, keyText } from "../services/entity/key.ts";
 import { workflow } from "../services/workflow/workflow.ts";
 import type { EntityKey } from "../actors/actor/entity_context.ts";

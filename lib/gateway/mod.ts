@@ -12,7 +12,7 @@ export { type Gateway, gateway } from "./gateway.ts";
 export type { Exposed, WorkflowOperation } from "./exposure.ts";
 export type { GatewayLimits } from "./gateway_limits.ts";
 export type { GatewayCall, GatewayOptions } from "./gateway_options.ts";
-export type { Schema, SchemaResult } from "./schema.ts";
+export type { Schema, SchemaResult } from "../base/schema.ts";
 export type { BunWebSocketHandler } from "./server_differences.ts";
 export type { AppOptions } from "../http/http_app.ts";
 export type { CorsOptions } from "../http/origins.ts";

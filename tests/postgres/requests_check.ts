@@ -1,6 +1,7 @@
 /** The SQL functions that start runs, send events and put jobs. */
 
 import assert from "node:assert/strict";
+import { z } from "zod";
 import { formatValue } from "../../lib/base/platform/logger.ts";
 import { PostgresClient } from "../../lib/databases/postgres/client.ts";
 import { postgresOptions } from "../../lib/databases/postgres/options.ts";
@@ -76,6 +77,25 @@ test("postgres: requests from SQL take effect in their order, and wait for what 
   const [kept, ...others] = await server.sql("SELECT error FROM pulsing.requests");
   assert.match(String(kept!["error"]), /it has ended as "done"/);
   assert.deepEqual(others, []);
+});
+
+test("postgres: an event from SQL that its schema refuses does not block the later ones", async () => {
+  await using server = await PostgresProcess.start();
+  await using nodes = new Nodes();
+  const storage = storageAt(server.url);
+  const system = await nodes.start({ discovery: storage });
+  const events = { next: z.number().transform((euros) => euros * 100) };
+  const Collect = pul.workflow("collect", collect, { ...storage, events, system });
+  await Collect.at("a").start(0);
+  await server.sql(
+    `SELECT pulsing.send_event('collect', '"a"', 'next', '{"n": 1}')`,
+    `SELECT pulsing.send_event('collect', '"a"', 'other', '1')`,
+    `SELECT pulsing.send_event('collect', '"a"', 'next', to_jsonb(n)) FROM generate_series(1, 3) n`,
+  );
+  await untilNoRequest(server);
+  assert.deepEqual(await Collect.at("a").result(), [0, 100, 200, 300]);
+  const kept = await server.sql("SELECT error FROM pulsing.requests ORDER BY error");
+  assert.match(kept.map(({ error }) => error).join(), /"next".*schema.*"other".*no such name/);
 });
 
 const ID = "1234567890123456789";

@@ -20,7 +20,7 @@ import { isLive } from "../../services/entity/entity.ts";
 import { labelOf } from "../../services/entity/errors.ts";
 import { keyText } from "../../services/entity/key.ts";
 import { hasMethods, type Target } from "../exposure.ts";
-import { validate } from "../schema.ts";
+import { validate } from "../../base/schema.ts";
 import { type Encoded, expired, type Items } from "./resumable_stream.ts";
 import { cancelStreamsIn } from "../../actors/actor/inner_streams.ts";
 import { Rechecks } from "./rechecks.ts";
@@ -440,10 +440,12 @@ async function argumentsFor(
   if (!hasMethods(kind)) {
     const values = method === "read" ? [] : kind === "queue" ? [given[0]].flat() : [given[0]];
     if (schema === undefined) return values;
-    for (const [index, value] of values.entries()) values[index] = await validate(schema, value);
+    for (const [index, value] of values.entries()) {
+      values[index] = await validate(schema, value, badRequest);
+    }
     return values;
   }
-  const args = schema === undefined ? given : await validate(schema, given);
+  const args = schema === undefined ? given : await validate(schema, given, badRequest);
   if (Array.isArray(args)) return kind === "workflow" ? checkRunArguments(method, args) : args;
   throw new TypeError(`Cannot call "${method}": its schema must return the list of arguments`);
 }

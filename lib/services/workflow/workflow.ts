@@ -26,6 +26,7 @@ import {
   type Filled,
   integer,
   isObject,
+  isSchema,
   isText,
   object,
   oneOf,
@@ -36,6 +37,7 @@ import {
 import { reportsTicks } from "../../base/platform/tick_hook.ts";
 import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { onEachNode } from "../../actors/system/services/service_host.ts";
+import type { ContextOf, EventInputs, EventSchemas } from "./event_types.ts";
 import type { RunProxy } from "./handle_calls.ts";
 import { runClass, workflowCode } from "./run_class.ts";
 import { handleOf } from "./run_handle.ts";
@@ -49,7 +51,6 @@ import type {
   RunFilter,
   RunListOptions,
   Workflow,
-  WorkflowContext,
   WorkflowDefinition,
   WorkflowOptions,
   Workflows,
@@ -116,6 +117,10 @@ export const WORKFLOW_OPTIONS:
       (one) => PRIORITY.accepts(one) || callback.accepts(one),
     ),
     onEnd: check("what workflow() returns", (one) => isObject(one) && isText(one["name"])),
+    events: check(
+      "an object with a Standard Schema for each name",
+      (one) => isObject(one) && !(Symbol.iterator in one) && Object.values(one).every(isSchema),
+    ),
     schedule: object,
     version: withDefault(integer(1), 1),
   };
@@ -146,7 +151,7 @@ const definitions = new WeakMap<object, WorkflowDefinition>();
  *
  * @param name The name in the cluster and in the storage: up to 55 of `A-Z a-z 0-9 _ -`.
  * @param body Gets the run, and the arguments of `start`.
- * @param options The version, the storage, the schedule, and the limits of the runs.
+ * @param options The version, the storage, the events, the schedule, and the limits of the runs.
  * @throws {TypeError | RangeError} The name or an option is wrong. Or a running system must
  * choose a `storage`, and has not.
  * @category Workflows
@@ -155,11 +160,12 @@ const definitions = new WeakMap<object, WorkflowDefinition>();
  * ```ts
  * import * as pul from "@pulsing/core";
  * import assert from "node:assert/strict";
+ * import { z } from "zod";
  *
  * const Refund = pul.workflow("refund", async (run, cents: number) => {
- *   if (!await run.waitFor<boolean>("approval")) return "declined";
+ *   if (!await run.waitFor("approval")) return "declined";
  *   return await run.step("pay", () => `paid ${cents}`);
- * }, { backend: "memory" });
+ * }, { backend: "memory", events: { approval: z.boolean() } });
  * await pul.init();
  * const refund = Refund.at("order-7");
  * await refund.start(250);
@@ -168,11 +174,15 @@ const definitions = new WeakMap<object, WorkflowDefinition>();
  * await pul.shutdown();
  * ```
  */
-export function workflow<Args extends unknown[], Result>(
+export function workflow<
+  Args extends unknown[],
+  Result,
+  Schemas extends EventSchemas = EventSchemas,
+>(
   name: string,
-  body: (run: WorkflowContext, ...args: Args) => Result,
-  options?: NoInfer<WorkflowOptions<Args>>,
-): Workflow<Args, Awaited<Result>>;
+  body: (run: ContextOf<Schemas>, ...args: Args) => Result,
+  options?: NoInfer<WorkflowOptions<Args>> & { readonly events?: Schemas },
+): Workflow<Args, Awaited<Result>, EventInputs<Schemas>>;
 /** Reaches the runs that other nodes host: `pul.workflow<typeof Refund>("refund")`. */
 export function workflow<W extends Pick<Workflows<never>, "at"> = Workflows>(
   name: string,
@@ -189,7 +199,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
   if (body === undefined && options === undefined) return workflowsOf(name, runs, undefined);
   checkArgument("body", body, callback);
   const what = `workflow "${name}"`;
-  const { keepMs, version, concurrency: limits, priority, onEnd, schedule, ...storage } =
+  const { keepMs, version, concurrency: limits, priority, onEnd, events, schedule, ...storage } =
     readOptionBag(
       what,
       options,
@@ -207,6 +217,7 @@ export function workflow(name: string, body?: unknown, options?: WorkflowOptions
     concurrency: limits && readConcurrency(what, limits),
     priority,
     onEnd: onEnd?.name,
+    events: events && new Map(Object.entries(events)),
     schedule: schedule && readSchedule(what, schedule),
   };
   checkTicksOnce();
