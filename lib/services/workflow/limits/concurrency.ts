@@ -8,8 +8,7 @@
  */
 
 import type { EntityKey } from "../../../actors/actor/entity_context.ts";
-import { checkOption, integer } from "../../../base/options.ts";
-import { PRIORITY } from "../workflow.ts";
+import { type Check, checkOption, integer } from "../../../base/options.ts";
 import type { ConcurrencyOptions, WorkflowDefinition } from "../workflow_types.ts";
 import type { StoredRunSlot } from "./tickets.ts";
 
@@ -19,6 +18,8 @@ import type { StoredRunSlot } from "./tickets.ts";
  */
 const MAX_KEY_BYTES = 512;
 const LIMIT = integer(0);
+/** The check of a run's priority. */
+export const PRIORITY: Check<number> = integer(0, 9);
 
 /**
  * Returns the concurrency key of a run. Without a `key` function, all runs have the same key.
