@@ -16,6 +16,7 @@ import { REFUSAL_SCENARIOS } from "./refusal_scenarios.ts";
 import type { Scenario } from "./scenario.ts";
 import { SCHEDULE_SCENARIOS } from "./schedule_scenarios.ts";
 import { TOPIC_SCENARIOS } from "./topic_scenarios.ts";
+import { TURN_SCENARIOS } from "./turn_scenarios.ts";
 import { WORKFLOW_SCENARIOS } from "./workflow_scenarios.ts";
 
 /** Those of which one seed takes seconds. */
@@ -36,5 +37,6 @@ export const SCENARIOS: readonly Scenario[] = [
   ...ENTITY_SCENARIOS,
   ...WORKFLOW_SCENARIOS,
   ...OVERLAP_SCENARIOS,
+  ...TURN_SCENARIOS,
   ...LONG_SCENARIOS,
 ];
