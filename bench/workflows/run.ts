@@ -45,7 +45,9 @@ const HELP = `deno task bench workflows [--only PART] [--runtime deno|bun] [--ro
              limits: the same with a limit for each key; teams: the cost of each child among 10 and
              10 000; backlog: what 100 000 queued runs cost another key; database: the CPU time of
              PostgreSQL for a run, beside DBOS; overlap: 10 000 runs over 100 keys with "wait" and
-             with "allow". All when absent, in about half an hour
+             with "allow"; permits: the cost of a rate limit's permit with 100 and with 10 000
+             waiting tenants; jobs: a workflow of one step as a fair job, beside a plain job. All
+             when absent, in about half an hour
   --runtime  only this runtime; both when absent
   --rounds   rounds of each comparison, the warm-up not counted; 5 when absent
 
@@ -75,6 +77,8 @@ const PARTS = {
   backlog,
   database,
   overlap,
+  permits,
+  jobs,
 };
 const WITH_PEERS = ["steps", "children", "limits", "database"];
 const LOADS = [{ runs: 1, each: 500 }, { runs: 64, each: 50 }];
@@ -84,6 +88,9 @@ const CHILDREN = 1_000;
 /** The runs of one round, one after the other. The clock of a process ticks only every 10 ms. */
 const LONE_RUNS = 200;
 const OVERLAP = { runs: 10_000, keys: 100 };
+/** The runs that wait at a rate limit, and the permits of one round. */
+const LINE = { runs: 10_000, permits: 1_000 };
+const JOBS = 3_000;
 const WARM_ROUNDS = 2;
 const TMPFS = 0x0102_1994;
 const HAS_PEERS = process.platform === "linux" && process.arch === "x64";
@@ -346,6 +353,34 @@ async function overlap({ stage, runtimes, rounds }: Setting): Promise<void> {
       const ratios = wait.map((seconds, at) => seconds / (allow[at] ?? NaN));
       print(`${name}, ${storage}`, spread(wait), spread(allow), spread(ratios));
     }
+  }
+}
+
+/** On sqlite. Both lines are equally long, and the cost includes the step and the wake of its run. */
+async function permits({ stage, runtimes, rounds }: Setting): Promise<void> {
+  console.log("\nMilliseconds of CPU for a permit with 100 and 10 000 tenants, and their ratio");
+  for (const [name, runtime] of runtimes) {
+    const both = [100, LINE.runs].map((tenants) => {
+      return { tenants, ask: stage.contestant(runtime, "pulsing_tenants.ts") };
+    });
+    await Promise.all(both.map(({ ask, tenants }) => ask("fill", LINE.runs, tenants)));
+    const measures = both.map(({ ask }) => () => ask("permitCost", LINE.permits));
+    const [few = [], many = []] = await inTurns(measures, rounds);
+    const ratios = many.map((ms, at) => ms / (few[at] ?? NaN));
+    print(name, spread(few), spread(many), `${spread(ratios)}; goal: 1.5`);
+    for (const { ask } of both) await ask("end");
+  }
+}
+
+/** On sqlite, with the default options. The runs have ten keys, and 32 of each kind work at once. */
+async function jobs({ stage, runtimes, rounds }: Setting): Promise<void> {
+  console.log("\nPlain jobs a second, runs of one step with turns, and the ratio");
+  for (const [name, runtime] of runtimes) {
+    const ask = stage.contestant(runtime, "pulsing_tenants.ts");
+    const measures = ["plainJobs", "fairJobs"].map((kind) => () => ask(kind, JOBS));
+    const [plain = [], fair = []] = await inTurns(measures, rounds, 1);
+    const ratios = fair.map((rate, at) => rate / (plain[at] ?? NaN));
+    print(name, spread(plain), spread(fair), spread(ratios));
   }
 }
 
