@@ -135,7 +135,7 @@ test("a rate limit goes on at its rate when the clock is set back", async () => 
 test("a permit and a provider's pause keep their length when the clock is set back", () => {
   const rule = { name: "api", count: 1, tokens: Infinity, perMs: 12_800 };
   const pause = { used: [], unused: [], tokens: 0, holdMs: 2_000 };
-  const changes = [(one: RateWindow) => one.grant(), (one: RateWindow) => one.apply(pause)];
+  const changes = [(one: RateWindow) => one.grant(0), (one: RateWindow) => one.apply(pause)];
   for (const change of changes) {
     const fast = new RateWindow(rule, { usage: [], heldUntil: 0 }, DAY + HOUR);
     change(fast);
