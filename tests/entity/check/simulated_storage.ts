@@ -36,7 +36,8 @@ export class SimulatedStorage {
   isFlaky = false;
   /** Until this wall time, all requests and answers are lost. Each fails after the delay. */
   outage = { until: 0, delayMs: 0 };
-  readonly #records = new MemoryStorage();
+  /** By the name of their class. */
+  readonly #records = new Map<string, MemoryStorage>();
   readonly #draws: Draws;
   readonly #tamper: Tamper | undefined;
   readonly #maxDelayMs: number;
@@ -59,8 +60,8 @@ export class SimulatedStorage {
     return (opening) => this.#open(opening, watcher);
   }
 
-  #open({ clock }: pul.EntityOpening, watcher?: Watcher): pul.EntityStorage {
-    const records = this.#records;
+  #open({ clock, name }: pul.EntityOpening, watcher?: Watcher): pul.EntityStorage {
+    const records = this.#records.getOrInsertComputed(name, () => new MemoryStorage());
     const travel = async () => {
       await sleep(clock, this.#draws.int(0, this.#maxDelayMs));
       if (clock.wallTime() < this.outage.until) {
@@ -79,7 +80,7 @@ export class SimulatedStorage {
     const storage: FullStorage = {
       load: (key) => request(() => records.load(key)),
       store: (key, record, expected) =>
-        write(key, record, () => this.#store(key, record, expected)),
+        write(key, record, () => this.#store(records, key, record, expected)),
       commit: (key, record, expected) =>
         write(key, record, () => records.commit(key, record, expected)),
       delete: (key, expected) =>
@@ -104,8 +105,13 @@ export class SimulatedStorage {
     return { ...storage, ...this.#tamper?.(storage, records) };
   }
 
-  #store(key: string, record: pul.EntityRecord, expected: number): number | undefined {
-    const revision = this.#records.store(key, record, expected);
+  #store(
+    records: MemoryStorage,
+    key: string,
+    record: pul.EntityRecord,
+    expected: number,
+  ): number | undefined {
+    const revision = records.store(key, record, expected);
     const { entries = [] } = codec.decode(codec.fromRecord(record.bytes, key).state) as Partial<
       Ledger["state"]
     >;

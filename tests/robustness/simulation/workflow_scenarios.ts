@@ -26,6 +26,7 @@ import { BATCH_CASES } from "../../workflow/check/batches/repairer.ts";
 import { MAX_THINK_MS } from "../../workflow/check/errands/errand.ts";
 import { ERRAND_CASES } from "../../workflow/check/errands/errand_rules.ts";
 import { errands } from "../../workflow/check/errands/errands.ts";
+import { HOOK_CASES, hooks } from "../../workflow/check/hooks.ts";
 import { PATH_CASES } from "../../workflow/check/paths/operator.ts";
 import { onForkingPaths } from "../../workflow/check/paths/paths.ts";
 import { PAYOUT_CASES } from "../../workflow/check/payouts/cases.ts";
@@ -55,6 +56,14 @@ export const WORKFLOW_SCENARIOS: readonly Scenario[] = [
       "slot leaks, and every queued run gets its turn",
     async run(trial) {
       assert.deepEqual((await underFaults(trial, teams(traceInMemory()))).slice(0, 5), []);
+    },
+  },
+  {
+    name: "onEnd under crashes, freezes, partitions and joins",
+    promise: "each end starts its hook exactly once and in order, even if the hook expires at once",
+    cases: HOOK_CASES,
+    async run(trial) {
+      assert.deepEqual((await underFaults(trial, hooks(trial))).slice(0, 5), []);
     },
   },
   {

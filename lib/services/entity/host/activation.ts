@@ -102,13 +102,14 @@ export async function load(
  * Whether a sleeping entity has to be woken for a `$delete`, so that its instance can refuse it.
  * That is so if its record has a version above the class's `version`, up to `latestVersion`. Only
  * the entities of a workflow have such records: they raise their version when they have a
- * parent, children or a slot. See `BackgroundWork.beforeDelete`.
+ * parent, children or a slot. A workflow with an `onEnd` wakes all its runs. See
+ * `BackgroundWork.beforeDelete`.
  */
 export async function wakesToDelete(host: InstanceHost, key: string): Promise<boolean> {
   try {
-    const { version, latestVersion } = host.definition;
-    const stored = (await load(host, key)).content?.version ?? version;
-    return stored > version && stored <= latestVersion;
+    const { version, latestVersion, wakesToDelete = false } = host.definition;
+    const stored = (await load(host, key)).content?.version ?? Infinity;
+    return (stored > version || wakesToDelete) && stored <= latestVersion;
   } catch (error) {
     // A run that a later release has stored may have relations, which this node could not tell.
     if (isPulsingError(error) && (error.retryable || error.kind === "not-decodable")) throw error;

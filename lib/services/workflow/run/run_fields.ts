@@ -17,6 +17,7 @@ import type { JournalRecord, PackedOutput, StoredOutput } from "../journal/journ
 import type { StoredRunSlot } from "../limits/tickets.ts";
 import type { ExactId } from "../messages/run_calls.ts";
 import type { RunAddress, RunPause, RunState } from "../workflow_types.ts";
+import type { EndNotice } from "./end_notices.ts";
 import type { StoredLease } from "./lease.ts";
 
 /** The name of a run's timer and of the method that it calls. Both are stored, so it is fixed. */
@@ -71,9 +72,13 @@ export interface RunSummary {
    * `<workflow>/<key>`; absent if there are none.
    */
   ancestorKeys?: readonly string[];
+  /** The ends for which the workflow of `onEnd` may not have started; see `end_notices.ts`. */
+  unsentEnds?: readonly EndNotice[] | undefined;
+  /** The run whose end has started this one through `onEnd`. */
+  hookOf?: RunAddress;
   /**
-   * Whether the run has undelivered messages for its parent, its children or the concurrency
-   * limiter. The run is not deleted before they arrive.
+   * Whether the run has undelivered messages for its parent, its children, its `onEnd` or the
+   * concurrency limiter. The run is not deleted before they arrive.
    */
   hasUnsent?: true | undefined;
   /**

@@ -1,0 +1,160 @@
+/** `onEnd`. The scenario "onEnd under crashes, freezes, partitions and joins" adds the faults. */
+
+import assert from "node:assert/strict";
+import * as pul from "../../mod.ts";
+import { Envelope } from "../../lib/actors/actor/calls/envelope.ts";
+import { TraceChain } from "../../lib/actors/actor/calls/trace_chain.ts";
+import { runInEnvelope } from "../../lib/actors/actor/current_call.ts";
+import { TestCluster } from "../../lib/testing/mod.ts";
+import { test } from "../harness.ts";
+import { type Body, DAY, fail, ONCE } from "./rig.ts";
+
+const Job = pul.workflow("job");
+const Hook = pul.workflow<pul.Workflows<[pul.RunEnd]>>("hook");
+
+const planned: Body = (run, plan: string) => {
+  if (plan === "wait") return run.waitFor("never");
+  return plan === "fail" ? run.step("embed", fail("x".repeat(300)), ONCE) : "ok";
+};
+
+/** Node 0 calls, node 1 hosts the jobs, and node 2 the hooks. */
+async function start(job: pul.WorkflowOptions = {}, hook: pul.WorkflowOptions<[pul.RunEnd]> = {}) {
+  const seen: (pul.RunEnd & { hookId: pul.EntityKey; user: unknown })[] = [];
+  const warnings: string[] = [];
+  const options = { job: { onEnd: Hook, ...job } as pul.WorkflowOptions, hook };
+  const note = (run: pul.WorkflowContext, end: pul.RunEnd) =>
+    run.step("note", () => void seen.push({ ...end, hookId: run.id, user: run.user }));
+  const cluster = await TestCluster.start(3, {
+    logger: { ...pul.silentLogger, warn: (message) => void warnings.push(message) },
+    onStart({ index, system }) {
+      if (index === 1) pul.workflow("job", planned, { ...options.job, system });
+      if (index === 2) pul.workflow("hook", note, { ...options.hook, system });
+    },
+  });
+  await cluster.advance(1_000);
+  const { system } = cluster.at(0);
+  return Object.assign(cluster, {
+    seen,
+    warnings,
+    options,
+    job: (id: pul.EntityKey = "r") => Job.at(id, { system }),
+    hooks: () => Array.fromAsync(Hook.list({ system })),
+    async states(ms = 1_000) {
+      await cluster.advance(ms);
+      return seen.map(({ state }) => state);
+    },
+  });
+}
+
+test("each kind of end starts onEnd once, with the run's address and outcome", async () => {
+  await using rig = await start();
+  await rig.job("done").start("succeed");
+  await rig.job(["acme", "failed"]).start("fail");
+  for (const id of ["cancelled", "forced", "deleted"]) await rig.job(id).start("wait");
+  await rig.job("cancelled").cancel();
+  await rig.job("forced").cancel({ force: true });
+  await rig.job("deleted").$delete();
+  await rig.job("done").$delete();
+  await rig.job("never started").$delete();
+  assert.deepEqual(await rig.states(), ["done", "failed", "cancelled", "cancelled", "deleted"]);
+  const { hookId, user: _, ...failed } = rig.seen[1]!;
+  assert.deepEqual(failed, {
+    workflow: "job",
+    id: ["acme", "failed"],
+    state: "failed",
+    endedAt: (await rig.job(["acme", "failed"]).status()).endedAt,
+    error: `${"x".repeat(255)}…`,
+    failedStep: "embed#1",
+  });
+  assert.deepEqual(hookId.slice(0, -1), ["acme", "failed"]);
+});
+
+test("the hook has the user of the run that has ended", async () => {
+  await using rig = await start();
+  const ann = new Envelope(undefined, undefined);
+  ann.chain = new TraceChain(undefined, '"ann"');
+  await runInEnvelope(ann, () => rig.job().start("succeed"));
+  await rig.states();
+  assert.equal(rig.seen[0]?.user, "ann");
+});
+
+test("ends wait for a host of the hook, through retries and a crash, and keep their order", async () => {
+  await using rig = await start({ keepMs: 10_000 }, {
+    concurrency: { perKey: 1, overlap: "wait" },
+  });
+  await rig.stop(2);
+  await rig.job().start("fail");
+  for (let retries = 0; retries < 2; retries++) {
+    await assert.rejects(rig.job().result());
+    await rig.job().retry();
+  }
+  await rig.advance(60_000);
+  assert.equal((await rig.job().status()).state, "failed", "it outlasts its keepMs");
+  rig.kill(1);
+  await Promise.all([rig.restart(1), rig.restart(2)]);
+  assert.deepEqual(await rig.states(30_000), ["failed", "failed", "failed"]);
+  const times = rig.seen.map(({ endedAt }) => endedAt);
+  assert.deepEqual(times, times.toSorted((one, other) => one - other));
+  assert.equal((await rig.job().status()).state, "not-started");
+});
+
+test("a retry is refused once 100 ends wait for their hook", async () => {
+  await using rig = await start();
+  await rig.stop(2);
+  await rig.job().start("fail");
+  for (let ends = 1; ends < 100; ends++) {
+    await assert.rejects(rig.job().result());
+    await rig.job().retry();
+  }
+  await assert.rejects(rig.job().result());
+  await assert.rejects(rig.job().retry(), { kind: "wrong-state", message: /onEnd/ });
+}, { tier: "slow" });
+
+test("deleting a sleeping run from before the option starts the hook too", async () => {
+  await using rig = await start({ onEnd: undefined as never });
+  await rig.job().start("wait");
+  await rig.job("ended").start("succeed");
+  rig.options.job = { onEnd: Hook };
+  await rig.stop(1);
+  await rig.restart(1);
+  await rig.advance(1_000);
+  await rig.job().$delete();
+  await rig.job("ended").$delete();
+  assert.deepEqual(await rig.states(), ["deleted"]);
+});
+
+test("a hook expires only when the run that has ended can no longer start it again", async () => {
+  await using rig = await start({}, { keepMs: 5_000 });
+  await rig.job().start("succeed");
+  assert.deepEqual(await rig.states(), ["done"]);
+  await rig.stop(1);
+  await rig.advance(60_000);
+  assert.equal((await rig.hooks()).length, 1);
+  assert.ok(rig.warnings.some((text) => text.includes('"onEnd" is kept')));
+  await rig.restart(1);
+  await rig.skip(DAY);
+  assert.deepEqual([await rig.hooks(), await rig.states()], [[], ["done"]]);
+});
+
+test("an end is not lost while the hook's key throws", async () => {
+  let isBroken = true;
+  const key = () => isBroken ? assert.fail("a bug") : "all";
+  await using rig = await start({}, { concurrency: { key, perKey: 1 } });
+  await rig.job().start("succeed");
+  assert.deepEqual(await rig.states(10_000), []);
+  assert.ok(rig.warnings.some((text) => text.includes("its message to another run fails")));
+  isBroken = false;
+  assert.deepEqual(await rig.states(10_000), ["done"]);
+});
+
+test("start refuses an id that leaves no room for the hook's", async () => {
+  await using rig = await start();
+  await assert.rejects(rig.job("x".repeat(1_000)).start("succeed"), /onEnd/);
+  await rig.job("x".repeat(960)).start("succeed");
+  assert.deepEqual(await rig.states(), ["done"]);
+});
+
+test("onEnd is another workflow", () => {
+  assert.throws(() => pul.workflow("hook", () => {}, { onEnd: Hook }), TypeError);
+  assert.throws(() => pul.workflow("job", () => {}, { onEnd: (() => {}) as never }), TypeError);
+});
