@@ -138,7 +138,10 @@ test("a hook expires only when the run that has ended can no longer start it aga
 
 test("an end is not lost while the hook's key throws", async () => {
   let isBroken = true;
-  const key = () => isBroken ? assert.fail("a bug") : "all";
+  const key = () => {
+    if (isBroken) throw new Error("a bug");
+    return "all";
+  };
   await using rig = await start({}, { concurrency: { key, perKey: 1 } });
   await rig.job().start("succeed");
   assert.deepEqual(await rig.states(10_000), []);
