@@ -4,7 +4,7 @@
  *
  * ```sh
  * deno task sim --seeds 1000 --scenario "overlap wait" --scenario "overlap skip" \
- *   --scenario "overlap latest"
+ *   --scenario "overlap latest" --scenario "overlap replace"
  * ```
  *
  * @module
@@ -21,6 +21,7 @@ export const OVERLAP_SCENARIOS: readonly Scenario[] = [
   scenarioOf("wait", "they begin in the order of their starts"),
   scenarioOf("skip", "one is skipped only beside an open one, and before any of its code"),
   scenarioOf("latest", "the last request is never lost"),
+  scenarioOf("replace", "one is cancelled for a later one, and for nothing else"),
 ];
 
 function scenarioOf(mode: Mode, promise: string): Scenario {

@@ -1,7 +1,9 @@
 /** The referee of `overlap` finds a wrong value of that option, and faults that are planted. */
 
+import { ConcurrencyLimiter } from "../../../../lib/services/workflow/limits/concurrency_limiter.ts";
 import { RunSlot } from "../../../../lib/services/workflow/limits/run_slot.ts";
 import { SlotTable } from "../../../../lib/services/workflow/limits/slot_table.ts";
+import type { RunTicketChange } from "../../../../lib/services/workflow/limits/tickets.ts";
 import { RunController } from "../../../../lib/services/workflow/run/run_controller.ts";
 import { findIn, replaced } from "../../../entity/check/planting.ts";
 import { simulatorTest } from "../../../harness.ts";
@@ -16,6 +18,8 @@ const MIXED_UP = [
   ["wait", "latest", '"wait" cancels no run'],
   ["skip", "wait", '"skip" skips beside an open run'],
   ["latest", "wait", '"latest" cancels the runs that have not begun'],
+  ["replace", "latest", "every run ends"],
+  ["latest", "replace", "a run that is left out has run no code"],
   ["latest", "skip", '"latest" never loses the last request'],
 ] as const;
 
@@ -30,6 +34,22 @@ const PLANTED: Readonly<Record<string, readonly [Mode, promise: string, () => Di
     "skip",
     '"skip" skips only beside an open run',
     () => replaced(RunController.prototype, "hasClaim", () => Promise.resolve(true)),
+  ],
+  "a late copy that is taken for a later run": [
+    "replace",
+    '"replace" cancels only for a later run',
+    () => {
+      const { change } = ConcurrencyLimiter.prototype;
+      const planted = new DisposableStack();
+      const requests: RunTicketChange[] = [];
+      planted.use(replaced(RunController.prototype, "hasClaim", () => Promise.resolve(true)));
+      planted.use(replaced(ConcurrencyLimiter.prototype, "change", function (this: unknown, all) {
+        const late = requests.splice(0, requests.length - 5);
+        requests.push(...all.filter(({ kind }) => kind === "request"));
+        return change.call(this, [...all, ...late]).then((answers) => answers.slice(0, all.length));
+      }));
+      return planted;
+    },
   ],
   "a limiter that grants a slot too many": ["wait", '"total" is not exceeded', () => {
     const { grant } = SlotTable.prototype;

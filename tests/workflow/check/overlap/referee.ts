@@ -13,7 +13,7 @@ import type { JournalRecord } from "../../../../lib/services/workflow/journal/jo
 import { isOpen } from "../team_rules.ts";
 
 /** The values of `overlap` that promise something. */
-export type Mode = "wait" | "skip" | "latest";
+export type Mode = "wait" | "skip" | "latest" | "replace";
 
 /** One write of a run. */
 export interface Commit {
@@ -36,6 +36,10 @@ export class WatchedRun {
   answered: number = Infinity;
   /** When its first step began. */
   began: number = Infinity;
+  /** When its start was first called, or its last retry was stored. */
+  queued: number;
+  /** When it has ended for the first time. After that it replaces nobody. */
+  firstEnded: number = Infinity;
   /** When it has last ended; `Infinity` again after a retry. */
   ended: number = Infinity;
   state: pul.RunState = "not-started";
@@ -49,12 +53,15 @@ export class WatchedRun {
   /** Whether it has an open attempt, outside of a clean-up. Those need a slot of `total`. */
   isWorking = false;
   isCancelled = false;
+  /** Whether it waits for an event that nobody sends. Only a cancel ends it then. */
+  isStuck = false;
 
   constructor(id: string, key: string, called: number, parent?: WatchedRun) {
     this.parent = parent;
     this.id = id;
     this.key = key;
     this.called = called;
+    this.queued = called;
   }
 
   get isWithdrawn(): boolean {
@@ -151,6 +158,7 @@ export class Referee {
     if (isPaused && this.#hasQueue(run)) this.#reach("a pause of the run that has the key");
     if (isOpen(state)) return;
     run.ended = Math.min(run.ended, this.#next());
+    run.firstEnded = Math.min(run.firstEnded, run.ended);
     run.hasKey = false;
     run.isWorking = false;
   }
@@ -191,6 +199,7 @@ export class Referee {
     // The retry of a parent starts its child anew if the child has done nothing.
     if (kind === "retry" || (kind === "start" && run.parent && run.ended < Infinity)) {
       run.isRetried = true;
+      run.queued = this.#next();
       run.isCancelled = false;
       run.ended = Infinity;
       if (this.#others(run).some(({ hasKey }) => hasKey)) this.#reach("a retry behind another run");
@@ -202,12 +211,28 @@ export class Referee {
     if (run.parent && kind === "retry") this.#reach("a retry of a child");
     if (this.#hasQueue(run)) this.#reach(`a queue behind a record "${kind}"`);
     run.hasSlept ||= kind === "sleep";
+    if (kind === "cancel") this.#judgeCancel(run);
     run.isCancelled ||= kind === "cancel";
     if (!("step" in record) && kind !== "cancel") return;
     run.isWorking = kind === "attempt" && !run.isCancelled;
     const working = [...this.#runs.values()].filter(({ isWorking }) => isWorking);
     if (working.length <= this.#total) return;
     this.#broken.push(`"total" is not exceeded: ${working.map(({ id }) => id)} work`);
+  }
+
+  /** With `"replace"`, the runtime cancels a run only for another one that was started after it. */
+  #judgeCancel(run: WatchedRun): void {
+    if (this.mode !== "replace" || run.isWithdrawn || run.parent?.isCancelled) return;
+    if (run.parent && run.parent.ended < Infinity) return;
+    if (run.hasKey) this.#reach("a cancel of the run that has the key");
+    if (run.isStuck) this.#reach("a run that only its replacement ends");
+    if (run.isRetried) this.#reach("a retried run that is replaced");
+    // A run that has begun, or has ended before this one was started or retried, is not later.
+    const isLater = (other: WatchedRun) =>
+      other.state !== "not-started" && other.began === Infinity && !other.precedes(run) &&
+      other.firstEnded > run.queued;
+    if (this.#others(run).some(isLater)) return;
+    this.#broken.push(`"replace" cancels only for a later run: ${run.id}`);
   }
 
   #takeKey(run: WatchedRun): void {
@@ -229,6 +254,7 @@ export class Referee {
   #judgeDropped(run: WatchedRun): string | undefined {
     if (this.mode === "wait") return '"wait" cancels no run';
     this.#reach("a run that the runtime cancels");
+    if (this.mode === "replace") return undefined; // `#judgeCancel` has judged it
     // A run whose first write is lost has not begun, although its function was called.
     const hasRun = run.began < Infinity || (this.mode === "skip" && run.wasReplayed);
     if (hasRun) return "a run that is left out has run no code";
@@ -261,8 +287,9 @@ export class Referee {
   #judgeKept(run: WatchedRun): string | undefined {
     if (run.began === Infinity) return undefined;
     if (this.mode === "skip" && this.#latecomers.has(run)) return '"skip" skips beside an open run';
-    const isOutdated = this.mode === "latest" && this.#outdated.get(run)?.isWithdrawn === false;
-    return isOutdated ? '"latest" cancels the runs that have not begun' : undefined;
+    if (this.mode !== "latest" && this.mode !== "replace") return undefined;
+    const isOutdated = this.#outdated.get(run)?.isWithdrawn === false;
+    return isOutdated ? `"${this.mode}" cancels the runs that have not begun` : undefined;
   }
 
   /** Whether a run has its key, and others wait for it. */

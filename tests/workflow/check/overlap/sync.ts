@@ -24,7 +24,8 @@ export const DETOURS = [
   "child",
 ] as const;
 
-export type Detour = typeof DETOURS[number];
+/** `"stuck"` waits for ever, so it is only for `"replace"`, where the next run cancels it. */
+export type Detour = typeof DETOURS[number] | "stuck";
 export type SyncArgs = [key: string, detour: Detour];
 
 export const Syncs: pul.Workflows<SyncArgs, void> = pul.workflow<typeof Syncs>(WORKFLOW);
@@ -47,6 +48,8 @@ export function sync(referee: Referee, clock: pul.Clock) {
       if (detour === "round") return run.continueWith(key, "sleep");
       if (detour === "sleep" || detour === "pause") await run.sleep("nap", { afterMs: 1_500 });
       if (detour === "wait") await run.waitFor("go", { timeoutMs: 6_000 }).catch(ignoreTimeout);
+      watched.isStuck = detour === "stuck";
+      if (detour === "stuck") await run.waitFor("never");
       if (detour === "timeout") await run.waitFor("go", { timeoutMs: 1_000 });
       if (detour === "child" && key !== CHILD_KEY) {
         referee.onChild(watched, "part#1", CHILD_KEY);

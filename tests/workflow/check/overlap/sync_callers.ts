@@ -56,6 +56,7 @@ export abstract class SyncCallers extends Callers<string, true> {
   async violations(system: pul.ActorSystem): Promise<string[]> {
     const { referee } = this;
     if (referee.broken.length > 0) return [...referee.broken];
+    if (referee.mode === "replace") await this.#replaceStuck(system);
     if (referee.open.length === 0) await this.#probe(system);
     const unfinished = [
       ...referee.open.map(({ id, state }) => `every run ends: ${id} is ${state}`),
@@ -65,6 +66,19 @@ export abstract class SyncCallers extends Callers<string, true> {
     return unfinished.length > 0
       ? unfinished.map((one) => `${one} ${IN_BACKOFF}`)
       : referee.verdict();
+  }
+
+  /**
+   * Starts a run for each key whose only open run is stuck. If others wait for the key, one of them
+   * has to have cancelled the stuck run, unless they are all retried.
+   */
+  async #replaceStuck(system: pul.ActorSystem): Promise<void> {
+    const byKey = Map.groupBy(this.referee.open, ({ key }) => key);
+    await Promise.allSettled(Array.from(byKey, async ([key, open]) => {
+      const isBlocked = open.some(({ isStuck, isCancelled }) => isStuck && !isCancelled);
+      if (!isBlocked || open.some(({ isStuck, isRetried }) => !isStuck && !isRetried)) return;
+      await this.#start(this.#create(key, "none"), system);
+    }));
   }
 
   /** A last run of each key shows that the key is free. */
@@ -77,7 +91,8 @@ export abstract class SyncCallers extends Callers<string, true> {
   }
 
   async #add(key: string, method: string, system: pul.ActorSystem): Promise<void> {
-    const run = this.#create(key, this.draws.pick(DETOURS));
+    const stuck = this.referee.mode === "replace" ? ["stuck", "stuck"] as const : [];
+    const run = this.#create(key, this.draws.pick([...DETOURS, ...stuck]));
     const length = method === "startTwice" ? 2 : 1;
     await Promise.all(Array.from({ length }, () => this.#start(run, system)));
     if (method === "startAfterResult") await this.#at(run, system).result();

@@ -26,6 +26,11 @@ export function casesOf(mode: Mode): string[] {
     "a pause of the run that has the key",
     ...kinds.map((kind) => `a queue behind a record "${kind}"`),
     ...mode === "wait" ? [] : ["a run that the runtime cancels"],
+    ...mode !== "replace" ? [] : [
+      "a cancel of the run that has the key",
+      "a run that only its replacement ends",
+      "a retried run that is replaced",
+    ],
   ];
 }
 
@@ -61,7 +66,9 @@ export function syncs(trial: Trial, mode: Mode, overlap: Mode | "allow" = mode):
       const key = (_id: pul.EntityKey, key: string) => key;
       const concurrency = { key, perKey: 1, total, ...overlap !== "allow" && { overlap } };
       const body = sync(referee, hostOf(options.system!).clock);
-      pul.workflow(WORKFLOW, body, { ...options, concurrency, version: 1 });
+      // No promise of an overlap depends on priorities. Most runs of a key differ in theirs.
+      const priority = (id: pul.EntityKey) => Number(`${id}`.match(/-(\d+)/)?.[1]) % 3;
+      pul.workflow(WORKFLOW, body, { ...options, concurrency, priority, version: 1 });
     },
     watcher,
   };
