@@ -70,6 +70,36 @@ test("a bulk command prints the count, and changes nothing without a yes", async
   assert.equal(await asking(() => assert.fail("asked")).text(), "No run matches.\n");
 });
 
+test("the times of ends select runs for a list, for counts and for a change", async () => {
+  await using system = await listeningNode();
+  const { runs, bring } = declareFates(system, MEMORY);
+  await bring("a", "failed");
+  await bring("b", "waiting");
+  const pulsing = (words: string) => commandFor(system)(`workflow fate ${words}`);
+  const { endedAt } = await runs.at("a").status();
+  const end = new Date(endedAt!).toISOString();
+  const eastern = new Date(endedAt! + 3_600_000).toISOString().replace("Z", "+01:00");
+  for (const time of ["1h", "2020-01-31", end, end.slice(0, -1), eastern]) {
+    const rows = await pulsing(`--ended-after ${time}`).values();
+    assert.deepEqual(rows.map(({ error }) => error), ["a is broken"], time);
+    assert.deepEqual(await pulsing(`--ended-before ${time}`).values(), [], time);
+  }
+  assert.match(await pulsing("--state failed --text").text(), /^a +failed.*\n {2}a is broken$/m);
+  const [{ failed, waiting }] = await pulsing("--counts --ended-after 1h").values();
+  assert.deepEqual({ failed, waiting }, { failed: 1, waiting: 0 });
+  const deleted = await pulsing("--delete --ended-after 1h --yes").values();
+  assert.deepEqual(deleted, summary({ matched: 1, deleted: 1 }));
+});
+
+test("a bulk command refuses a prefix that also matches the start of another name", async () => {
+  await using system = await listeningNode();
+  const { runs, bring } = declareFates(system, MEMORY);
+  for (const id of [["acme", "1"], "acme-corp"]) await bring(id, "done");
+  const deleting = commandFor(system)("workflow fate --delete --prefix acme --yes");
+  assert.match((await deleting.error(2)).message, /"acme-corp".*--allow-partial/);
+  assert.equal((await runs.counts()).done, 2);
+});
+
 test("--older-than lists runs by their end, and before the limit", async () => {
   await using system = await listeningNode();
   const { runs, bring } = declareFates(system, MEMORY);

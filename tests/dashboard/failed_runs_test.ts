@@ -5,7 +5,7 @@ import * as pul from "../../mod.ts";
 import { inThisProcess } from "../cli/running_command.ts";
 import { test } from "../harness.ts";
 import { NotedBatch } from "../workflow/noted_batch.ts";
-import { DAY, fail, Rig } from "../workflow/rig.ts";
+import { DAY, fail, ONCE, Rig } from "../workflow/rig.ts";
 import { unescaped, viewerOf } from "./viewer.ts";
 
 test("the overview counts a failed run until it is retried, deleted or a day old", async () => {
@@ -32,6 +32,26 @@ test("the overview counts a failed run until it is retried, deleted or a day old
   assert.match(await overviewAfter(5_000), /Failed runs workflow w 1 run /);
   await rig.cluster.skip(DAY);
   assert.doesNotMatch(await overviewAfter(5_000), /Failed runs/);
+});
+
+test("the list of runs shows their errors escaped, and selects and counts by their ends", async () => {
+  for (const backend of ["sqlite", "memory"] as const) {
+    await using rig = await Rig.start((run) => run.step("pay", fail("a <b>bug"), ONCE), {
+      backend,
+    });
+    for (const id of ["old", "new"]) {
+      await rig.at(id).start();
+      await rig.cluster.advance(5_000);
+    }
+    const endedAt = Math.floor((await rig.at("new").status()).endedAt!);
+    const viewer = viewerOf(rig.cluster);
+    const list = `view=workflows&name=w&endedAfter=${endedAt}`;
+    assert.match(await viewer.text(list), /all 1 .* Reason .* new .*failed pay#1: a <b>bug/);
+    assert.doesNotMatch(await viewer.html(list), /<b>bug|key=old/);
+    const older = await viewer.text(`view=workflows&name=w&endedBefore=${endedAt}`);
+    assert.match(older, /all 1 .* old /);
+    assert.doesNotMatch(older, / new /);
+  }
 });
 
 test("pulsing status names failed runs, and still exits with 0", async () => {

@@ -91,6 +91,24 @@ test("gateway: list is exposed by that name, and allow gets its prefix as the ke
   assert.equal(await closed.call("list", []), "404 actor-not-found");
 });
 
+test("gateway: a list has no errors, and a string prefix finds no array id", async () => {
+  await using site = await startEcho({ workflows: { echo: ["list"] } });
+  for (const id of ["ann-1", ["ann", "1"]]) {
+    await site.Echo.at(id).start("fail");
+    await assert.rejects(site.Echo.at(id).result());
+  }
+  const { startedAt, endedAt } = await site.Echo.at("ann-1").status();
+  const row = { id: "ann-1", state: "failed", startedAt, endedAt };
+  await using cluster = await connect(site.url);
+  const list = (filter: pul.RunFilter) => Array.fromAsync(cluster.workflow("echo").list(filter));
+  assert.deepEqual(await list({ prefix: "ann" }), [row]);
+  assert.deepEqual(await list({ prefix: "ann", endedAfter: new Date(endedAt!) }), [row]);
+  assert.deepEqual(await list({ endedBefore: endedAt }), []);
+  for (const wrong of [{ endedAfter: 1_800_000_000 }, { endedAfter: endedAt, endedBefore: 0 }]) {
+    assert.equal(await site.call("list", [wrong]), "400 invalid-message");
+  }
+});
+
 test("client: list goes through the pages, and yields what a node would", async () => {
   await using site = await startEcho({ workflows: { echo: ["list"] } });
   await Promise.all(Array.from({ length: 510 }, async (_, n) => {

@@ -6,6 +6,7 @@ import { checkChat } from "../ai/chat/storage_rules.ts";
 import { checkBulk } from "../cli/bulk_rules.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
 import { checkAppends } from "../workflow/append_rules.ts";
+import { checkBulkCalls } from "../workflow/bulk_call_rules.ts";
 import { checkFinding, checkValues, startNode } from "../workflow/finding_rules.ts";
 import { pause } from "../workflow/rig.ts";
 import { NatsProcess, whyNoNats } from "./nats_server.ts";
@@ -28,6 +29,10 @@ test("nats: runs are found by a scan, and their values may be as large as the se
   await checkBulk(storageAt(large));
   await checkValues(storageAt(usual), 1_000_000, 1_048_576);
   await checkValues(storageAt(large), 4_000_000, 4 * 1_048_576);
+});
+
+test("nats: a bulk call changes one tenant and no other, from any node", async (server) => {
+  await checkBulkCalls(storageAt(server));
 });
 
 test("nats: a step that only appends stores what a transaction would", async (server) => {

@@ -6,6 +6,7 @@ import { checkBulk } from "../cli/bulk_rules.ts";
 import { skip, test as testAnywhere } from "../harness.ts";
 import { isLong } from "../tools/test_length.ts";
 import { checkAppends } from "../workflow/append_rules.ts";
+import { checkBulkCalls } from "../workflow/bulk_call_rules.ts";
 import {
   assertFound,
   checkFinding,
@@ -34,6 +35,10 @@ test("postgres: list and counts show each change through PgBouncer, and use the 
   await checkPausedFilter(storageAt(bouncer.url));
   await checkBulk(storageAt(bouncer.url, { schema: "bulk" }));
   if (isLong) await checkManyRuns(storageAt(bouncer.url, { schema: "many" }));
+});
+
+test("postgres: a bulk call changes one tenant and no other, from any node", async (server) => {
+  await checkBulkCalls(storageAt(server.url));
 });
 
 test("postgres: a step that only appends stores what a transaction would", async (server) => {

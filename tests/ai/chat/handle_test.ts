@@ -2,7 +2,8 @@
 
 import assert from "node:assert/strict";
 import * as ai from "ai";
-import { durable } from "../../../lib/ai/mod.ts";
+import { chat, durable } from "../../../lib/ai/mod.ts";
+import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";
 import { never } from "../../workflow/rig.ts";
 import {
@@ -37,6 +38,24 @@ test("append adds messages in any order of roles, each id once, and starts no an
   assert.deepEqual(await site.runStates(), []);
   await site.handle.send("e");
   assert.deepEqual(promptOf(answer.requests[0]!), ["hi", "a", "b", "c", "d", "e"]);
+});
+
+test("deleteAll erases the chats, runs and lists of the selected users, and of no other", async () => {
+  await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
+  const chats = chat("c", agent(), { system });
+  for (const user of ["ann", "anna", "acme/bob", "acme/eve", "acme-corp/joe"]) {
+    for (const id of ["1", "2"]) await chats.at(user, id).send("hi");
+  }
+  for (const prefix of ["ann", "acme", "", [], undefined]) {
+    await assert.rejects(chats.deleteAll({ prefix: prefix as never }), TypeError);
+  }
+  assert.equal((await chats.deleteAll({ prefix: ["ann"] })).changed, 2);
+  assert.equal((await chats.deleteAll({ prefix: "acme/" })).changed, 4);
+  assert.equal((await chats.deleteAll({ prefix: "anna" })).changed, 2);
+  for (const kind of [chats.workflow, pul.entity("chat-c"), pul.entity("chats-c")]) {
+    const users = await Array.fromAsync(kind.keys({ system }), (key) => [key].flat()[0]);
+    assert.deepEqual(new Set(users), new Set(["acme-corp/joe"]));
+  }
 });
 
 test("the messages of one chat can be appended to another", async () => {

@@ -35,6 +35,9 @@ export async function checkChat(storage: string, statusOfPhoto: 200 | 413): Prom
   const recent = promptOf(answer.requests.at(-1)!).slice(-9);
   assert.equal(recent.join(), "person,file,c,re c,file,d,re d,file,e");
 
+  await here.at("bob", "1").send("a");
+  assert.equal((await there.deleteAll({ prefix: ["bob"] })).changed, 1);
+  assert.deepEqual(await here.at("bob", "1").messages(), []);
   await there.at("ann", "1").$delete();
   assert.deepEqual(await here.at("ann", "1").messages(), []);
   assert.deepEqual(await Array.fromAsync(here.workflow.keys()), []);

@@ -23,6 +23,7 @@ export interface Deletion extends PrefixRule {
   readonly prefixes: readonly string[];
   /** Returns what a string prefix is compared with. */
   nameOf(key: EntityKey): EntityKey;
+  /** Deletes one key. It is called again if the key's host is lost. */
   remove(key: EntityKey): Promise<void>;
 }
 
@@ -31,8 +32,15 @@ export function deleteKeys(calls: HostCalls, deletion: Deletion): Promise<BulkRe
   const { name, services: { clock } } = calls.owners;
   const { prefixes } = deletion;
   const remove = async ({ id }: { readonly id: EntityKey }) => {
-    await deletion.remove(id);
-    return true;
+    for (;;) {
+      try {
+        await deletion.remove(id);
+        calls.onProgress();
+        return true;
+      } catch (error) {
+        await calls.pauseAfter(error);
+      }
+    }
   };
   return asOneWait(clock, () => `deleteAll() of "${name}"`, async () => {
     if (mayMatchInPart(deletion)) {
