@@ -8,6 +8,7 @@
 import type { ReplyStream } from "../actors/actor/reply_stream.ts";
 import { propertiesOf } from "../base/properties.ts";
 import { isUndecided } from "../base/undecided_errors.ts";
+import type { AnyEvents } from "../services/workflow/event_types.ts";
 import type {
   OutputEvent,
   RunFilter,
@@ -29,16 +30,18 @@ const PAGE_ROWS = 500;
  *
  * @typeParam Args The arguments of `start`.
  * @typeParam Result What the workflow returns.
+ * @typeParam Events The values that `send` takes, by their names. By default it takes any.
  */
-export interface ClientRun<Args extends unknown[] = unknown[], Result = unknown>
-  extends Omit<WorkflowRun<Args, Result>, "$delete" | "$with"> {
+export interface ClientRun<Args extends unknown[] = unknown[], Result = unknown, Events = AnyEvents>
+  extends Omit<WorkflowRun<Args, Result, Events>, "$delete" | "$with"> {
   /** Returns the same run with options for its calls. `timeoutMs` bounds the whole of `result`. */
-  $with(options: ClientCallOptions): ClientRun<Args, Result>;
+  $with(options: ClientCallOptions): ClientRun<Args, Result, Events>;
 }
 
 /** The runs of a workflow of the type `T`. */
-export type ClientRunOf<T> = T extends { at(id: never): WorkflowRun<infer Args, infer Result> }
-  ? ClientRun<Args, Result>
+export type ClientRunOf<T> = T extends
+  { at(id: never): WorkflowRun<infer Args, infer Result, infer Events> }
+  ? ClientRun<Args, Result, Events>
   : ClientRun;
 
 /** The runs of one workflow, with handles of the type `R`. */

@@ -74,7 +74,8 @@ function textsOfStep(step: InspectedStep): RunText[] {
   ];
 }
 
-function eventTitle({ taken }: InspectedStep): string {
+function eventTitle({ taken, hasLapsed }: InspectedStep): string {
+  if (hasLapsed) return "Timed out with";
   return taken === undefined ? "Event" : `Event "${taken}"`;
 }
 
@@ -84,7 +85,7 @@ function textsOfApproval(wait: InspectedStep, request: InspectedStep): RunText[]
   return [
     { ...data("Input", input, request.unread?.value), kind },
     data("Reason", reason),
-    data("Answer", wait.value, wait.unread?.value),
+    data(wait.hasLapsed ? "Expired with" : "Answer", wait.value, wait.unread?.value),
   ];
 }
 
