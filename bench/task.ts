@@ -43,6 +43,7 @@ const BENCHES: NamedCommands = {
   chats: script("bench/chats.ts", "an answer at 10 000 messages, and at 10 000 chats"),
   pages: script("bench/pages.ts", "the server's CPU for 1 000 open pages of quiet chats"),
   runs: script("bench/finding/run.ts", "list, counts and the dashboard at a million runs"),
+  bulk: script("bench/finding/bulk.ts", "retryAll, cancelAll and deleteAll of 100 000 runs"),
   backup: script("bench/backup/run.ts", "a backup and a restore of 2 GB, beside pg_dump"),
   router: script("bench/router/run.ts", "the choice of a model server, beside vllm-router"),
   python: script("bench/python/run.ts", "an actor in Python beside FastAPI, and batching"),

@@ -37,12 +37,15 @@ async function measure(count: number): Promise<void> {
   await using folder = await temporaryFolder();
   await using system = await pul.actorSystem({ storage: "memory", logger: pul.silentLogger });
   let isBroken = true;
+  const work = () => {
+    if (isBroken) throw new pul.PulsingBusinessError(1, "it is meant to fail");
+  };
   const runs = pul.workflow("bulk", async (run) => {
-    await run.step("work", () => assert.ok(!isBroken), { attempts: 1 });
+    await run.step("work", work, { attempts: 1 });
     await run.waitFor("go");
   }, { storagePath: folder.path, system });
   const filter = { prefix: ["acme"] };
-  const report = (title: string, work: () => Promise<number>) => reportCost(title, count, work);
+  const report = (title: string, call: () => Promise<number>) => reportCost(title, count, call);
 
   await report("start, for comparison", async () => {
     await Promise.all(Array.from({ length: LANES }, async (_, lane) => {

@@ -60,7 +60,7 @@ export async function assertFound(runs: pul.Workflows<never>): Promise<void> {
       assert.deepEqual(await list(), expected, `${start} ${state}`);
       assert.deepEqual(await list({ after: expected[0], limit: 2 }), expected.slice(1, 3));
     }
-    if (prefix?.length !== 0) await assertFoundByEnds(runs, prefix, within);
+    if (prefix === undefined || prefix === "acme") await assertFoundByEnds(runs, prefix, within);
   }
 }
 

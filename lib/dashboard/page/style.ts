@@ -217,8 +217,8 @@ output { flex-basis: 100%; }
   .tile p { flex-direction: column; min-height: 54px; }
   .tile b { line-height: 1.2; }
   .aside:has(input), .aside input, .call input { flex: 100%; }
-  .aside label { flex: 100%; justify-content: space-between; }
-  .aside label input { flex: 0 1 68%; min-width: 0; }
+  .aside label { flex: 100%; flex-direction: column; align-items: stretch; gap: 2px; }
+  .aside label input { flex: none; }
   .reason { display: -webkit-box; -webkit-box-orient: vertical; -webkit-line-clamp: 3; white-space: normal;
     overflow-wrap: anywhere; }
   .entry { grid-template-columns: auto minmax(0, 1fr); }

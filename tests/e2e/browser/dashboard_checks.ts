@@ -212,6 +212,40 @@ export const DASHBOARD_CHECKS: Readonly<Record<string, (shop: Shop) => Promise<s
     assert.equal(await page.locator("img").count(), 0);
   },
 
+  async "the list of runs has their errors, and takes times in the viewer's zone"(
+    { page, url, system },
+  ) {
+    await using runs = pul.workflow("ingest", (run) =>
+      run.step("embed", () => {
+        throw new Error(`The provider has refused the document ${MARKUP} of ${run.id[0]}`);
+      }, { attempts: 1 }), { system });
+    for (const id of [["acme", "report.pdf"], ["globex", "notes.txt"]]) {
+      await runs.at(id).start();
+      await assert.rejects(runs.at(id).result());
+    }
+    await using context = await page.context().browser()!.newContext({
+      storageState: await page.context().storageState(),
+      timezoneId: "Asia/Tokyo",
+    });
+    const tab = await context.newPage();
+    tab.setDefaultTimeout(PATIENCE_MS);
+    await tab.goto(`${url}?view=workflows&name=ingest`);
+    await tab.getByLabel("Ended before").fill("2020-01-01T09:00");
+    await shows(tab, ".empty", "No such runs");
+    assert.match(tab.url(), new RegExp(`endedBefore=${Date.UTC(2020, 0, 1)}`));
+    await tab.getByLabel("Ended before").fill("");
+    await tab.getByLabel("Ended after").fill("2020-01-01T09:00");
+    await tab.reload();
+    await shows(tab, "td.prose", `embed#1: The provider has refused the document ${MARKUP}`);
+    assert.equal(await tab.getByLabel("Ended after").inputValue(), "2020-01-01T09:00");
+    if (SCREENSHOTS !== undefined) await saveThemes(tab, join(SCREENSHOTS, "failed-runs"));
+    await tab.setViewportSize(SCREENS.phone);
+    await shows(tab, ".reason", "embed#1");
+    const { x, width } = (await tab.getByLabel("Ended after").boundingBox())!;
+    assert.ok(x + width < SCREENS.phone.width - 20, "the input is cut off");
+    assert.equal(await tab.locator("img").count(), 0);
+  },
+
   async "a value stays unfolded while its run goes on, and a button approves a tool"(
     { page, url, system },
   ) {
