@@ -182,6 +182,7 @@ for (const verb of ["adds", "removes"]) {
     await rig.cluster.skip(2 * DAY);
     if (verb === "adds") await rig.at().send(event, true);
     assert.match(await resultOf(rig), verb === "adds" ? /paid/ : EXPIRED);
+    await rig[Symbol.asyncDispose](); // or its nodes would host the next declaration
     await using next = pul.workflow("w", after!);
     assert.deepEqual(await checkReplay(next, await bytes), { checked: 1, mismatches: [] });
     assert.equal(callCount, verb === "adds" ? 0 : 1);

@@ -113,6 +113,7 @@ test("a deploy that adds events leaves the stored ones as they are", async () =>
   await assert.rejects(run.send("approval", "yes"), REFUSED);
   await run.send("approval", true);
   assert.deepEqual(await run.result(), ["yes", true]);
+  await rig[Symbol.asyncDispose](); // or its nodes would host the next declaration
   await using next = pul.workflow("w", rig.body, options);
   assert.deepEqual(await checkReplay(next, await bytes), { checked: 1, mismatches: [] });
 });

@@ -88,6 +88,7 @@ for (const [verb, before, after, ofEnded, ofOpen] of DEPLOYS) {
     await rig.cluster.skip(DAY + 1_000);
     assert.equal(await finish(rig.at("ended")), ofEnded);
     assert.equal(await finish(rig.at("open")), ofOpen);
+    await rig[Symbol.asyncDispose](); // or its nodes would host the next declaration
     await using next = pul.workflow("w", asking(after));
     assert.deepEqual(await checkReplay(next, await bytes), { checked: 2, mismatches: [] });
   });
@@ -97,7 +98,7 @@ for (const [verb, before, after, ofEnded, ofOpen] of DEPLOYS) {
 async function polledAfterFailure() {
   const bank = { isOpen: false };
   const rig = await Rig.start(async (run) => {
-    const paying = run.step("pay", () => assert.ok(bank.isOpen), ONCE);
+    const paying = run.step("pay", () => assert.ok(bank.isOpen, "closed"), ONCE);
     await paying.catch(() => {});
     const first = await run.waitFor("steer", { timeoutMs: 1_000, otherwise: "none" });
     const second = await run.waitFor("steer", { timeoutMs: 60_000, otherwise: "none" });
