@@ -5,7 +5,7 @@ import { History } from "../../lib/services/workflow/journal/history.ts";
 import { checkReplay } from "../../lib/testing/mod.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
-import { type Body, DAY, ONCE, Rig } from "./rig.ts";
+import { type Body, DAY, fail, ONCE, Rig } from "./rig.ts";
 
 /** Waits a day for `"answer"` and then for `"end"`. Returns the answer, or the error's kind. */
 function asking(options: pul.WaitForOptions<unknown>): Body {
@@ -98,7 +98,7 @@ for (const [verb, before, after, ofEnded, ofOpen] of DEPLOYS) {
 async function polledAfterFailure() {
   const bank = { isOpen: false };
   const rig = await Rig.start(async (run) => {
-    const paying = run.step("pay", () => assert.ok(bank.isOpen, "closed"), ONCE);
+    const paying = run.step("pay", () => bank.isOpen || fail("closed")(), ONCE);
     await paying.catch(() => {});
     const first = await run.waitFor("steer", { timeoutMs: 1_000, otherwise: "none" });
     const second = await run.waitFor("steer", { timeoutMs: 60_000, otherwise: "none" });

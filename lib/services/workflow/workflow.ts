@@ -103,7 +103,7 @@ const ENTITY_OPTIONS = {
 };
 
 /** The check of a run's priority. */
-export const PRIORITY: Check<number> = integer(0, 9);
+const PRIORITY = integer(0, 9);
 
 /** The options of `workflow`. */
 export const WORKFLOW_OPTIONS:
