@@ -116,6 +116,8 @@ function _sendEvents(Refund: Refund, client: Client): void {
   void pul.workflow<Refund>("refund").at("r").send("approval", 1);
   void pul.workflow("refund").at("r").send("any", 1);
   void client.workflow<Refund>("refund").at("r").send("approval", true);
+  // @ts-expect-error: and so does the client
+  void client.workflow<Refund>("refund").at("r").$with({}).send("approval", 1);
   void client.workflow("refund").at("r").send("any", 1);
 }
 
