@@ -234,7 +234,7 @@ test("dashboard lists runs by state, and shows a run's attempts and errors as te
   const list = await look("view=workflows&state=failed");
   assert.match(
     list,
-    /refund memory 1 2 .* all 2 .*running 0 waiting 1 done 0 failed 1 .* lost failed/,
+    /refund memory 1 2 .* all 2 .*running 0 waiting 1 done 0 failed 1 .* lost .*failed/,
   );
   assert.doesNotMatch(list, /late|Only the first/);
   assert.match(
@@ -249,7 +249,7 @@ test("dashboard lists runs by state, and shows a run's attempts and errors as te
   assert.match(await look("view=workflows"), /all 302 .* failed 1 .* a99 .* Older/);
   const { startedAt } = await cluster.run(refunds.at("a0").status());
   const oldest = await look(`view=workflows&after=${startedAt}+a0`);
-  assert.match(oldest, /all 302 .* Time lost failed .* late waiting .* Newest/);
+  assert.match(oldest, /all 302 .* Time lost .*failed .* late waiting .* Newest/);
   assert.doesNotMatch(oldest, /Older/);
   assert.match(await look("view=workflows&name=refund&key=late"), /Arguments \[2\]/);
   assert.match(await look("view=workflows&prefix=l"), /all 2 /);

@@ -72,7 +72,7 @@ for (const backend of ["memory", "sqlite"] as const) {
         ),
       );
     assert.deepEqual(await listed(), new Set(keys));
-    assert.deepEqual(await listed("a"), new Set(['a"', "a", "ab"]));
+    assert.deepEqual(await listed("a"), new Set(['a"', "a", "ab", ["a"], ["a", "b"]]));
     assert.deepEqual(await listed('a"'), new Set(['a"']));
     assert.deepEqual(await listed(["a"]), new Set([["a", "b"], ["a"]]));
     assert.deepEqual(await listed([]), new Set(keys.slice(7)));

@@ -138,6 +138,7 @@ export const ROOMS: Readonly<Record<string, readonly string[]>> = {
     "lib/actors/actor/sent_streams.ts",
     "lib/actors/actor/reply_stream.ts",
     "lib/actors/actor/classes/proxy.ts",
+    "lib/services/workflow/event_types.ts",
     "lib/services/workflow/workflow_types.ts",
   ],
   "lib/ai": [
