@@ -101,7 +101,7 @@ export interface ClientCallOptions {
   /** Cancels the call or its stream: `context().signal` of the actor aborts. */
   readonly signal?: AbortSignal | undefined;
   /** The W3C `traceparent` of the operation that the call belongs to. */
-  readonly traceparent?: string;
+  readonly traceparent?: string | undefined;
   /** The W3C `tracestate` that belongs to `traceparent`. */
   readonly tracestate?: string | undefined;
 }

@@ -54,27 +54,18 @@ export interface ClientRuns<R> extends ClientEntities<R> {
 export async function* listRuns(
   host: CallHost,
   name: string,
-  { prefix, state, paused, endedAfter, endedBefore, after, limit = Infinity, ...options }:
+  { timeoutMs, signal, traceparent, tracestate, limit = Infinity, ...filter }:
     & RunFilter
     & ClientCallOptions = {},
 ): AsyncGenerator<RunRow> {
-  const callOptions = checkCallOptions(options);
-  let last = after;
+  const options = checkCallOptions({ timeoutMs, signal, traceparent, tracestate });
   for (let left = limit; left !== 0; left -= Math.min(left, PAGE_ROWS)) {
-    const filter = {
-      prefix,
-      state,
-      paused,
-      endedAfter,
-      endedBefore,
-      after: last,
-      limit: Math.min(left, PAGE_ROWS),
-    };
-    const { reply } = new Call(host, ["workflow", name, "list"], [filter], callOptions);
+    const query = { ...filter, limit: Math.min(left, PAGE_ROWS) };
+    const { reply } = new Call(host, ["workflow", name, "list"], [query], options);
     const page = await reply as RunRow[]; // the protocol says so
     yield* page;
     if (page.length < PAGE_ROWS) return;
-    last = page.at(-1);
+    filter.after = page.at(-1);
   }
 }
 
