@@ -54,6 +54,16 @@ test("FairShares serves all priorities of a full key when one of them returns a 
   assert.deepEqual(shares.keys, []);
 });
 
+test("FairShares serves the highest priority of a key whose limit was raised while it was full", () => {
+  let limit = 1;
+  const shares = new FairShares(() => limit, [{ key: "a", held: 1, queued: 0, turn: 1 }]);
+  shares.add("a", { queued: 1, priority: 9 });
+  assert.equal(grantAll(shares), "");
+  limit = 2;
+  shares.add("a", { queued: 1 });
+  assert.equal(grantAll(shares), "a9");
+});
+
 test("FairShares reads a limit once for each turn, however many keys wait", () => {
   let reads = 0;
   const shares = new FairShares(() => ++reads, []);

@@ -115,11 +115,8 @@ export class FairShares {
     while (true) {
       const [entry] = this.#lines.get(Math.min(...this.#lines.keys()))?.list(1) ?? [];
       if (entry === undefined) return undefined;
-      const { key, priority } = entry.share;
-      if (this.#sumOf(key, "held") < this.#limitOf(key)) {
-        this.add(key, { held: 1, queued: -1, priority });
-        return entry.share;
-      }
+      const { key } = entry.share;
+      if (this.#sumOf(key, "held") < this.#limitOf(key)) return this.#grantTo(key);
       this.#leave(entry);
       this.#full.add(entry);
     }
@@ -135,6 +132,19 @@ export class FairShares {
     const changed = [...this.#changed];
     this.#changed.clear();
     return changed;
+  }
+
+  /**
+   * Gives a slot to the highest priority of a key, whose ticket `SlotTable` will pick. That share
+   * may still be among the full ones, if the key's limit has just been raised.
+   */
+  #grantTo(key: string): Share {
+    const share = this.#entriesOf(key)
+      .map((entry) => entry.share)
+      .filter(({ queued }) => queued > 0)
+      .reduce((one, other) => rankOf(other) < rankOf(one) ? other : one);
+    this.add(key, { held: 1, queued: -1, priority: share.priority });
+    return share;
   }
 
   #entriesOf(key: string): Entry[] {
