@@ -154,6 +154,43 @@ test("steps that have missed their turns use the room of those that lack a slot"
   assert.ok(windows < 11, `nine steps took ${windows} windows`);
 });
 
+test("steps that have missed their turns keep no slot from a more urgent step", async () => {
+  const tenants = new Tenants();
+  await using rig = await RateRig.start(
+    (run, rateLimit) =>
+      run.id[1] === "hog"
+        ? run.step("hog", () => pause(6 * PER_MS))
+        : tenants.step(run, { rateLimit }),
+    { limit: ONE, concurrency: { total: 1 }, priority },
+  );
+  await tenants.start(rig, "aaaaa");
+  const hog = await rig.started(["a", "hog"]);
+  await rig.cluster.advance(5 * PER_MS);
+  await tenants.start(rig, "UUUUU");
+  await hog.result();
+  const freeAt = Date.now();
+  assert.equal(await tenants.finish(), "aUUUUUaaaa");
+  const windows = (tenants.times[5]! - freeAt) / PER_MS;
+  assert.ok(windows < 5, `five urgent steps took ${windows} windows`);
+});
+
+test("the steps of a long line do not all ask again at once", async () => {
+  const tenants = new Tenants();
+  let loads = 0;
+  await using rig = await RateRig.start((run, rateLimit) => {
+    loads++;
+    const length = run.id[0] === "wide" ? 600 : 1;
+    return Promise.all(Array.from({ length }, () => tenants.step(run, { rateLimit })));
+  }, { limit: { count: 1, perMs: 3_600_000 }, cluster: { limits: { idleRunBytes: 1 } } });
+  await tenants.start(rig, ["wide", ..."a".repeat(20)]);
+  await rig.cluster.advance(1_000);
+  loads = 0;
+  await rig.cluster.skip(330_000);
+  assert.ok(loads <= 1, `${loads} runs were loaded`);
+  await rig.cluster.skip(60_000);
+  assert.ok(loads > 10);
+});
+
 test("an attempt starts only when its tokens fit into the window", async () => {
   const tenants = new Tenants();
   const limit = { count: 100, tokens: 1_000, perMs: PER_MS };
@@ -172,6 +209,19 @@ test("small steps do not pass a large one, and one above the limit runs alone", 
   await tenants.start(rig, "cc", 10);
   assert.equal(await tenants.finish(), "abcc");
   assert.deepEqual(tenants.windows, [0, 1, 2, 2]);
+});
+
+test("an estimate of any size leaves the count of the other steps' tokens exact", async () => {
+  const tenants = new Tenants();
+  const limit = { count: 100, tokens: 1_000, perMs: PER_MS };
+  await using rig = await RateRig.start(tenants.body, { limit });
+  await tenants.start(rig, "a", 600);
+  await tenants.start(rig, "b", Number.MAX_VALUE);
+  await tenants.start(rig, "ccc", 600);
+  await rig.cluster.until(() => tenants.order === "abc");
+  await tenants.start(rig, "d", 600);
+  await tenants.finish();
+  assert.deepEqual(tenants.windows, [0, 1, 2, 3, 4, 5]);
 });
 
 test("an urgent step uses the tokens for which a less urgent one is saving up", async () => {

@@ -11,6 +11,7 @@
  *   next turn, and keeps its slot. If late steps simply went first, a key could collect any number
  *   of them and then shut out all others. But they may have all the slots, so that no other step can
  *   come. So they do get the reservations of their own key, and those that others leave unused.
+ *   While a higher priority waits, they keep no slot, since its steps may need it.
  *
  * @module
  */
@@ -49,7 +50,7 @@ export interface RateState extends StoredWindow, LineCounts {
    * to 0.7.0 they have no priority, key or tokens.
    */
   turns: Reservation[];
-  /** The steps in the line that have come too late for an earlier reservation. */
+  /** The steps in the line that have come too late for a reservation, and keep their slots. */
   late?: (Rank & { readonly place: number })[];
   /** The highest place in the line that a step has got. */
   lastPlace: number;
@@ -109,13 +110,14 @@ export class Admission {
     }
     const { waiter, key, tokens, place = this.#newPlace() } = ask;
     const step = { waiter, priority, key, tokens, place };
+    const keepsSlot = isLate && this.#demandFrom(priority + 1).steps === 0;
     if (ask.place === undefined || !await this.#line.has(step)) {
       await this.#line.add(step);
       this.#state.lastWorkflow = waiter.run.workflow;
       if (reservation !== undefined) await this.#line.moveToFront(step);
-      else if (isLate) this.#noteLate(step);
+      else if (keepsSlot) this.#noteLate(step);
     }
-    return { kind: "wait", place, isLate };
+    return { kind: "wait", place, keepsSlot, waiting: this.#state.waiting };
   }
 
   /** Ends the reservation of a step that no longer waits. */

@@ -94,8 +94,10 @@ export interface RateGrant extends CountedPermit {
 export interface RatePlace {
   readonly kind: "wait";
   readonly place: number;
-  /** Whether the step was called, and has come after its room had gone to others. */
-  readonly isLate: boolean;
+  /** Whether the run should keep its slot, because the step has come too late for its last call. */
+  readonly keepsSlot: boolean;
+  /** The length of the queue. */
+  readonly waiting: number;
 }
 
 /** The answer to a {@link RateAsk}. */
