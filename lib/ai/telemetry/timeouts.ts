@@ -8,8 +8,8 @@
  * - A replay is too fast for the SDK's timers to fire. If a timeout has ended the SDK's loop after
  *   the second model call, a replay would go on to a third. So the timeout is recorded in the run's
  *   journal, and a replay fails at the same place.
- * - The SDK's timers end when a waiting run is unloaded. So the wait for an approval gets a stored
- *   timeout of the same length.
+ * - The SDK's timers end when a waiting run is unloaded. So the wait for an approval, or for the
+ *   result of a client's tool, gets a stored timeout of the same length.
  *
  * @module
  */

@@ -14,6 +14,7 @@ import { PulsingBusinessError } from "../../base/errors.ts";
 import { IS_CALL } from "../../services/workflow/run_control.ts";
 import type { WorkflowContext } from "../../services/workflow/workflow_types.ts";
 import { withSignal } from "../steps.ts";
+import { toolLimitMs } from "../telemetry/operation.ts";
 
 type Tools = Readonly<Record<string, Tool>>;
 
@@ -31,6 +32,9 @@ export interface ClientResult {
   readonly output?: unknown;
   readonly errorText?: string;
 }
+
+/** The result of a call that no client has answered within the SDK's `timeout`. */
+const EXPIRED: ClientResult = { errorText: "The page has not answered the call in time" };
 
 /** Returns the name of the event that carries the {@link ClientResult} of a tool call. */
 export function outputEvent(toolCallId: string): string {
@@ -50,7 +54,8 @@ export function addClientTools(run: WorkflowContext, client: ChatClient, tools: 
 
 function waitingTool(run: WorkflowContext, tool: Tool): Tool {
   async function execute(_: unknown, { toolCallId, abortSignal }: ToolExecutionOptions<unknown>) {
-    const options = { ...withSignal({}, abortSignal), [IS_CALL]: true };
+    const expiry = { timeoutMs: toolLimitMs(), otherwise: EXPIRED };
+    const options = { ...withSignal({}, abortSignal), ...expiry, [IS_CALL]: true };
     const result = await run.waitFor<ClientResult | undefined>(outputEvent(toolCallId), options);
     const { output, errorText } = result ?? {};
     if (errorText !== undefined) throw clientError(errorText);

@@ -1,7 +1,8 @@
-/** Approvals that expire in a chat. */
+/** Approvals and calls of the page that expire in a chat. */
 
 import assert from "node:assert/strict";
 import * as ai from "ai";
+import { z } from "zod";
 import { type ApprovalOptions, type ChatAnswer, durable } from "../../../lib/ai/mod.ts";
 import { test } from "../../harness.ts";
 import { agent, inputSchema, linesOf, Site } from "./site.ts";
@@ -61,4 +62,34 @@ test("onRequest can decide through the chat's approve", async () => {
   );
   assert.deepEqual(linesOf([await site.handle.send("go")]), ["pay output-available|paid"]);
   assert.deepEqual(site.warnings, []);
+});
+
+/** An agent that calls a tool of the page. */
+function askingPage(timeout: object): ChatAnswer {
+  const zone = ai.tool({ inputSchema, outputSchema: z.string() });
+  return agent({ go: [["zone"]] }, { zone }, { timeout });
+}
+
+test("the SDK's timeout ends the call of a page's tool in an unloaded run", async () => {
+  await using site = await Site.start(askingPage({ toolMs: 3_600_000 }), { idleMs: 100 });
+  await (await site.open()).sendMessage({ text: "go" });
+  await site.restart();
+  await site.cluster.skip(3_600_000);
+  await site.cluster.advance(1_000);
+  assert.deepEqual(await site.runStates(), ["done"]);
+  assert.match((await site.lines())[1]!, /^zone output-error\|.*has not answered/);
+});
+
+test("a retry gives the call of a page's tool its whole time again", async () => {
+  await using site = await Site.start(askingPage({ totalMs: 5_000 }));
+  const page = await site.open();
+  await page.sendMessage({ text: "go" });
+  await site.cluster.advance(10_000);
+  assert.deepEqual(await site.runStates(), ["failed"]);
+  const [id] = await Array.fromAsync(site.chat.workflow.keys());
+  await site.chat.workflow.at(id!).retry();
+  const reloaded = await site.open({ zone: "Oslo" });
+  await reloaded.resumeStream();
+  await site.cluster.advance(1_000);
+  assert.equal((await site.lines())[1], "zone output-available|Oslo");
 });
