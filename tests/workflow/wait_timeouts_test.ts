@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { History } from "../../lib/services/workflow/journal/history.ts";
 import { checkReplay } from "../../lib/testing/mod.ts";
+import { NodeClock } from "../../lib/testing/time/node_clock.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { type Body, DAY, fail, ONCE, Rig } from "./rig.ts";
@@ -52,6 +53,26 @@ test("a wait with timeoutMs 0 polls, and a list returns otherwise as it is", asy
   await rig.cluster.advance(1_000);
   await rig.crash();
   assert.deepEqual(await finish(run), [1, { name: "b", value: 1 }, false, false, 0, 0, "", ""]);
+});
+
+test("a poll takes an event that is there already, even if a faster clock has dated it", async () => {
+  await using rig = await Rig.start(async (run) => {
+    await run.waitFor("go");
+    const poll = { timeoutMs: 0, otherwise: null };
+    return await Promise.all([run.waitFor("b", poll), run.waitFor(["a", "c"], poll)]);
+  });
+  const run = await rig.started();
+  const { wallTime } = NodeClock.prototype;
+  NodeClock.prototype.wallTime = function () {
+    return wallTime.call(this) + 500;
+  };
+  try {
+    for (const name of ["a", "b"]) await run.send(name, 1);
+  } finally {
+    NodeClock.prototype.wallTime = wallTime;
+  }
+  await run.send("go");
+  assert.deepEqual(await run.result(), [1, { name: "a", value: 1 }]);
 });
 
 test("otherwise is refused at once without a timeoutMs, or if it cannot be stored", async () => {

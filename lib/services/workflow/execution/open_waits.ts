@@ -84,9 +84,23 @@ export class OpenWaits {
       const oldest = this.#byName.has(name) ? inbox.get(name)?.[0] : undefined;
       if (oldest !== undefined && oldest.index < (event?.index ?? Infinity)) event = oldest;
     }
-    const isDue = this.dueAt <= now && this.dueAt < (event?.at ?? Infinity);
+    const isDue = this.dueAt <= now && this.dueAt < (event?.at ?? Infinity) &&
+      !hasPostdatedEvent(this.#timed.first, inbox);
     const entry = isDue ? this.#timed.first : event && this.oldest(event.name);
     if (entry !== undefined) this.delete(entry);
     return entry && { entry, event: isDue ? undefined : event?.name };
   }
+}
+
+/**
+ * Whether an event of a wait was stored before the wait, but has a later time. It was then dated by
+ * a faster clock, such as another node's, and has not come late.
+ */
+function hasPostdatedEvent(wait: Entry | undefined, inbox: History["inbox"]): boolean {
+  if (wait?.kind !== "wait") return false;
+  const { begunIndex, setAt = Infinity } = wait;
+  return eventsOf(wait).some((name) => {
+    const oldest = inbox.get(name)?.[0];
+    return oldest !== undefined && oldest.index < begunIndex && oldest.at > setAt;
+  });
 }
