@@ -13,6 +13,7 @@ const Job = pul.workflow("job");
 const Hook = pul.workflow<pul.Workflows<[pul.RunEnd]>>("hook");
 
 const planned: Body = (run, plan: string) => {
+  if (plan === "continue") return run.continueWith("succeed");
   if (plan === "wait") return run.waitFor("never");
   return plan === "fail" ? run.step("embed", fail("x".repeat(300)), ONCE) : "ok";
 };
@@ -154,6 +155,20 @@ test("start refuses an id that leaves no room for the hook's", async () => {
   await using rig = await start();
   await assert.rejects(rig.job("x".repeat(1_000)).start("succeed"), /onEnd/);
   await rig.job("x".repeat(960)).start("succeed");
+  assert.deepEqual(await rig.states(), ["done"]);
+});
+
+test("a hook starts even if its id leaves no room for its own onEnd", async () => {
+  await using rig = await start({}, { onEnd: pul.workflow("last") });
+  await rig.job("x".repeat(960)).start("succeed");
+  assert.deepEqual(await rig.states(), ["done"]);
+  assert.deepEqual(rig.warnings, ['a run\'s id is too long for its "onEnd"']);
+  await rig.job("x".repeat(960)).$delete();
+});
+
+test("a run with several rounds starts its hook only after the last", async () => {
+  await using rig = await start();
+  await rig.job().start("continue");
   assert.deepEqual(await rig.states(), ["done"]);
 });
 

@@ -61,7 +61,7 @@ export class EndNotices {
   add(hook: string, { deletion }: RunSummary): void {
     const { env: { entity }, journal: { history: { start, end, length } } } = this.#run;
     if (end === undefined) return;
-    // Only a run from before the option was set can have such an id.
+    // Only a hook, or a run from before the option was set, can have such an id.
     if (!hasRoomForHook(entity.key)) return entity.warn('a run\'s id is too long for its "onEnd"');
     const state = end.state === "cancelled" && deletion?.cause === "delete" ? "deleted" : end.state;
     const notice = { hook, part: `end#${start?.uid}.${length}`, endedAt: end.at };
@@ -91,8 +91,17 @@ export class EndNotices {
   }
 }
 
+/**
+ * Refuses a new run whose id is too long for its `onEnd`. A hook is exempt: nobody could choose
+ * another id for it, and the run that has ended would wait for it for ever.
+ */
+export function checkRoomForHook({ definition, entity, label }: RunEnvironment): void {
+  if (definition.onEnd === undefined || hasRoomForHook(entity.key)) return;
+  throw new RangeError(`Cannot start ${label}: its id is too long, since "onEnd" adds 56 bytes`);
+}
+
 /** Whether an id leaves room for the part that the id of its hook has more. */
-export function hasRoomForHook(id: EntityKey): boolean {
+function hasRoomForHook(id: EntityKey): boolean {
   return isKeyText(JSON.stringify(childKey(id, LONGEST_PART)));
 }
 
