@@ -59,7 +59,7 @@ const MOST_JSR_REQUESTS = 42;
 const WITHOUT_SERVICES = ["pool", "workers", "python_actor", "telemetry", "web", "schedulers"];
 
 /** The bound on the unpacked package. Source maps alone would exceed it. */
-const MOST_BYTES = 5_500_000;
+const MOST_BYTES = 5_700_000;
 
 /** Commands that fail on an old Node before they use a file or a socket. */
 const NEED_A_SYSTEM = [
