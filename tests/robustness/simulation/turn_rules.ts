@@ -9,7 +9,7 @@
  * some messages after its turn. So they allow for exactly this:
  *
  * - Turns that were given before a step joined the line stand.
- * - With a `count` above 1, several turns are under way at once, and may overtake each other.
+ * - Turns that are under way at once may overtake each other.
  * - A turn that is under way when a node crashes, joins or leaves may be lost.
  *
  * @module
@@ -69,6 +69,7 @@ function passes(history: TurnHistory, job: Event): string[] {
   const isRecovering = faults.some(({ at }) => at > job.at - RECOVERY_MS && at < job.at + TURN_MS);
   const since = job.at + (isRecovering ? RECOVERY_MS : TURN_MS);
   const end = starts.findIndex(({ id }) => id === job.id);
+  const turns = starts.filter((one) => one.tenant === job.tenant && one.priority === job.priority);
   const violations: string[] = [];
   let from = job.at;
   let passed: Event[] = [];
@@ -80,12 +81,14 @@ function passes(history: TurnHistory, job: Event): string[] {
       passed = [];
       continue;
     }
+    const own = isLower ? starts.slice(end, end + 1) : turns;
+    if (own.some(({ at }) => Math.abs(at - start.at) < TURN_MS)) continue;
     passed.push(start);
     const times = passed.filter(({ tenant, priority }) =>
       isLower ? priority < job.priority : priority === job.priority && tenant === start.tenant
     ).length;
     const lost = count * faultsInTurns(history, from, start.at);
-    if (times <= (isLower ? 0 : 1) + 2 * (count - 1) + lost) {
+    if (times <= (isLower ? 0 : 1) + lost) {
       continue;
     }
     const who = isLower ? "a lower priority" : start.tenant;

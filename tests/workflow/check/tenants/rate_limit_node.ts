@@ -71,13 +71,10 @@ async function fill(): Promise<number> {
   return Math.round((performance.now() - began) / 1_000);
 }
 
-/**
- * A waiting step asks again after five minutes, and then ever more rarely. Its run is loaded for
- * that, so the heap gets some tries to be seen at rest.
- */
+/** The runs that have joined the line last may still be in memory, so the heap gets some tries. */
 async function settledGrowthMb(): Promise<number> {
   let growthMb = Infinity;
-  for (let tries = 0; tries < 20 + runs / 50 && growthMb >= MAX_GROWTH_MB; tries++) {
+  for (let tries = 0; tries < 20 && growthMb >= MAX_GROWTH_MB; tries++) {
     growthMb = await liveHeapMb() - emptyMb;
   }
   return growthMb;
