@@ -17,7 +17,13 @@ const METHODS = [...PLANS, "fail", "retry", "retry", "cancel", "delete", "delete
 type Method = (typeof METHODS)[number];
 
 /** What has to happen in a long series. */
-export const HOOK_CASES = ["done", "failed", "cancelled", "deleted", "two unsent ends"];
+export const HOOK_CASES: readonly string[] = [
+  "done",
+  "failed",
+  "cancelled",
+  "deleted",
+  "two unsent ends",
+];
 
 const codec = new RecordCodec({ attach() {}, detach: () => undefined });
 

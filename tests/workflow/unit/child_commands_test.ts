@@ -12,6 +12,7 @@ const COMMAND = {
   parent: { workflow: "team", id: "7" },
   wasCancelled: true,
   args: new Uint8Array(),
+  priority: 0,
   user: undefined,
   traceparent: undefined,
 };
