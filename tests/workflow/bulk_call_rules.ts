@@ -39,6 +39,19 @@ export async function checkBulkCalls(storage: Storage): Promise<void> {
   assert.deepEqual(await remote.deleteAll({ prefix: "acme/", system }), changed(1));
   assert.deepEqual(await remote.deleteAll({ prefix: "acme-corp", system }), changed(2));
   assert.deepEqual(await left(), ["acme"]);
+
+  // Each of the first tenants would match a later one in a pattern, or without escaping.
+  const tenants = ["", "%", "_", "*", "\\", '"', "'", "a\0", "😀", "A", "a", 'a","1'];
+  await Promise.all(
+    tenants.flatMap((tenant) => [[tenant, "1"], [`${tenant}/1`], `${tenant}/1`])
+      .flatMap((key) => [notes.at(key).write("private"), fates.bring(key, "done")]),
+  );
+  await Promise.all([notes, fates.runs].map(async (kind) => {
+    for (const tenant of tenants) {
+      assert.deepEqual(await kind.deleteAll({ prefix: [tenant] }), changed(1), tenant);
+      assert.deepEqual(await kind.deleteAll({ prefix: `${tenant}/` }), changed(2), tenant);
+    }
+  }));
 }
 
 async function checkRuns(

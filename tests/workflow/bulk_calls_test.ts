@@ -6,7 +6,7 @@ import { rowOf } from "../../lib/services/workflow/run_queries.ts";
 import { NO_RUNS } from "../../lib/services/workflow/workflow.ts";
 import * as pul from "../../mod.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
-import { test } from "../harness.ts";
+import { eventually, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 import { changed, checkBulkCalls } from "./bulk_call_rules.ts";
 import { declareFates, startNode } from "./finding_rules.ts";
@@ -54,6 +54,29 @@ test("a string prefix finds and exports the array keys whose first part it is", 
     assert.deepEqual(await kind.import(copy), { stored: 4, skipped: 0 });
   }
 });
+
+for (const backend of ["sqlite", "memory"] as const) {
+  test(`a prefix with a separator finds the children and hooks of its runs (${backend})`, async () => {
+    await using folder = await temporaryFolder();
+    await using system = await startNode();
+    const options = { backend, ...(backend === "sqlite" && { storagePath: folder.path }), system };
+    const hooks = pul.workflow("hook", () => {}, options);
+    const runs = pul.workflow("w", async (run) => {
+      if (typeof run.id === "string") await run.child("part", pul.workflow("w"));
+    }, { ...options, onEnd: hooks });
+    for (const id of ["acme/7", "acme-corp/7"]) await runs.at(id).start();
+    await eventually(async () => (await hooks.counts()).done === 4);
+    const prefix = "acme/";
+    const copy = await new Response(runs.export({ prefix })).bytes();
+    for (const kind of [runs, hooks]) {
+      assert.equal((await kind.counts({ prefix })).done, 2);
+      await kind.deleteAll({ prefix });
+      const left = await Array.fromAsync(kind.keys(), (id) => [id].flat()[0]);
+      assert.deepEqual(left, ["acme-corp/7", "acme-corp/7"]);
+    }
+    assert.deepEqual(await runs.import(copy), { stored: 2, skipped: 0 });
+  });
+}
 
 test("no bulk call takes a name that only begins with its prefix, unless it is allowed", async () => {
   await using system = await startNode();

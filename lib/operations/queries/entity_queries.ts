@@ -189,8 +189,8 @@ export function parseKey(text: string): string | string[] {
  * Reads a prefix that a person has typed, and returns the texts with which the JSON of its keys
  * begins.
  *
- * Plain text matches as a string does in code: the string keys that begin with it, and the array
- * keys whose first part it is. JSON matches one of the two kinds.
+ * Plain text matches both string keys and array keys, as a string does in code. JSON matches one of
+ * the two kinds.
  */
 export function parsePrefixes(text = ""): string[] {
   if (text === "") return [""];

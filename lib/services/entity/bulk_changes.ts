@@ -10,12 +10,10 @@ import { isPulsingError } from "../../base/errors.ts";
 import { boolean, check, isText, type OptionTable, required, shown } from "../../base/options.ts";
 import type { BulkResult, DeleteAllOptions } from "./export/entity_management.ts";
 import { KEYS_OPTIONS } from "./export/management.ts";
+import { endsWithSeparator } from "./key.ts";
 
 /** How many changes are made at a time. The others wait in their list. */
 const MAX_IN_FLIGHT = 64;
-
-/** A string prefix with one of these at its end cannot end within a name. */
-const SEPARATOR = /[/:]$/;
 
 /** The options of `deleteAll` of entities and chats. */
 export const DELETE_ALL_OPTIONS: OptionTable<DeleteAllOptions> = {
@@ -36,7 +34,7 @@ export interface PrefixRule {
 
 /** Whether the prefix may match names that only begin with it, although nobody has allowed that. */
 export function mayMatchInPart({ prefix, allowPartial }: PrefixRule): boolean {
-  return isText(prefix) && !allowPartial && !SEPARATOR.test(prefix);
+  return isText(prefix) && !allowPartial && !endsWithSeparator(prefix);
 }
 
 /**

@@ -64,12 +64,20 @@ export function prefixText(prefix: string | readonly string[] | undefined): stri
   return prefix === undefined ? "" : JSON.stringify(prefix).slice(0, -1);
 }
 
+/** Whether a string prefix ends with `/` or `:`, and so cannot end within a name. */
+export function endsWithSeparator(prefix: string): boolean {
+  return /[/:]$/.test(prefix);
+}
+
 /**
  * Returns the texts with one of which the JSON of each key with this prefix begins, in the order of
- * the keys. A string also selects the arrays whose first part it is.
+ * the keys. A string also selects the arrays whose first part it is. If it ends with a separator,
+ * that part only has to begin with it, so `"acme/"` finds the children of the run `"acme/7"`.
  */
 export function prefixTexts(prefix: string | readonly string[] | undefined): string[] {
-  return (typeof prefix === "string" ? [prefix, [prefix]] : [prefix]).map(prefixText);
+  const text = prefixText(prefix);
+  if (typeof prefix !== "string") return [text];
+  return [text, endsWithSeparator(prefix) ? `[${text}` : prefixText([prefix])];
 }
 
 /** Whether a text from another node is exactly what {@link keyText} returns for some key. */

@@ -16,7 +16,8 @@ import type { ActorSystem } from "../../../actors/system/actor_system.ts";
 export interface KeysOptions {
   /**
    * Selects only the array keys that begin with these parts. A string selects the string keys that
-   * begin with it, and the array keys whose first part it is.
+   * begin with it, and the array keys whose first part it is. If it ends with `/` or `:`, that part
+   * only has to begin with it.
    */
   readonly prefix?: string | readonly string[];
   /** Aborts the operation, which then fails with the signal's reason. */
