@@ -258,6 +258,8 @@ test("pulsing status and pulsing workflow show paused runs, with the reason esca
   const { paused, startedAt } = await runs.at("a").status();
   const rows = await pulsing("workflow order --paused").values();
   assert.deepEqual(rows.slice(1), [{ id: "a", state: "waiting", startedAt, paused }]);
+  const unfiltered = await pulsing("workflow order --prefix a").values(); // as with an index
+  assert.deepEqual(unfiltered, [{ id: "a", state: "waiting", startedAt }]);
   const metrics = await (await fetch(`http://${system.addr}/metrics`)).text();
   assert.match(metrics, /^pulsing_workflow_paused\{.*workflow="order".*\} 2$/m);
 });

@@ -17,10 +17,10 @@ import type { ActorSystem } from "../../actors/system/actor_system.ts";
 import { hostOf } from "../../actors/system/services/service_host.ts";
 import {
   countMatches,
+  findRows,
   findRuns,
   isPaused,
   queryOf,
-  readRecords,
   rowOf,
 } from "../../services/workflow/run_queries.ts";
 import { NO_RUNS, RUN_STATES } from "../../services/workflow/workflow.ts";
@@ -73,14 +73,13 @@ export interface RunTally {
 }
 
 /** The runs, the newest first. */
-export async function* runRows(
+export function runRows(
   system: ActorSystem,
   name: string,
   { prefix, detailed = [], signal, ...filter }: TypedFilter,
 ): AsyncGenerator<RunRow> {
   const search = runSearch(hostOf(system), name, signal);
-  const runs = findRuns(search, filter, parsePrefixes(prefix));
-  for await (const run of readRecords(search, runs, detailed)) yield rowOf(run);
+  return findRows(search, filter, detailed, parsePrefixes(prefix));
 }
 
 /** Counts the runs that match, by state. */

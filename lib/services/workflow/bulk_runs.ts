@@ -28,7 +28,7 @@ import {
 import type { ConditionalChange } from "./run/run_condition.ts";
 import { pauseOf, type RunSummary } from "./run/run_fields.ts";
 import { checkRetryOptions } from "./run_handle.ts";
-import { findRuns, isPaused, readRecords, rowOf, type Searched } from "./run_queries.ts";
+import { findRows, type Searched } from "./run_queries.ts";
 import { readFilter, RUN_STATES } from "./workflow.ts";
 import type {
   BulkOptions,
@@ -89,11 +89,10 @@ export function changeRuns(
   const search = runSearch(services, name, filter.signal);
   return asOneWait(services.clock, () => `${method}() of workflow "${name}"`, async () => {
     const rows: RunRow[] = [];
-    const runs = findRuns(search, { ...filter, state: statesFor(verb, filter), limit: undefined });
-    for await (const run of verb === "retry" ? readRecords(search, runs, ["waiting"]) : runs) {
+    const changeable = { ...filter, state: statesFor(verb, filter), limit: undefined };
+    for await (const row of findRows(search, changeable, verb === "retry" ? ["waiting"] : [])) {
       if (rows.length === filter.limit) break;
-      if (verb === "retry" && run.state === "waiting" && !isPaused(run)) continue;
-      const row = rowOf(run);
+      if (verb === "retry" && row.state === "waiting" && !row.paused) continue;
       refusePartialMatch(method, row.id, filter);
       rows.push(row);
     }

@@ -61,14 +61,31 @@ export async function* listRuns(
   { prefixes, hidesErrors }: Narrowing = {},
 ): AsyncGenerator<RunRow> {
   const search = runSearch(searched.services, searched.name, options.signal);
-  const found = findRuns(search, options, prefixes);
-  const runs = hidesErrors ? found : readRecords(search, found, ["failed"]);
+  const rows = findRows(search, options, hidesErrors ? [] : ["failed"], prefixes);
   for (;;) {
-    const { value: run } = await perform(searched, "list", () => runs.next());
-    if (!run) return;
+    const { value: row } = await perform(searched, "list", () => rows.next());
+    if (!row) return;
+    yield row;
+  }
+}
+
+/**
+ * Like {@link findRuns}, but yields rows.
+ *
+ * @param detailed The states whose rows have their pause or their error, at the price of a read for
+ * each. The filter `paused: true` adds `"waiting"`.
+ */
+export async function* findRows(
+  search: RunSearch,
+  filter: RunFilter,
+  detailed: readonly ListedState[],
+  prefixes?: readonly string[],
+): AsyncGenerator<RunRow, void> {
+  const states: readonly string[] = filter.paused ? ["waiting"] : detailed;
+  const found = findRuns(search, filter, prefixes);
+  for await (const run of states.length === 0 ? found : readRecords(search, found, states)) {
     // A scan has read every record, but the rows must be the same on every backend.
-    const hasDetails = run.state === "failed" ? !hidesErrors : options.paused;
-    yield rowOf(hasDetails ? run : { ...run, stored: undefined });
+    yield rowOf(states.includes(run.state) ? run : { ...run, stored: undefined });
   }
 }
 
@@ -109,7 +126,7 @@ export async function* findRuns(
  * Yields the given runs, and adds the stored state to those in some states. That has the pause of a
  * waiting run, and the error of a failed one.
  */
-export async function* readRecords(
+async function* readRecords(
   search: RunSearch,
   runs: AsyncIterable<IndexedRun>,
   states: readonly string[],
