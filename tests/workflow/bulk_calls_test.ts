@@ -1,6 +1,8 @@
 /** `retryAll`, `cancelAll` and `deleteAll`, and what a string prefix selects. */
 
 import assert from "node:assert/strict";
+import { join } from "node:path";
+import { DatabaseSync } from "node:sqlite";
 import { changeEach } from "../../lib/services/entity/bulk_changes.ts";
 import { rowOf } from "../../lib/services/workflow/run_queries.ts";
 import { NO_RUNS } from "../../lib/services/workflow/workflow.ts";
@@ -111,7 +113,10 @@ test("a filter that is missing, misspelt or undefined selects nothing", async ()
     ...[undefined, null, "acme", ["acme"], {}, { limit: 5 }, { paused: false }, { state: [] }],
     ...[undefined, null, "", [], [undefined]].flatMap((prefix) => [{ prefix }, { prefix, state }]),
     { prefx: ["acme"], state },
-    { prefix: ["acme"], state: undefined },
+    ...["state", "paused", "after", "limit"].map((name) => ({
+      prefix: ["acme"],
+      [name]: undefined,
+    })),
     { prefix: ["acme"], state: "faild" },
     ...[
       undefined,
@@ -135,6 +140,28 @@ test("a filter that is missing, misspelt or undefined selects nothing", async ()
   await assert.rejects(runs.counts({ endedAfter: now / 1_000 }), TypeError);
   assert.deepEqual(await Array.fromAsync(runs.list()), before);
   assert.equal((await Array.fromAsync(notes.keys())).length, 1);
+});
+
+test("deleteAll of a whole prefix also deletes its damaged runs, which no list has", async () => {
+  await using folder = await temporaryFolder();
+  const storage = { storagePath: folder.path };
+  {
+    await using system = await startNode();
+    const { bring } = declareFates(system, storage);
+    for (const id of [["acme", "damaged"], ["acme", "whole"], "acme-damaged"]) {
+      await bring(id, "done");
+    }
+  }
+  const file = new DatabaseSync(join(folder.path, "workflow-fate.sqlite"));
+  file.exec(`UPDATE entities SET record = x'00' WHERE key LIKE '%damaged%'`);
+  file.close();
+  await using system = await startNode();
+  const { runs } = declareFates(system, storage);
+  await assert.rejects(runs.deleteAll({ prefix: "acme" }), /also matches "acme-damaged"/);
+  assert.deepEqual(await runs.deleteAll({ prefix: ["acme"], state: "failed" }), changed(0));
+  assert.deepEqual(await runs.deleteAll({ prefix: ["acme"], limit: 0 }), changed(0));
+  assert.deepEqual(await runs.deleteAll({ prefix: ["acme"] }), changed(2));
+  assert.deepEqual(await Array.fromAsync(runs.keys()), ["acme-damaged"]);
 });
 
 test("a row has the step and the cut message of its failure, until the run is retried", async () => {

@@ -18,7 +18,7 @@ import { anything, boolean, type Check } from "../../base/options.ts";
 import { abortAfter, sleep } from "../../base/platform/clock.ts";
 import { entity } from "../entity/entity.ts";
 import type { BulkResult } from "../entity/export/entity_management.ts";
-import { WORKFLOW_PREFIX } from "../entity/key.ts";
+import { keyText, WORKFLOW_PREFIX } from "../entity/key.ts";
 import {
   changeInGroups,
   refusePartialMatch,
@@ -29,12 +29,13 @@ import type { ConditionalChange } from "./run/run_condition.ts";
 import { pauseOf, type RunSummary } from "./run/run_fields.ts";
 import { checkRetryOptions } from "./run_handle.ts";
 import { findRows, type Searched } from "./run_queries.ts";
-import { readFilter, RUN_STATES } from "./workflow.ts";
+import { readFilter, RUN_FILTER, RUN_STATES, workflow } from "./workflow.ts";
 import type {
   BulkOptions,
   ListedState,
   RetryOptions,
   RunFilter,
+  RunListOptions,
   RunPause,
   RunRow,
 } from "./workflow_types.ts";
@@ -60,6 +61,8 @@ export const VERBS: Record<
   delete: { done: "deleted", options: {} },
 };
 
+const FILTER_FIELDS = Object.keys(RUN_FILTER);
+
 /** The fields of a filter that narrow a bulk change enough to count as a choice. */
 const CHOICES = ["prefix", "state", "paused", "endedAfter", "endedBefore"] as const;
 
@@ -69,9 +72,15 @@ type Choices = Pick<RetryOptions, "force" | "keep" | "repeat">;
 export interface BulkChange extends Searched, Choices {
   readonly verb: Verb;
   /** The filter that has listed the runs. */
-  readonly filter: RunFilter;
+  readonly filter: RunListOptions;
   /** How long the change of one run may take. */
   readonly timeoutMs: number;
+}
+
+/** A stored run that has no row. */
+interface UnlistedRun {
+  readonly id: EntityKey;
+  remove(): Promise<void>;
 }
 
 /** Changes all runs that match. */
@@ -93,12 +102,32 @@ export function changeRuns(
     for await (const row of findRows(search, changeable, verb === "retry" ? ["waiting"] : [])) {
       if (rows.length === filter.limit) break;
       if (verb === "retry" && row.state === "waiting" && !row.paused) continue;
-      refusePartialMatch(method, row.id, filter);
       rows.push(row);
     }
-    const changeOne = (row: RunRow) => changeOrRefuse(change, row);
-    return await changeInGroups(inOrder(verb, rows), changeOne, search.signal);
+    const groups: (RunRow | UnlistedRun)[][] = inOrder(verb, rows);
+    const isWholePrefix = FILTER_FIELDS.every((name) => name === "prefix" || !(name in filter));
+    if (verb === "delete" && isWholePrefix) groups.push(await unlistedRuns(change, rows));
+    for (const { id } of groups.flat()) refusePartialMatch(method, id, filter);
+    const changeOne = (run: RunRow | UnlistedRun) =>
+      "state" in run ? changeOrRefuse(change, run) : run.remove().then(() => true);
+    return await changeInGroups(groups, changeOne, search.signal);
   });
+}
+
+/** Finds the stored runs of a prefix that a listing has left out, as it does with damaged ones. */
+async function unlistedRuns(
+  { name, services, filter: { prefix = [], signal } }: BulkChange,
+  rows: readonly RunRow[],
+): Promise<UnlistedRun[]> {
+  const system = services.system as ActorSystem; // as in `changeListedRun`
+  const runs = workflow(name);
+  const listed = new Set(rows.map(({ id }) => keyText(id)));
+  const unlisted: UnlistedRun[] = [];
+  for await (const id of runs.keys({ prefix, system, ...(signal && { signal }) })) {
+    if (listed.has(keyText(id))) continue;
+    unlisted.push({ id, remove: () => runs.at(id, { system }).$delete() });
+  }
+  return unlisted;
 }
 
 /** @throws {TypeError | RangeError} The filter may select other runs than were meant. */
@@ -109,7 +138,7 @@ function readBulkOptions(verb: Verb, given: BulkOptions & Choices): BulkOptions 
     allowPartial: boolean,
     ...VERBS[verb].options,
   });
-  const lost = CHOICES.find((name) => name in (given ?? {}) && options[name] === undefined);
+  const lost = FILTER_FIELDS.find((name) => name in (given ?? {}) && !(name in options));
   if (lost) throw misused(`"${lost}" is undefined. Give it a value, or leave it out`);
   if (options.prefix?.length === 0) throw misused('"prefix" is empty');
   if (CHOICES.every((name) => options[name] === undefined || options[name] === false)) {
