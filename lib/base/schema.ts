@@ -60,7 +60,9 @@ export async function validate(
     message,
     path: Array.from(path, (step) => plainKey(typeof step === "object" ? step.key : step)),
   }));
-  throw refusal(`it does not fit the schema (${plain[0]?.message})`, plain);
+  const { message, path = [] } = plain[0] ?? {};
+  const where = path.length === 0 ? "" : ` at "${path.join(".")}"`;
+  throw refusal(`it does not fit the schema${where} (${message})`, plain);
 }
 
 function plainKey(key: PropertyKey): string | number {

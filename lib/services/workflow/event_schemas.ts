@@ -37,7 +37,8 @@ export async function checkEvent(
   const refusal = (why: string, issues: readonly Issue[]) =>
     new PulsingBusinessError(400, `Cannot send "${name}" to ${label}: ${why}`, issues);
   if (!acceptsEvent(definition, name)) {
-    const why = 'the option "events" has no such name';
+    const names = Array.from(definition.events?.keys() ?? [], (one) => `"${one}"`).join(", ");
+    const why = `the option "events" has no such name, only ${names || "none"}`;
     throw refusal(why, [{ message: why, path: [] }]);
   }
   const schema = definition.events?.get(name);

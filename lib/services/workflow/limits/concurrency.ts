@@ -52,7 +52,7 @@ export function priorityOfRun(
   { id, readArgs, label }: { id: EntityKey; readArgs: () => unknown[]; label: string },
 ): number | undefined {
   if (typeof priority !== "function") return priority;
-  return checkOption(label, "priority", priority(id, ...readArgs()) ?? NaN, PRIORITY);
+  return checkOption(label, "priority", priority(id, ...readArgs()), PRIORITY);
 }
 
 /**
