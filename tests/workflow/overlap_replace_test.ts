@@ -286,3 +286,20 @@ test("a child cannot replace its own parent", async () => {
   await using team = await Team.start({ kid: { body, concurrency } });
   await assert.rejects((await team.started("kid")).result(), { kind: "wrong-state" });
 });
+
+for (const overlap of ["wait", "replace"] as const) {
+  test(`tenants take turns for the slots although each document is a key ("${overlap}")`, async () => {
+    const log: string[] = [];
+    const body: Body = (run) => run.step("work", () => pause(10_000 + log.push(run.id[0]!)));
+    const concurrency = { key: (id: unknown) => JSON.stringify(id), perKey: 1, total: 1, overlap };
+    await using rig = await Rig.start(body, { concurrency });
+    const start = (...id: string[]) =>
+      rig.runs.at(id, { system: rig.cluster.at(0).system }).start();
+    for (let n = 0; n < 20; n++) await start("big", `${n}`);
+    await rig.deploy(body);
+    for (const n of "12") await start("small", n);
+    const before = log.length;
+    await rig.cluster.until(() => log.length === before + 4, { stepMs: 1_000, withinMs: 120_000 });
+    assert.match(log.slice(before).join(), /^(big,small,big,small|small,big,small,big)$/);
+  });
+}

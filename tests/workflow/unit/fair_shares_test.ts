@@ -76,6 +76,21 @@ test("FairShares reads a limit once for each turn, however many keys wait", () =
   assert.equal(reads, 20_000);
 });
 
+test("FairShares lets the keys of a group take turns as one, also after it is loaded again", () => {
+  const shares = new FairShares(() => 1, []);
+  for (const key of "abcdxy") shares.add(key, { queued: 1, group: key < "x" ? "big" : "small" });
+  shares.add("p", { queued: 1 });
+  shares.add("u", { queued: 1, group: "big", priority: 5 });
+  const stored = structuredClone(shares.takeChanged());
+  for (const one of [shares, new FairShares(() => 1, stored)]) {
+    assert.equal(grantAll(one), "u5axpbycd");
+    for (const key of "xy") one.add(key, { held: -1 });
+    one.add("e", { queued: 1, group: "big" });
+    one.add("z", { queued: 1, group: "small" });
+    assert.equal(grantAll(one), "ze");
+  }
+});
+
 test("a share without a priority is stored under the name that it had before priorities", () => {
   const share = { key: "a/1", held: 0, queued: 1, turn: 1 };
   assert.equal(nameOfShare(share), 'share/"a/1"');

@@ -11,6 +11,9 @@
  * A key has one share for each of its priorities. With only one place in the order, a tenant's
  * urgent runs would keep sending its other runs to the end.
  *
+ * Under an `overlap`, a key names a thing such as a document, and one tenant has many. Such shares
+ * have a `group`, which takes its turns as if it were one key.
+ *
  * @module
  */
 
@@ -24,6 +27,7 @@ export interface Share {
   readonly key: string;
   /** It is absent for 0. */
   readonly priority?: number;
+  readonly group?: string;
   held: number;
   queued: number;
   /**
@@ -38,12 +42,25 @@ export interface ShareChange {
   readonly held?: number;
   readonly queued?: number;
   readonly priority?: number | undefined;
+  /** The group of the share, if it is new. */
+  readonly group?: string | undefined;
 }
 
-/** A share, and its place in a line. */
+/** A share, and its place in its party. */
 interface Entry {
   readonly share: Share;
+  readonly party: Party;
   node: LinkedQueueNode<Entry> | undefined;
+}
+
+/** What takes turns: one share, or all shares of a group that have one priority. */
+interface Party {
+  readonly priority: number;
+  /** Its shares with queued runs, in round-robin order. The party is in a line while it has any. */
+  readonly waiting: LinkedQueue<Entry>;
+  held: number;
+  shares: number;
+  node: LinkedQueueNode<Party> | undefined;
 }
 
 /** Returns the name under which a share is stored. */
@@ -61,9 +78,11 @@ export class FairShares {
   readonly #limitOf: (key: string) => number;
   /** The shares of each key that has slots or queued runs. */
   readonly #entries = new Map<string, Entry[]>();
-  /** The shares with queued runs, by rank. Each line is in round-robin order, and none is empty. */
-  readonly #lines = new Map<number, LinkedQueue<Entry>>();
-  /** The shares whose key was at its own limit when their turn came. They are in no line. */
+  /** The parties of groups, by priority and group. */
+  readonly #groups = new Map<string, Party>();
+  /** The parties with queued runs, by rank. Each line is in round-robin order, and none is empty. */
+  readonly #lines = new Map<number, LinkedQueue<Party>>();
+  /** The shares whose key was at its own limit when their turn came. They wait in no party. */
   readonly #full = new Set<Entry>();
   readonly #changed = new Set<Share>();
   /** The highest `Share.turn` so far. */
@@ -76,7 +95,9 @@ export class FairShares {
       this.held += share.held;
       this.queued += share.queued;
       this.#lastTurn = share.turn;
-      this.#enter(this.#create(share));
+      const entry = this.#create(share);
+      this.#addHeld(entry.party, share.held);
+      this.#enter(entry);
     }
   }
 
@@ -91,12 +112,20 @@ export class FairShares {
   }
 
   /** Adds to the counts of a share. One that only gets more queued runs keeps its place. */
-  add(key: string, { held = 0, queued = 0, priority = 0 }: ShareChange): void {
+  add(key: string, { held = 0, queued = 0, priority = 0, group }: ShareChange): void {
     const entry = this.#entriesOf(key).find(({ share }) => (share.priority ?? 0) === priority) ??
-      this.#create({ key, ...(priority > 0 && { priority }), held: 0, queued: 0, turn: 0 });
+      this.#create({
+        key,
+        ...(priority > 0 && { priority }),
+        ...(group !== undefined && { group }),
+        held: 0,
+        queued: 0,
+        turn: 0,
+      });
     const { share } = entry;
     const keepsPlace = held === 0 && share.queued > 0 && share.queued + queued > 0;
     if (!keepsPlace) this.#leave(entry);
+    this.#addHeld(entry.party, held);
     share.held += held;
     share.queued += queued;
     this.held += held;
@@ -113,7 +142,8 @@ export class FairShares {
   /** Gives a slot to the next share, and returns that share; `undefined` if none can use one. */
   grantNext(): Readonly<Share> | undefined {
     while (true) {
-      const [entry] = this.#lines.get(Math.min(...this.#lines.keys()))?.list(1) ?? [];
+      const [party] = this.#lines.get(Math.min(...this.#lines.keys()))?.list(1) ?? [];
+      const [entry] = party?.waiting.list(1) ?? [];
       if (entry === undefined) return undefined;
       const { key } = entry.share;
       if (this.#sumOf(key, "held") < this.#limitOf(key)) return this.#grantTo(key);
@@ -156,42 +186,75 @@ export class FairShares {
   }
 
   #create(share: Share): Entry {
-    const entry = { share, node: undefined };
+    const { priority = 0, group } = share;
+    const create = (): Party => ({
+      priority,
+      waiting: new LinkedQueue(),
+      held: 0,
+      shares: 0,
+      node: undefined,
+    });
+    const party = group === undefined
+      ? create()
+      : this.#groups.getOrInsertComputed(`${priority}/${group}`, create);
+    party.shares++;
+    const entry = { share, party, node: undefined };
     this.#entries.set(share.key, [...this.#entriesOf(share.key), entry]);
     return entry;
   }
 
   #remove(entry: Entry): void {
-    const { key } = entry.share;
+    const { party, share: { key, group } } = entry;
+    party.shares--;
+    if (party.shares === 0 && group !== undefined) {
+      this.#groups.delete(`${party.priority}/${group}`);
+    }
     const others = this.#entriesOf(key).filter((other) => other !== entry);
     if (others.length === 0) this.#entries.delete(key);
     else this.#entries.set(key, others);
   }
 
-  /** Puts those of some shares that are full back into their lines. */
+  /** Puts those of some shares that are full back into their parties. */
   #readmit(entries: readonly Entry[]): void {
     for (const entry of entries) if (this.#full.delete(entry)) this.#enter(entry);
   }
 
-  /** Puts a share with queued runs at the end of its line. */
+  /** Puts a share with queued runs at the end of its party. */
   #enter(entry: Entry): void {
-    if (entry.share.queued === 0) return;
-    const rank = rankOf(entry.share);
-    const line = this.#lines.get(rank) ?? new LinkedQueue();
-    entry.node = line.add(entry);
-    this.#lines.set(rank, line);
+    const { share, party } = entry;
+    if (share.queued === 0) return;
+    entry.node = party.waiting.add(entry);
+    if (party.waiting.size === 1) this.#enterLine(party);
   }
 
   #leave(entry: Entry): void {
-    const rank = rankOf(entry.share);
-    const line = this.#lines.get(rank);
+    const { party } = entry;
     this.#full.delete(entry);
-    line?.delete(entry.node);
+    party.waiting.delete(entry.node);
+    if (party.waiting.size === 0) this.#leaveLine(party);
+  }
+
+  /** A party that gains or loses a slot goes to the end of the line of its new rank. */
+  #addHeld(party: Party, held: number): void {
+    if (held === 0) return;
+    this.#leaveLine(party);
+    party.held += held;
+    if (party.waiting.size > 0) this.#enterLine(party);
+  }
+
+  #enterLine(party: Party): void {
+    party.node = this.#lines.getOrInsertComputed(rankOf(party), () => new LinkedQueue()).add(party);
+  }
+
+  #leaveLine(party: Party): void {
+    const rank = rankOf(party);
+    const line = this.#lines.get(rank);
+    line?.delete(party.node);
     if (line?.size === 0) this.#lines.delete(rank);
   }
 }
 
 /** The line with the lowest rank is served first. */
-function rankOf({ held, priority = 0 }: Share): number {
+function rankOf({ held, priority = 0 }: Pick<Share, "held" | "priority">): number {
   return held - priority * PRIORITY_WEIGHT;
 }

@@ -59,7 +59,7 @@ export class SlotTable {
       if (kind === "return") this.#release(name);
       if (kind === "request" && place === undefined && !this.held.has(name)) {
         places.set(name, this.#enqueue(ticket));
-        this.shares.add(ticket.key, { queued: 1, priority });
+        this.shares.add(ticket.key, { queued: 1, priority, group: this.store.groupOf(ticket) });
       } else if (kind === "return" && place !== undefined) {
         places.delete(name);
         this.#dequeue(ticket, place);

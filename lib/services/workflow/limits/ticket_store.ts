@@ -83,6 +83,11 @@ export class TicketStore {
     return this.#area === "" ? priority : 0;
   }
 
+  /** Under an `overlap`, the first part of an id names the tenant; see `fair_shares.ts`. */
+  groupOf({ id, claim }: RunTicket): string | undefined {
+    return this.#area === "" && claim !== undefined && typeof id !== "string" ? id[0] : undefined;
+  }
+
   /** The place of a ticket in the queue; `undefined` if it is not there. */
   placeOf(ticket: RunTicket): Promise<string | undefined> {
     return this.#map.get(this.#area + sinceName(ticket)) as Promise<string | undefined>; // as set
