@@ -59,7 +59,7 @@ export class Operations {
       allowPartial,
       prefixes: prefixTexts(prefix),
       nameOf: (key) => key,
-      remove: (key) => entity(name).at(key, { system }).$delete(),
+      remove: (key) => entity(name).at(key, { system })["$delete"](),
     });
   }
 
