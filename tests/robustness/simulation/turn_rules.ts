@@ -9,7 +9,8 @@
  * some messages after its turn. So they allow for exactly this:
  *
  * - Turns that were given before a step joined the line stand.
- * - Turns that are under way at once may overtake each other.
+ * - Turns that are under way at once may overtake each other. The turn of a run whose node has just
+ *   died is under way until another node has that run.
  * - A turn that is under way when a node crashes, joins or leaves may be lost.
  *
  * @module
@@ -19,6 +20,8 @@
 const TURN_MS = 500;
 /** How long a cluster takes to recover from a fault. */
 const RECOVERY_MS = 15_000;
+/** How long a dead node keeps its runs. It is less than a window, so no turn is lost in it. */
+const TAKEOVER_MS = 6_000;
 /** How long keys keep moving after a node has joined or left. */
 const MOVE_MS = 1_000;
 
@@ -82,7 +85,7 @@ function passes(history: TurnHistory, job: Event): string[] {
       continue;
     }
     const own = isLower ? starts.slice(end, end + 1) : turns;
-    if (own.some(({ at }) => Math.abs(at - start.at) < TURN_MS)) continue;
+    if (own.some(({ at }) => areAtOnce(history, at, start.at))) continue;
     passed.push(start);
     const times = passed.filter(({ tenant, priority }) =>
       isLower ? priority < job.priority : priority === job.priority && tenant === start.tenant
@@ -95,6 +98,12 @@ function passes(history: TurnHistory, job: Event): string[] {
     violations.push(`${job.tenant} was passed ${times} times by ${who} at ${start.at}`);
   }
   return violations;
+}
+
+/** Whether the turns of two attempts may have been under way at once. */
+function areAtOnce({ faults }: TurnHistory, one: number, other: number): boolean {
+  const [first, last] = [Math.min(one, other), Math.max(one, other)];
+  return last - first < TURN_MS || faults.some(({ at }) => at < first && last < at + TAKEOVER_MS);
 }
 
 /** Counts the faults between two times at which the window had room, or was about to. */
