@@ -90,7 +90,7 @@ function passes(history: TurnHistory, job: Event): string[] {
     const times = passed.filter(({ tenant, priority }) =>
       isLower ? priority < job.priority : priority === job.priority && tenant === start.tenant
     ).length;
-    const lost = count * faultsInTurns(history, from, start.at);
+    const lost = count * faultsInTurns(history, from, start.at + TURN_MS);
     if (times <= (isLower ? 0 : 1) + lost) {
       continue;
     }
