@@ -7,6 +7,7 @@ import { TraceChain } from "../../lib/actors/actor/calls/trace_chain.ts";
 import { runInEnvelope } from "../../lib/actors/actor/current_call.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { test } from "../harness.ts";
+import { CountedStorage } from "./counted_storage.ts";
 import { type Body, DAY, fail, ONCE } from "./rig.ts";
 
 const Job = pul.workflow("job");
@@ -122,6 +123,19 @@ test("deleting a sleeping run from before the option starts the hook too", async
   await rig.job().$delete();
   await rig.job("ended").$delete();
   assert.deepEqual(await rig.states(), ["deleted"]);
+});
+
+test("a delete that has found no run removes none that another node stores meanwhile", async () => {
+  const stored = new CountedStorage().backend();
+  let misses = 0;
+  const load: typeof stored.load = (key) => misses-- > 0 ? undefined : stored.load(key);
+  await using rig = await start({ backend: () => ({ ...stored, load }), idleMs: 100 });
+  await rig.job().start("wait");
+  await rig.advance(10_000);
+  misses = 1;
+  await rig.job().$delete();
+  const isGone = (await rig.job().status()).state === "not-started";
+  assert.deepEqual(await rig.states(), isGone ? ["deleted"] : []);
 });
 
 test("a hook expires only when the run that has ended can no longer start it again", async () => {

@@ -99,21 +99,29 @@ export async function load(
 }
 
 /**
- * Whether a sleeping entity has to be woken for a `$delete`, so that its instance can refuse it.
+ * Returns the revision that a `$delete` may remove without waking the entity. It is that of the
+ * record which was examined, since another node may store a different one at any time.
+ *
+ * Returns `undefined` if the entity has to be woken, so that its instance can refuse the delete.
  * That is so if its record has a version above the class's `version`, up to `latestVersion`. Only
  * the entities of a workflow have such records: they raise their version when they have a
  * parent, children or a slot. A workflow with an `onEnd` wakes all its runs. See
  * `BackgroundWork.beforeDelete`.
  */
-export async function wakesToDelete(host: InstanceHost, key: string): Promise<boolean> {
+export async function revisionToDelete(
+  host: InstanceHost,
+  key: string,
+): Promise<number | undefined> {
+  const { version, latestVersion, wakesToDelete = false } = host.definition;
+  if (latestVersion <= version) return await loadRevision(host, key);
   try {
-    const { version, latestVersion, wakesToDelete = false } = host.definition;
-    const stored = (await load(host, key)).content?.version ?? Infinity;
-    return (stored > version || wakesToDelete) && stored <= latestVersion;
+    const { revision, content } = await load(host, key);
+    const stored = content?.version ?? Infinity;
+    return (stored > version || wakesToDelete) && stored <= latestVersion ? undefined : revision;
   } catch (error) {
     // A run that a later release has stored may have relations, which this node could not tell.
     if (isPulsingError(error) && (error.retryable || error.kind === "not-decodable")) throw error;
-    return false; // a damaged record can always be deleted
+    return await loadRevision(host, key); // a damaged record can always be deleted
   }
 }
 

@@ -32,11 +32,10 @@ import {
   fence,
   InitialStateCall,
   load,
-  loadRevision,
   NO_RECORD,
+  revisionToDelete,
   start,
   startsNewRun,
-  wakesToDelete,
 } from "./activation.ts";
 import type { EntityHost } from "./entity_host.ts";
 import { Grace } from "./grace.ts";
@@ -290,10 +289,10 @@ export class KeyActivator implements CellActivator, Runnable {
       const last = this.#waiting.at(-1);
       if (first === undefined) return;
       if (this.#takeFence()) await fence(host, key);
-      const { version, latestVersion } = host.definition;
-      const mayNeedState = first.method === DELETE && latestVersion > version;
-      const isBare = mayNeedState ? !await wakesToDelete(host, key) : isBareCall(first);
-      if (isBare) return await this.#runBare(first);
+      if (isBareCall(first)) {
+        const revision = first.method === DELETE ? await revisionToDelete(host, key) : 0;
+        if (revision !== undefined) return await this.#runBare(first, revision);
+      }
       const isNew = startsNewRun(host, first) &&
         host.services.clock.now() >= host.loadsNewRunsUntil;
       const loaded = isNew ? NO_RECORD : await load(host, key);
@@ -354,9 +353,8 @@ export class KeyActivator implements CellActivator, Runnable {
    * Runs a call on an instance without state or hooks, so that interceptors and traces still see
    * it.
    */
-  async #runBare(call: Envelope): Promise<void> {
+  async #runBare(call: Envelope, revision: number): Promise<void> {
     const { host, key } = this;
-    const revision = call.method === DELETE ? await loadRevision(host, key) : 0;
     if (!host.owners.isOwn(key) || !host.handover.isFree(key)) return;
     const cell = await start(this, { revision, content: undefined }, "bare");
     this.#deliver(cell, call);
