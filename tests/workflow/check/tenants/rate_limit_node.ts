@@ -7,7 +7,7 @@ import assert from "node:assert/strict";
 import process from "node:process";
 import * as pul from "../../../../mod.ts";
 import { StepwiseLimit } from "../../stepwise_limit.ts";
-import { dieWith, liveHeapMb, type Scene, startMany, until } from "./scene.ts";
+import { dieWith, liveHeapMb, type Scene, settledGrowthMb, startMany, until } from "./scene.ts";
 
 /** The turns that each process gives. */
 const TURNS = 10;
@@ -28,7 +28,7 @@ const Ingest = declare("ingest", limit.declared, (id) => void begun.push(id));
 const filled = isRestart ? "" : `filled in ${await fill()} s, `;
 await limit.admit(0);
 await until(() => limit.waiting >= runs);
-const growthMb = await settledGrowthMb();
+const growthMb = await settledGrowthMb(emptyMb, MAX_GROWTH_MB);
 assert.ok(growthMb < MAX_GROWTH_MB, `the backlog has grown the heap by ${growthMb} MB`);
 
 begun.length = 0;
@@ -69,15 +69,6 @@ async function fill(): Promise<number> {
   await startMany(runs + 2 * TURNS, (index) => Ingest.at(["busy", `${index}`]).start(0));
   await until(() => limit.waiting === runs + 2 * TURNS - 1 && begun.length === 1);
   return Math.round((performance.now() - began) / 1_000);
-}
-
-/** The runs that have joined the line last may still be in memory, so the heap gets some tries. */
-async function settledGrowthMb(): Promise<number> {
-  let growthMb = Infinity;
-  for (let tries = 0; tries < 20 && growthMb >= MAX_GROWTH_MB; tries++) {
-    growthMb = await liveHeapMb() - emptyMb;
-  }
-  return growthMb;
 }
 
 /** Starts a run, and returns its id once its step is in the line. */

@@ -49,6 +49,18 @@ export async function liveHeapMb(): Promise<number> {
   return Math.min(...samples);
 }
 
+/**
+ * How far the heap is above `emptyMb`. What the last starts have used takes some seconds to go, so
+ * the heap gets about a minute to fall below `boundMb`.
+ */
+export async function settledGrowthMb(emptyMb: number, boundMb: number): Promise<number> {
+  for (let tries = 1;; tries++) {
+    const growthMb = await liveHeapMb() - emptyMb;
+    if (growthMb < boundMb || tries === 60) return growthMb;
+    await pause(700);
+  }
+}
+
 /** Prints the figures, and ends the process as a crash would: without a shutdown. */
 export function dieWith(figures: string): void {
   process.stdout.write(`${figures}\n`, () => process.exit(0));

@@ -8,7 +8,7 @@ import process from "node:process";
 import * as pul from "../../../../mod.ts";
 import { hostOf } from "../../../../lib/actors/system/services/service_host.ts";
 import { readFigures } from "../../../../lib/actors/system/telemetry/service_totals.ts";
-import { dieWith, liveHeapMb, type Scene, startMany, until } from "./scene.ts";
+import { dieWith, liveHeapMb, type Scene, settledGrowthMb, startMany, until } from "./scene.ts";
 
 const TOTAL = 4;
 /** The busy tenant's runs that the turns of both processes may use up. */
@@ -32,7 +32,7 @@ const Ingest = declare("ingest", (id) => {
 const filled = isRestart ? "" : `filled in ${await fill()} s, `;
 await until(() => open.length === TOTAL && queued() >= runs);
 await until(async () => (await Ingest.counts()).running === TOTAL);
-const growthMb = await liveHeapMb() - emptyMb;
+const growthMb = await settledGrowthMb(emptyMb, MAX_GROWTH_MB);
 assert.ok(growthMb < MAX_GROWTH_MB, `the backlog has grown the heap by ${growthMb} MB`);
 
 const turns = await turnsUntil(await enqueue("quiet"));
