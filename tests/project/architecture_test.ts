@@ -72,8 +72,8 @@ const cases: Readonly<Record<string, Case>> = {
     rule: rooms,
     path: "lib/actors/wire/codec.ts",
     bad: [
-      'import { a } from "../actor/mailbox.ts";',
-      'import type { A } from "../actor/mailbox.ts";',
+      'import { a } from "../actor/dispatch.ts";',
+      'import type { A } from "../actor/dispatch.ts";',
       'export { a } from "../../remote/outbox.ts";',
       'const a = await import("../system/actor_system.ts");',
       'import "../../../transports/tcp.ts";',
@@ -190,7 +190,7 @@ const cases: Readonly<Record<string, Case>> = {
   },
   "nobody reads the world": {
     rule: world,
-    path: "lib/actors/actor/mailbox.ts",
+    path: "lib/actors/actor/dispatch.ts",
     bad: [
       "const a = Date.now();",
       "const a = new Date();",

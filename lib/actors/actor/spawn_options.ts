@@ -16,7 +16,7 @@ import {
   orNull,
   text,
 } from "../../base/options.ts";
-import type { MailboxOverflow } from "./mailbox.ts";
+import type { MailboxOverflow } from "./dispatch.ts";
 import type { ActorClass } from "./classes/proxy.ts";
 import {
   CLASS_OPTIONS,

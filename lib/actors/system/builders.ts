@@ -7,7 +7,7 @@
 import type { InitOptions } from "./options/init_options.ts";
 import type { Receiver } from "../actor/actor_interfaces.ts";
 import type { ActorRef } from "../actor/actor_ref.ts";
-import type { MailboxOverflow } from "../actor/mailbox.ts";
+import type { MailboxOverflow } from "../actor/dispatch.ts";
 import type { SpawnOptions } from "../actor/spawn_options.ts";
 import { checkIsOptions } from "../../base/options.ts";
 import { resolveSupervision, type SupervisionOptions } from "../actor/supervision.ts";

@@ -6,7 +6,7 @@
 import { withDefaultTimeout } from "../actor/calls/call_options.ts";
 import { ClassBody } from "../actor/cell/actor_body.ts";
 import { ActorCell } from "../actor/cell/actor_cell.ts";
-import type { Block } from "../actor/cell/dispatcher.ts";
+import type { Block } from "../actor/loop_watch.ts";
 import type { WithTimeout } from "../actor/cell/cell_node.ts";
 import { methodsOf } from "../actor/classes/methods.ts";
 import { currentEnvelope } from "../actor/current_call.ts";

@@ -8,7 +8,7 @@
  */
 
 import { ActorCell } from "../actor/cell/actor_cell.ts";
-import type { Activity } from "../actor/cell/dispatcher.ts";
+import type { Activity } from "../actor/loop_watch.ts";
 import type { LocalNode } from "../node/local_node.ts";
 import {
   type ActorReport,

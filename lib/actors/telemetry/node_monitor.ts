@@ -16,7 +16,7 @@
 
 import type { Callee } from "../actor/call_observer.ts";
 import type { ActorCell } from "../actor/cell/actor_cell.ts";
-import type { Activity, LoopWatch } from "../actor/cell/dispatcher.ts";
+import type { Activity, LoopWatch } from "../actor/loop_watch.ts";
 import type { Link } from "../link/link.ts";
 import { systemClock } from "../../base/platform/clock.ts";
 import { processUsage } from "../../base/platform/runtime.ts";

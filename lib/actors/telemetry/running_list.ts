@@ -22,7 +22,7 @@ import { isRuntimeActor, isRuntimeClass } from "../node/services/runtime_actor_m
 import type { RunningWork, ServiceHost } from "../node/services/service_host.ts";
 import { isMatch, MAX_LISTED } from "./actor_list.ts";
 import { type Envelope, LocalAsk } from "../actor/calls/envelope.ts";
-import { PERIOD_MS } from "../actor/cell/dispatcher.ts";
+import { PERIOD_MS } from "../actor/loop_watch.ts";
 
 const NOTHING = { running: [], runningCount: 0 } as const;
 

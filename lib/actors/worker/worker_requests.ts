@@ -6,7 +6,7 @@
  * threads run the same code, so arguments are not checked.
  */
 
-import type { MailboxOverflow } from "../actor/mailbox.ts";
+import type { MailboxOverflow } from "../actor/dispatch.ts";
 import type { Metadata } from "../actor/metadata.ts";
 import type { ClassOptions } from "../actor/classes/remote_class.ts";
 import type { ClassSpawnOptions } from "../actor/spawn_options.ts";

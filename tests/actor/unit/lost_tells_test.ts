@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { actorStopped } from "../../../lib/actors/actor/cell/stopped_target.ts";
 import { LostTells } from "../../../lib/actors/actor/lost_tells.ts";
-import { mailboxFull } from "../../../lib/actors/actor/mailbox.ts";
+import { mailboxFull } from "../../../lib/actors/actor/dispatch.ts";
 import { ManualClock } from "../../../lib/testing/mod.ts";
 import * as pul from "../../../mod.ts";
 import { test } from "../../harness.ts";

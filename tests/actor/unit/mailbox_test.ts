@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import type { Envelope } from "../../../lib/actors/actor/calls/envelope.ts";
 import { WaitingTell } from "../../../lib/actors/actor/calls/tell_promise.ts";
-import { Mailbox } from "../../../lib/actors/actor/mailbox.ts";
+import { Mailbox } from "../../../lib/actors/actor/dispatch.ts";
 import { seededRandom } from "../../../lib/base/platform/random.ts";
 import { test } from "../../harness.ts";
 

@@ -31,7 +31,7 @@ import {
 } from "../current_call.ts";
 import type { Terminated } from "../termination_notice.ts";
 import { DelayedTimers } from "../delayed_calls.ts";
-import { Mailbox } from "../mailbox.ts";
+import { Mailbox } from "../dispatch.ts";
 import { isStream, iteratorOf, ReplyStream } from "../reply_stream.ts";
 import { type RejectionOwner, STRAY_REJECTION } from "../stray_rejections.ts";
 import type { ActorBody, ActorProcess } from "./actor_body.ts";

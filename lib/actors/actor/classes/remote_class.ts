@@ -15,7 +15,7 @@ import {
   oneOf,
   type OptionTable,
 } from "../../../base/options.ts";
-import type { MailboxOverflow } from "../mailbox.ts";
+import type { MailboxOverflow } from "../dispatch.ts";
 import { type MethodForm, methodsOf, type MethodTable } from "./methods.ts";
 import type { ActorClass } from "./proxy.ts";
 import {

@@ -16,9 +16,8 @@
 import type { Callee } from "../../../actors/actor/call_observer.ts";
 import { breakCycle } from "../../../actors/actor/calls/call_cycles.ts";
 import type { Envelope } from "../../../actors/actor/calls/envelope.ts";
-import type { Runnable } from "../../../actors/actor/cell/dispatcher.ts";
+import { mailboxFull, type Runnable } from "../../../actors/actor/dispatch.ts";
 import { DELETE } from "../../../actors/actor/classes/methods.ts";
-import { mailboxFull } from "../../../actors/actor/mailbox.ts";
 import type { CallAddress } from "../call_address.ts";
 import { asError, isPulsingError, type PulsingRuntimeError } from "../../../base/errors.ts";
 import { isOwnConflict, labelOf, moved, storageFailed, tooManyStreams } from "../errors.ts";

@@ -1,11 +1,11 @@
 /** The dispatcher: turns of actors, and turns of the event loop between them. */
 
 import assert from "node:assert/strict";
-import { Dispatcher, type Runnable } from "../../../../lib/actors/actor/cell/dispatcher.ts";
-import { resolveLimits } from "../../../../lib/base/limits.ts";
-import { silentLogger } from "../../../../lib/base/platform/logger.ts";
-import { ManualClock } from "../../../../lib/testing/mod.ts";
-import { test } from "../../../harness.ts";
+import { Dispatcher, type Runnable } from "../../../lib/actors/actor/dispatch.ts";
+import { resolveLimits } from "../../../lib/base/limits.ts";
+import { silentLogger } from "../../../lib/base/platform/logger.ts";
+import { ManualClock } from "../../../lib/testing/mod.ts";
+import { test } from "../../harness.ts";
 
 /** Has a number of messages, and records its turns. */
 class Busy implements Runnable {

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
-import { type Activity, LoopWatch } from "../../../../lib/actors/actor/cell/dispatcher.ts";
-import type { Clock } from "../../../../lib/base/platform/clock.ts";
-import { test } from "../../../harness.ts";
+import { type Activity, LoopWatch } from "../../../lib/actors/actor/loop_watch.ts";
+import type { Clock } from "../../../lib/base/platform/clock.ts";
+import { test } from "../../harness.ts";
 
 const [ONE, TWO] = ["one", "two"].map((method) => ({ cell: { label: "a" }, method })) as [
   Activity,
