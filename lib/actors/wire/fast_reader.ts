@@ -49,6 +49,8 @@ const CACHED_KEY = /^(?!__proto__$|\d+$)[ -~]{0,31}$/;
  * `skip` throws if too few bytes are left, so `text` gets only ranges before `end`.
  */
 export class FastReader extends ByteReader {
+  readonly shapes: ShapeCache = SHAPES;
+
   override string(length: number): string {
     const start = this.skip(length);
     return length <= MAX_CACHED_VALUE ? this.cachedText(start, length) : this.text(start, length);
@@ -192,6 +194,9 @@ export class ShapeCache {
     }
   }
 }
+
+/** One for the thread, since each link has a decoder of its own, and some live for one value. */
+export const SHAPES: ShapeCache = new ShapeCache();
 
 /** Four bytes, which must be in range, as one little-endian integer. */
 function wordAt(bytes: Uint8Array, at: number): number {

@@ -13,13 +13,11 @@
  * The tables last for one value. Nothing that is stored has them.
  */
 
-import { malformed, uint32At } from "./byte_reader.ts";
+import { isFarIndex, malformed, uint32At } from "./byte_reader.ts";
 import { type ByteWriter, writeLongString, writeString } from "./byte_writer.ts";
-import { isFarIndex } from "./decoder.ts";
+import { TABLE_HEAD } from "./codec_hooks.ts";
 import { FastReader } from "./fast_reader.ts";
 
-/** Begins each use of a table. MessagePack never uses this byte. */
-export const TABLE_HEAD = 0xc1;
 /** The byte after the head for the first list of keys. A lower one is the length of a string. */
 const FIRST_LIST = 0x80;
 /** The byte after the head for a list of keys that is new. */

@@ -2,8 +2,8 @@
 
 import assert from "node:assert/strict";
 import { isPulsingError } from "../../../lib/base/errors.ts";
-import { decodeValue, encodeValue, SHAPES } from "../../../lib/actors/wire/codec.ts";
-import { ShapeCache } from "../../../lib/actors/wire/fast_reader.ts";
+import { decodeValue, encodeValue } from "../../../lib/actors/wire/codec.ts";
+import { ShapeCache, SHAPES } from "../../../lib/actors/wire/fast_reader.ts";
 import { test } from "../../harness.ts";
 
 const ROWS = Array.from({ length: 300 }, (_, id) => ({ id, status: "paid", created_at: null }));
