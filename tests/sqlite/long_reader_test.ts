@@ -6,7 +6,7 @@ import { DatabaseSync } from "node:sqlite";
 import { retryWhileLocked } from "../../lib/services/entity/storage/sqlite/session.ts";
 import { openSqliteStorage } from "../../lib/services/entity/storage/sqlite/storage.ts";
 import { openSqliteBucket } from "../../lib/services/queue/sqlite/storage.ts";
-import { StrayCopies } from "../../lib/databases/sqlite/stray_copies.ts";
+import { StrayCopies } from "../../lib/databases/sqlite/erasing.ts";
 import { ManualClock } from "../../lib/testing/time/manual_clock.ts";
 import { silentLogger, systemClock, systemRandom } from "../../mod.ts";
 import { test } from "../harness.ts";

@@ -18,7 +18,7 @@ import { statfsSync, statSync } from "node:fs";
 import type { DatabaseSync } from "node:sqlite";
 import { type Clock, machineOf } from "../../base/platform/clock.ts";
 import { isGranted } from "../../base/platform/runtime.ts";
-import { emptyLog } from "./connection.ts";
+import { emptyLog } from "./erasing.ts";
 import { isFull } from "./errors.ts";
 
 const MAX_RESERVE_BYTES = 64 * 1_048_576;

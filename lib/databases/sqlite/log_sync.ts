@@ -26,7 +26,7 @@ import {
 import process from "node:process";
 import type { DatabaseSync } from "node:sqlite";
 import type { Clock } from "../../base/platform/clock.ts";
-import { emptyLog } from "./connection.ts";
+import { emptyLog } from "./erasing.ts";
 import { isBusy, syncFailed } from "./errors.ts";
 import { OWNER_ONLY, pathOfOpenFile } from "./files.ts";
 import { retry } from "../../base/platform/backoff.ts";

@@ -22,11 +22,8 @@ import { type BucketFiles, type Database, processId } from "./files.ts";
 import type { BucketName } from "../bucket_name.ts";
 import type { BucketOpening } from "../storage.ts";
 import { storageError } from "../storage_error.ts";
-import {
-  ALLOW_SHRINKING,
-  ERASE_DELETED,
-  inTransaction,
-} from "../../../databases/sqlite/connection.ts";
+import { ALLOW_SHRINKING, ERASE_DELETED } from "../../../databases/sqlite/erasing.ts";
+import { inTransaction } from "../../../databases/sqlite/connection.ts";
 
 /** "Puls" in ASCII. Every SQLite application can mark its files with such a number. */
 const APPLICATION_ID = 0x50756c73;

@@ -30,7 +30,7 @@ import {
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
-import { emptyLog, rebuildIfSmall } from "../../../databases/sqlite/connection.ts";
+import { emptyLog, rebuildIfSmall } from "../../../databases/sqlite/erasing.ts";
 import { fileGone, isBusy } from "../../../databases/sqlite/errors.ts";
 import {
   createPrivately,

@@ -42,9 +42,9 @@ import type {
 import { noRoom, NOT_OWNER, storageError } from "../storage_error.ts";
 import { isIntact, type SqliteBatches, SqliteGroups, SqliteTable } from "./tables.ts";
 import { type Connection, statementsOf } from "../../../databases/sqlite/connection.ts";
+import { StrayCopies } from "../../../databases/sqlite/erasing.ts";
 import { DiskReserve } from "../../../databases/sqlite/disk_reserve.ts";
 import { diskFull, isBusy, isFull, sqliteFailure } from "../../../databases/sqlite/errors.ts";
-import { StrayCopies } from "../../../databases/sqlite/stray_copies.ts";
 import { retry } from "../../../base/platform/backoff.ts";
 
 const PAGE_BYTES = 4_096;
@@ -517,7 +517,8 @@ class SqliteStorage implements LockedStorage {
    * Refuses a write that would go to files which nobody else can find.
    *
    * SQLite itself deletes the "-wal" file once this process has lost its locks; see
-   * `guarded_connection.ts`. After `"not-owner"` the bucket is opened again, with new locks.
+   * `databases/sqlite/connection.ts`. After `"not-owner"` the bucket is opened again, with new
+   * locks.
    */
   #checkFiles(verb: string): void {
     const { clock, logger } = this.#opening;

@@ -11,12 +11,11 @@ import { dirname, resolve } from "node:path";
 import { DatabaseSync } from "node:sqlite";
 import { PulsingRuntimeError } from "../../../../base/errors.ts";
 import { fileGone } from "../../../../databases/sqlite/errors.ts";
+import { ALLOW_SHRINKING, emptyLog, ERASE_DELETED } from "../../../../databases/sqlite/erasing.ts";
 import {
-  ALLOW_SHRINKING,
   type Connection,
-  emptyLog,
-  ERASE_DELETED,
   inTransaction,
+  openGuarded,
   statementsOf,
 } from "../../../../databases/sqlite/connection.ts";
 import {
@@ -25,7 +24,6 @@ import {
   OWNER_ONLY,
   storedName,
 } from "../../../../databases/sqlite/files.ts";
-import { openGuarded } from "../../../../databases/sqlite/guarded_connection.ts";
 import { folderOf } from "../../../../base/platform/folder_path.ts";
 import { machineOf } from "../../../../base/platform/clock.ts";
 import { randomId } from "../../../../base/platform/random.ts";

@@ -10,19 +10,14 @@
  */
 
 import { isPulsingError, PulsingRuntimeError } from "../../../../base/errors.ts";
-import {
-  type Connection,
-  emptyLog,
-  inTransaction,
-  rebuildIfSmall,
-} from "../../../../databases/sqlite/connection.ts";
+import { type Connection, inTransaction } from "../../../../databases/sqlite/connection.ts";
+import { emptyLog, rebuildIfSmall, StrayCopies } from "../../../../databases/sqlite/erasing.ts";
 import { DiskReserve } from "../../../../databases/sqlite/disk_reserve.ts";
 import { diskFull, isBusy, sqliteFailure } from "../../../../databases/sqlite/errors.ts";
 import { machineOf, sleep, type Timer } from "../../../../base/platform/clock.ts";
 import { RateLimitedWarnings } from "../../../../base/platform/rate_limited_warnings.ts";
 import type { EntityOpening, InternalOpening } from "../entity_storage.ts";
 import { pathOf } from "./file.ts";
-import { StrayCopies } from "../../../../databases/sqlite/stray_copies.ts";
 
 /** How long to wait while other processes write. */
 const BUSY_MS = 10_000;

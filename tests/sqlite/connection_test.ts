@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { copyFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import type { DatabaseSync } from "node:sqlite";
-import { openGuarded } from "../../lib/databases/sqlite/guarded_connection.ts";
+import { openGuarded } from "../../lib/databases/sqlite/connection.ts";
 import { silentLogger, systemClock } from "../../mod.ts";
 import { test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";

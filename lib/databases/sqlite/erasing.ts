@@ -1,15 +1,32 @@
 /**
- * Decides when a SQLite file is rebuilt. SQLite leaves stray copies of rows that it has moved, so
- * deleted data could stay in the file until a rebuild (`VACUUM`) erases them. Its owner must report
- * each write.
+ * Erases deleted content from a SQLite file and from its write-ahead log, "the log".
  *
- * A rebuild follows a delete soon, and other writes later. It writes the whole file to the
- * write-ahead log, which cannot be emptied while another program keeps reading. So a rebuild waits
- * until emptying the log has succeeded.
+ * SQLite leaves stray copies of rows that it has moved, so deleted data could stay in the file
+ * until a rebuild (`VACUUM`) erases them. {@link StrayCopies} decides when to rebuild, and the
+ * file's owner must report each write to it.
+ *
+ * A rebuild follows a delete soon, and other writes later. It writes the whole file to the log,
+ * which cannot be emptied while another program keeps reading. So a rebuild waits until emptying
+ * the log has succeeded.
  */
 
+import type { DatabaseSync } from "node:sqlite";
 import { Backoff } from "../../base/platform/backoff.ts";
 import type { Clock, Timer } from "../../base/platform/clock.ts";
+
+/**
+ * Makes SQLite overwrite deleted content with zeros.
+ *
+ * Older versions of a page stay in the log until {@link emptyLog}. And a row that SQLite has moved
+ * between pages can leave a copy in their unused space, until {@link rebuildIfSmall}.
+ */
+export const ERASE_DELETED = "PRAGMA secure_delete = ON";
+
+/** Lets a file give free pages back to a full disk. It must be the first write to a new file. */
+export const ALLOW_SHRINKING = "PRAGMA auto_vacuum = INCREMENTAL";
+
+/** A rebuild stops the event loop and all other writers, at this size for some 100 ms. */
+const MAX_REBUILT_BYTES = 16 * 1_048_576;
 
 /** How long a rebuild waits for more work after each kind of write. */
 const DELAY_MS = { delete: 500, change: 600_000 };
@@ -18,6 +35,32 @@ const REST_MS = 30_000;
 /** The pauses between retries, while another process is using the file. */
 const FIRST_RETRY_MS = 20;
 const LAST_RETRY_MS = 2_000;
+
+/**
+ * Moves all commits into the main file, and cuts the log to no bytes.
+ *
+ * @returns `false` if another process is reading or writing at this moment.
+ */
+export function emptyLog(database: DatabaseSync): boolean {
+  return database.prepare("PRAGMA wal_checkpoint(TRUNCATE)").get()?.["busy"] === 0;
+}
+
+/**
+ * Writes the database anew, from its rows alone. The result is in the log.
+ *
+ * It does nothing if the database is too large, or if the runtime forbids a rebuild.
+ */
+export function rebuildIfSmall(database: DatabaseSync, maxBytes: number = MAX_REBUILT_BYTES): void {
+  const query = "SELECT (page_count - freelist_count) * page_size AS bytes " +
+    "FROM pragma_page_count, pragma_freelist_count, pragma_page_size";
+  if (Number(database.prepare(query).get()?.["bytes"]) > maxBytes) return;
+  try {
+    database.exec(`PRAGMA temp_store = MEMORY; ${ALLOW_SHRINKING}; VACUUM`);
+  } catch (error) {
+    // `VACUUM` attaches a database, which Deno allows only with `--allow-all`.
+    if (!String(error).includes("too many attached databases")) throw error;
+  }
+}
 
 /**
  * The steps that erase a file's stray copies. Each returns `false` if the file is in use. They
