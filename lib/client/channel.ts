@@ -5,6 +5,7 @@
 
 import { asError } from "../base/errors.ts";
 import { propertiesOf } from "../base/properties.ts";
+import { withoutQuery } from "./error_conversion.ts";
 import {
   CONNECTION_HEADER,
   type FrameBatch,
@@ -139,11 +140,6 @@ export const fetchChannel: OpenChannel = (url, host, init) => {
 export function reasonOf(thrown: unknown): string {
   const error = asError(thrown);
   return (error.cause instanceof Error ? error.cause : error).message;
-}
-
-/** Removes the query of a URL from a text, since it may hold a token. */
-export function withoutQuery(url: string, text: string = url): string {
-  return text.replaceAll(new URL(url).search, "");
 }
 
 /** It has no cause, because the errors of runtimes and the pages of proxies repeat the URL. */

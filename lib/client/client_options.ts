@@ -12,6 +12,7 @@ import {
   secret,
   text,
 } from "../base/options.ts";
+import { withoutQuery } from "./error_conversion.ts";
 
 /**
  * Whether a client has a connection.
@@ -162,11 +163,12 @@ export function checkCallOptions(options: ClientCallOptions = {}): ClientCallOpt
  */
 export function urlsOf(addresses: string | URL | readonly (string | URL)[]): string[] {
   const page: string | undefined = Reflect.get(globalThis, "location")?.href;
-  const urls = [addresses].flat().map((address) => {
-    const url = URL.canParse(String(address), page) ? new URL(address, page) : undefined;
+  const urls = [addresses].flat().map(String).map((address) => {
+    const url = URL.canParse(address, page) ? new URL(address, page) : undefined;
     if (url === undefined || !/^https?:$/.test(url.protocol)) {
-      const [shown] = String(address).split("?"); // the query may hold a token
-      throw new TypeError(`Cannot connect to "${shown}": expected an http or https URL`);
+      throw new TypeError(
+        `Cannot connect to "${withoutQuery(address)}": expected an http or https URL`,
+      );
     }
     return `${url.origin}${url.pathname.replace(/\/?$/, "/connect")}${url.search}`;
   });

@@ -8,14 +8,8 @@ import { Backoff } from "../base/platform/backoff.ts";
 import { endsWithin, sleep, type Timers } from "../base/platform/clock.ts";
 import { warnOnConsole } from "../base/platform/console_warning.ts";
 import type { Random } from "../base/platform/random.ts";
-import {
-  fetchChannel,
-  type OpenChannel,
-  reasonOf,
-  webSocketChannel,
-  withoutQuery,
-} from "./channel.ts";
-import { retryableError } from "./error_conversion.ts";
+import { fetchChannel, type OpenChannel, reasonOf, webSocketChannel } from "./channel.ts";
+import { retryableError, withoutQuery } from "./error_conversion.ts";
 import type { ConnectOptions } from "./client_options.ts";
 import { Connection, type ConnectionHost } from "./single_connection.ts";
 

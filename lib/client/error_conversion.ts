@@ -40,6 +40,11 @@ export function tooLarge(bytes: number, limit: number): PulsingError {
   );
 }
 
+/** Removes the query of a URL from a text, since it may hold a token. The URL may be invalid. */
+export function withoutQuery(url: string, text: string = url): string {
+  return text.replaceAll(url.replace(/[^?]*/, ""), "");
+}
+
 function classify(failure: Failure, operation: string, elapsedMs: number): PulsingError {
   const { status, kind, message, code = "", details } = failure;
   // This holds only if the failure does not say it, as when the gateway has found it itself.

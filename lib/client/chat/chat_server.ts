@@ -6,6 +6,7 @@
 import { backoffMs } from "../../base/platform/backoff.ts";
 import { sleep, type Timers } from "../../base/platform/clock.ts";
 import { type Random, randomFraction } from "../../base/platform/random.ts";
+import { withoutQuery } from "../error_conversion.ts";
 import type { OpenChatOptions } from "./open_chat_types.ts";
 
 /** A connection counts as lost after this time without a byte. The server writes every 5 s. */
@@ -197,9 +198,10 @@ function refusalOf({ ok, status }: Response, url: string, text: string | undefin
     return Object.assign(error, { status });
   }
   const isMessage = !ok && text && !text.trimStart().startsWith("<");
-  const [shown] = url.split("?"); // the query may hold a token
   const message = isMessage
     ? text
-    : `Cannot use the chat: "${shown}" gives a response that is not its own (${status})`;
+    : `Cannot use the chat: "${
+      withoutQuery(url)
+    }" gives a response that is not its own (${status})`;
   return Object.assign(new Error(message), { status });
 }
