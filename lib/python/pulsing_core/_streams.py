@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator, Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 from ._encoder import encode
+from ._torch_modes import OuterModes
 from ._wire import Kind, varint
 
 if TYPE_CHECKING:
@@ -145,10 +146,11 @@ class Producer:
         """Sends the items, and closes the source however this ends."""
         self._pause_at = time.monotonic() + _TIME_SLICE
         if isinstance(source, Iterator):
+            modes = OuterModes()
             try:
                 for item in source:
                     if self._send(item):
-                        await self._pause()
+                        await modes.hold_during(self._pause())
             finally:
                 if hasattr(source, "close"):
                     source.close()
