@@ -379,7 +379,6 @@ for (const [name, transport] of Object.entries(TRANSPORTS)) {
       note("up");
       onUp(link);
     };
-    Object.assign(client.host, { cells: undefined }); // so that each call asks `cellWithId`
     client.host.cellWithId = (actorId) => {
       note("inbound call");
       return cellWithId(actorId);

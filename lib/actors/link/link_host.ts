@@ -67,8 +67,6 @@ export interface LinkHost {
   /** Whether errors are sent with their stacks. */
   readonly sendsStacks: boolean;
   readonly counters: ByteCounters;
-  /** The node's table of actors, if the peer may reach them all. A call looks here first. */
-  readonly cells?: ReadonlyMap<string, Addressee>;
   /**
    * Finds the target of a message by the name that the peer uses for it: mostly an actor id. On a
    * node that is the `ActorCell` with this id, or else a relay to the worker that has the actor.

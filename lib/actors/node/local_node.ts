@@ -257,11 +257,6 @@ export class LocalNode implements CellNode {
     return this.#byId.values();
   }
 
-  /** The table of all actors. It is the same object for the node's whole life. */
-  get cellsById(): ReadonlyMap<ActorId, ActorCell> {
-    return this.#byId;
-  }
-
   /** The actor with an id, in any state. Asking for the node's own id starts the system actor. */
   cellWithId(actorId: ActorId): ActorCell | undefined {
     return this.#byId.get(actorId) ?? this.#systemActor(actorId);

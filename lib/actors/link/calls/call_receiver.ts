@@ -262,7 +262,7 @@ export class CallReceiver implements ReplyLink {
       return call.release();
     }
     // The `ActorCell`, unless another thread has the actor.
-    const cell = host.cells?.get(target) ?? host.cellWithId(target);
+    const cell = host.cellWithId(target);
     if (cell !== undefined) {
       // If `post` refuses the call, it also calls `call.refuse`, which releases it.
       if (callId === NO_CALL) this.#postTell(cell, target, call);

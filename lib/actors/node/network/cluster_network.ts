@@ -279,7 +279,6 @@ function linksHost(
     isVisitor: options.isVisitor,
     hasLoopbackDefaults: options.hasLoopbackDefaults,
     copy: (message) => refs.copy(message),
-    cells: node.cellsById,
     cellWithId: (actorId) => node.cellWithId(actorId) ?? threads.addressee(actorId),
     endOf: (actorId) => node.endOf(actorId),
     attachRef: (record) => refs.attach(record),
