@@ -137,28 +137,27 @@ export class NodeParts<N extends Network = Network> {
 
   /**
    * Returns the monitor, which makes the node's reports and metrics. It is loaded at its first use.
-   * If that fails, the next call tries again.
+   * With `telemetry`, that is the start of the node, which fails if the monitor does not open.
    */
-  monitor(): Promise<NodeMonitor> {
+  async monitor(): Promise<NodeMonitor> {
     const { log, threads, options: { telemetry } } = this.#plan;
-    this.#monitor ??= monitorCode.load().then(({ openMonitor }) =>
-      openMonitor({
-        node: this.node,
-        host: this.services,
-        log,
-        telemetry,
-        observed: this.#observed,
-        links: () => this.links.all,
-        measureWorkers: (record) => threads.measure?.(record),
-      })
-    ).catch((error) => {
-      this.#monitor = undefined;
-      throw error;
+    const { openMonitor } = await monitorCode.load();
+    this.#monitor ??= openMonitor({
+      node: this.node,
+      host: this.services,
+      log,
+      telemetry,
+      observed: this.#observed,
+      links: () => this.links.all,
+      measureWorkers: (record) => threads.measure?.(record),
     });
-    return this.#monitor;
+    return await this.#monitor;
   }
 
-  /** Ends the monitor, if there is one. The caller of `monitor` has got a failure to load it. */
+  /**
+   * Ends the monitor, if there is one. The caller of `monitor` has got a failure to open it. One
+   * that is made after the node has closed measures nothing.
+   */
   closeMonitor(): Promise<void> | undefined {
     return this.#monitor?.then((monitor) => monitor.close(), () => {});
   }

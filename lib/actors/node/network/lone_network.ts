@@ -29,25 +29,20 @@ import { type NamedCell, NameLookup } from "../../cluster/name_lookup.ts";
 import { firstRecord, type NodeRecord, type NodeTraits } from "../../link/handshake/node_record.ts";
 import type { NodeStanding } from "../../link/remote_watches.ts";
 
+type LinkCode = typeof import("./cluster_network.ts");
+
 /** A network that neither listens nor joins, and dials only when a reference needs a link. */
 export class LoneNetwork implements Network {
   readonly cluster: LoneCluster;
   readonly links: LateLinks;
 
-  constructor(
-    parts: NetworkParts,
-    access: NetworkAccess,
-    code: LateModule<typeof import("./cluster_network.ts")>,
-  ) {
+  constructor(parts: NetworkParts, access: NetworkAccess, code: LateModule<LinkCode>) {
     this.cluster = new LoneCluster(
       parts.node,
       parts.options.traits,
       (link) => this.links.down(link),
     );
-    this.links = new LateLinks(
-      parts,
-      async () => (await code.load()).linksOf(parts, access, this.cluster),
-    );
+    this.links = new LateLinks(parts, code, ({ linksOf }) => linksOf(parts, access, this.cluster));
   }
 
   listen(): undefined {}
@@ -65,19 +60,24 @@ export class LoneNetwork implements Network {
 class LateLinks implements NodeLinks {
   readonly limits: Limits;
   readonly copy: (message: unknown) => unknown;
-  readonly #make: () => Promise<Links>;
+  readonly #code: LateModule<LinkCode>;
+  readonly #make: (code: LinkCode) => Links;
   /**
    * Dials that began before the links existed. They keep their messages ordered and bounded. A dial
    * is listed until it has failed, or the messages that wait for it have resumed.
    */
   readonly #firstDials: Dials;
-  #making: Promise<Links> | undefined = undefined;
   #links: Links | undefined = undefined;
   #isClosed = false;
 
-  constructor({ node, refs }: NetworkParts, make: () => Promise<Links>) {
+  constructor(
+    { node, refs }: NetworkParts,
+    code: LateModule<LinkCode>,
+    make: (code: LinkCode) => Links,
+  ) {
     this.limits = node.limits;
     this.copy = (message) => refs.copy(message);
+    this.#code = code;
     this.#make = make;
     this.#firstDials = new Dials(node.limits);
   }
@@ -115,17 +115,13 @@ class LateLinks implements NodeLinks {
   }
 
   async #makeAndOpen(nodeId: NodeId, address: string | undefined): Promise<Link> {
-    this.#making ??= this.#make().catch((error) => {
-      this.#making = undefined; // the import may succeed at the next dial
-      throw error;
-    });
-    const links = await this.#making;
+    const code = await this.#code.load();
     if (this.#isClosed) {
       const text = "Cannot link to another node: this one is shut down";
       throw new PulsingRuntimeError(text, { kind: "shutdown" });
     }
-    this.#links = links;
-    return await links.open(nodeId, address);
+    this.#links ??= this.#make(code);
+    return await this.#links.open(nodeId, address);
   }
 }
 
