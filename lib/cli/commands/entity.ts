@@ -10,7 +10,6 @@ import type {
   KeysOptions,
   TransferProgress,
 } from "../../services/entity/export/entity_management.ts";
-import { isPartialMatch, mayMatchInPart } from "../../services/entity/bulk_changes.ts";
 import { WORKFLOW_PREFIX } from "../../services/entity/key.ts";
 import {
   collectionsOf,
@@ -243,7 +242,7 @@ async function exportTo(found: Found): Promise<void> {
   const { system } = direct ?? found;
   const call = { timeoutMs, signal: terminal.signal };
   const [{ awake = 0, asleep = 0 } = {}] = await entityClasses(system, call, (one) => one === name);
-  const keys = await exportedKeys({ ...found, system });
+  const keys = exportedKeys({ ...found, system });
   let done: TransferProgress = { entities: 0, bytes: 0 };
   {
     using progress = new Progress(found);
@@ -258,31 +257,13 @@ async function exportTo(found: Found): Promise<void> {
   else await output.result(done, () => [[`Exported ${described(done)} to "${path}".`]]);
 }
 
-/**
- * The options of `export` for the key or `--prefix`.
- *
- * @throws {CommandError} The prefix ends within the name in a key, which may be another tenant's.
- */
-async function exportedKeys(found: Found): Promise<ExportOptions> {
-  const { args, words, key, entities } = found;
+/** The options of `export` for the key or `--prefix`. */
+function exportedKeys(found: Found): ExportOptions {
+  const { args, words, key } = found;
   const keys = selectedKeys(found);
-  if (words.length === 2) {
-    if (!args.has("prefix")) return { ...keys, key: parseKey(key) };
-    throw new CommandError("usage", "Cannot use --prefix: it does not apply when you name a key");
-  }
-  const options = { ...keys, allowPartial: args.has("allow-partial") };
-  if (!mayMatchInPart(options)) return options;
-  for await (const other of entities.keys(keys)) {
-    if (other === keys.prefix) continue;
-    if (!isPartialMatch(other, options)) break; // string keys come first
-    throw new CommandError(
-      "usage",
-      `Cannot use --prefix: it also matches "${other}". Name one key after the class, write ` +
-        `'${JSON.stringify([keys.prefix])}' to match whole parts, end it with "/" or ":", or add ` +
-        "--allow-partial",
-    );
-  }
-  return options;
+  if (words.length < 2) return { ...keys, allowPartial: args.has("allow-partial") };
+  if (!args.has("prefix")) return { ...keys, key: parseKey(key) };
+  throw new CommandError("usage", "Cannot use --prefix: it does not apply when you name a key");
 }
 
 /**

@@ -52,7 +52,8 @@ export function refusePartialMatch(method: string, key: EntityKey, rule: PrefixR
   const prefix = shown(rule.prefix);
   throw new TypeError(
     `Cannot use the prefix ${prefix} in ${method}: it also matches ${shown(key)}. ` +
-      `Write [${prefix}] to match whole parts, end it with "/" or ":", or add "allowPartial": true`,
+      `Write [${prefix}] to match whole parts, end it with "/" or ":", or add ` +
+      '"allowPartial": true (in a command, --allow-partial)',
   );
 }
 
