@@ -104,7 +104,8 @@ export class Import {
     this.#batch = [];
     this.#batchBytes = 0;
     // Entities that were missing before a call whose answer was lost. That call may have stored
-    // them, and its repetition then skips them.
+    // them, and its repetition then skips them. An id on the request would not tell: if the owner
+    // has died, the next one knows only the records.
     const unanswered = new Set<Imported>();
     while (left.size > 0) {
       const [owner, entities] = await calls.nextOwner(left, ({ key }) => key);

@@ -246,8 +246,9 @@ export class Items {
    * Reads a subject. A missing message is believed only from a server that has caught up.
    *
    * A message that is found is the last one at the leader, never that of a lagging follower. But
-   * around an election, a server that believes it is the leader may return an older one. No answer
-   * of NATS has both a message and how far its server has got.
+   * around an election, a server that believes it is the leader may return an older one. Only a
+   * direct read with `multi_last` (NATS 2.11) has both a message and how far its server has got.
+   * But followers answer that too, and `applied` does not cover the items of an applied spill.
    */
   async #get(subject: string, applied: number): Promise<StoredMsg | null> {
     const stream = this.#stream;
