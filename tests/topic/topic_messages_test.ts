@@ -1,6 +1,7 @@
 /** Messages of a topic on real links: floods, and those that cannot be carried or decoded. */
 
 import assert from "node:assert/strict";
+import { setImmediate } from "node:timers";
 import { ownerOf } from "../../lib/services/hosting/key_owners.ts";
 import * as pul from "../../mod.ts";
 import { eventually, test } from "../harness.ts";
@@ -22,6 +23,30 @@ test("small messages arrive, and no reader is evicted, where links take little a
     await Promise.all(Array.from({ length: 300 }, () => writer.publish("x".repeat(1_000))));
   }
   await eventually(() => count === 600);
+});
+
+test("a reader that changes a message changes it for no other reader, on any node", async () => {
+  const options = { addr: "127.0.0.1:0", logger: pul.silentLogger };
+  await using one = await pul.actorSystem(options);
+  await using two = await pul.actorSystem({ ...options, seeds: [`${one.addr}`] });
+  const messageOf = (id: number) => ({ id, tags: ["new"], bytes: new Uint8Array(100_000) });
+  const heard: ReturnType<typeof messageOf>[][] = [];
+  for (const system of [one, one, one, two, two, two]) {
+    const own: typeof heard[number] = [];
+    const isSlow = heard.push(own) % 2 === 0;
+    const reader = await system.topic.read<ReturnType<typeof messageOf>>("news");
+    reader.onMessage(async (message) => {
+      if (isSlow) await new Promise((resolve) => setImmediate(resolve));
+      own.push(structuredClone(message));
+      message.tags.push("seen");
+      message.bytes[0] = 1;
+    });
+    await reader.start();
+  }
+  const writer = await one.topic.write("news");
+  await Promise.all([1, 2, 3].map((id) => writer.publish(messageOf(id))));
+  await eventually(() => heard.every(({ length }) => length === 3));
+  for (const own of heard) assert.deepEqual(own, [1, 2, 3].map(messageOf));
 });
 
 test("a flood from the broker's node reaches another node while it lasts", async () => {

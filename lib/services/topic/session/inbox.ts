@@ -8,7 +8,7 @@
 
 import type { BrokerBatch, EvictionCause } from "../broker_protocol.ts";
 import type { TimeSlice } from "../../../base/platform/time_slice.ts";
-import { readRecords, splitRecords } from "../../hosting/encoded_records.ts";
+import { readRecord, readRecords, splitRecords } from "../../hosting/encoded_records.ts";
 
 /** The reader that handles the messages. */
 export interface InboxOwner {
@@ -224,7 +224,8 @@ export class Inbox {
     // A message that is sent again may be older than the reader. It gets that one only if the
     // publisher still waits for readers.
     if (batch.publishedBy < this.#startedAt && !batch.isAwaited(index)) return false;
-    if (!batch.isDamaged(index)) return this.owner.handle(batch.messages[index]);
+    const message = batch.take(index);
+    if (message !== DAMAGED) return this.owner.handle(message);
     this.owner.missedMessages(1);
     return true;
   }
@@ -240,10 +241,8 @@ export class Inbox {
 }
 
 /**
- * A received batch, decoded once for all readers of the node. A message that cannot be decoded is
- * marked as damaged, and does not affect the others.
- *
- * A copy for each reader would make the delivery to 100 readers four to six times as costly.
+ * A received batch, for all readers of the node. A message that cannot be decoded is marked as
+ * damaged, and does not affect the others.
  */
 export class ArrivedBatch {
   /** The id of the broker that sent it, to which its position belongs. */
@@ -261,12 +260,16 @@ export class ArrivedBatch {
    * Otherwise infinite: its position alone decides which readers get it.
    */
   readonly publishedBy: number;
-  /** The decoded messages, the same objects for all readers; empty if the batch is repeated. */
-  readonly messages: readonly unknown[];
   /** The error, if at least one message cannot be decoded. */
   readonly damage: unknown = undefined;
   readonly #batch: BrokerBatch;
   readonly #awaited: ReadonlySet<number> | undefined;
+  /** The decoded messages, for whichever reader comes first; empty if the batch is repeated. */
+  readonly #messages: readonly unknown[] = [];
+  /** No reader has taken a message from this index on. */
+  #untaken = 0;
+  /** The bytes of each message, once a second reader needs them. */
+  #records: readonly Uint8Array[] | undefined = undefined;
 
   /**
    * @throws {PulsingRuntimeError} kind `"not-decodable"`: the bytes cannot be split into messages.
@@ -277,12 +280,11 @@ export class ArrivedBatch {
     this.count = batch.count;
     this.isRepeated = isRepeated;
     this.publishedBy = batch.ageMs === undefined ? Infinity : now - batch.ageMs;
-    this.messages = [];
     try {
-      if (!isRepeated) this.messages = readRecords(batch.bytes, 0, 0);
+      if (!isRepeated) this.#messages = readRecords(batch.bytes, 0, 0);
     } catch (error) {
       this.damage = error;
-      this.messages = splitRecords(batch.bytes).map(readOrDamaged);
+      this.#messages = splitRecords(batch.bytes).map(readOrDamaged);
     }
     this.#batch = batch;
     this.#awaited = batch.awaited && new Set(batch.awaited.map(([index]) => index));
@@ -293,9 +295,14 @@ export class ArrivedBatch {
     return this.#awaited?.has(index) ?? false;
   }
 
-  /** Whether a message cannot be decoded. */
-  isDamaged(index: number): boolean {
-    return this.messages[index] === DAMAGED;
+  /** Returns a message that no other reader has, so that each may change it; or `DAMAGED`. */
+  take(index: number): unknown {
+    const message = this.#messages[index];
+    const isFirst = index >= this.#untaken;
+    if (isFirst) this.#untaken = index + 1;
+    if (isFirst || typeof message !== "object") return message;
+    this.#records ??= splitRecords(this.#batch.bytes);
+    return readOrDamaged(this.#records[index] as Uint8Array); // one for each message
   }
 
   /**
@@ -309,7 +316,7 @@ export class ArrivedBatch {
 
 function readOrDamaged(bytes: Uint8Array): unknown {
   try {
-    return readRecords(bytes, 0, 0)[0];
+    return readRecord(bytes, 0, bytes.length);
   } catch {
     return DAMAGED;
   }
