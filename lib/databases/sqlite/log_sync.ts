@@ -41,6 +41,14 @@ const RETRY_MS = 10;
  */
 const PRECAUTION_MS = 100;
 
+/**
+ * After how many quick syncs {@link LogSync.syncCommit} lets the log be written from its start
+ * again. A sync takes twice as long while the file grows, which it would do for the first 1 000
+ * pages after each opening and each erasure. Slow disks are left alone, since a checkpoint syncs on
+ * the event loop.
+ */
+const SYNCS_PER_CHECKPOINT = 100;
+
 /** A sync that has not ended at once. */
 interface RunningSync {
   /** How many commits were noted when it began. */
@@ -92,6 +100,7 @@ export class LogSync {
   /** The sync that follows the running one. */
   #next: Promise<void> | undefined = undefined;
   #hasFailed = false;
+  #quickSyncs = 0;
   /** Whether the log has commits from before the opening, whose sync may have failed unnoticed. */
   #isInherited = false;
 
@@ -143,6 +152,20 @@ export class LogSync {
     };
     this.#next ??= this.#running.ended.then(syncAgain, syncAgain);
     return this.#next;
+  }
+
+  /** Notes a commit of this connection, and waits like {@link LogSync.wait}. */
+  syncCommit(): void | Promise<void> {
+    this.noteCommit("own");
+    const slowSync = this.wait();
+    if (slowSync !== undefined) return slowSync;
+    this.#quickSyncs++;
+    if (this.#quickSyncs % SYNCS_PER_CHECKPOINT !== 0) return;
+    try {
+      this.#database.exec("PRAGMA wal_checkpoint(PASSIVE)");
+    } catch {
+      // The log still has everything. SQLite ignores a failure of its own checkpoints too.
+    }
   }
 
   /**

@@ -10,7 +10,7 @@
  *                    lives on
  * ```
  *
- * `SqliteFiles` opens, locks, syncs and deletes them, and notices when they were deleted or
+ * `SqliteFiles` opens, locks and deletes them, and notices when they were deleted or
  * replaced while open. "The log" is the database file here, not SQLite's "-wal" file.
  */
 
@@ -63,13 +63,6 @@ const OWNER_DIGITS = 32;
 /** A rebuild gives space back, but stops the event loop. A node may have many buckets. */
 const MAX_REBUILT_BYTES = 1_048_576;
 
-/**
- * After how many quick syncs the "-wal" file is written from its start again. A sync takes twice as
- * long while the file grows, which it would do for the first 1 000 pages after each opening and
- * each erasure. Slow disks are left alone, since a checkpoint syncs on the event loop.
- */
-const SYNCS_PER_CHECKPOINT = 100;
-
 /** The id of this process, for error messages. */
 export const processId: number = process.pid;
 
@@ -108,9 +101,7 @@ export class SqliteFiles implements Disposable {
   /** The inode of the "-wal" file when the bucket was locked. */
   #walInode: string | undefined;
   #canSync = false;
-  /** Syncs the "-wal" file. The first sync creates it, since it keeps one more file open. */
   #sync: LogSync | undefined = undefined;
-  #quickSyncs = 0;
 
   /**
    * Opens the files, and creates missing ones with their folder.
@@ -179,7 +170,7 @@ export class SqliteFiles implements Disposable {
     return this.lock(paths[0]);
   }
 
-  /** Whether {@link SqliteFiles.sync} can be used. If not, SQLite must sync its commits itself. */
+  /** Whether {@link SqliteFiles.logSync} can be used. If not, SQLite must sync its commits. */
   get canSync(): boolean {
     return this.#canSync;
   }
@@ -192,22 +183,15 @@ export class SqliteFiles implements Disposable {
   /** Makes what the last owner has left durable, even if one of its syncs has failed. */
   inherit(clock: Clock): void | Promise<void> {
     if (!this.canSync || !this.#wasLeftOpen) return;
-    const sync = this.#openSync(clock);
+    const sync = this.logSync(clock);
     sync.inherit();
     return sync.wait();
   }
 
-  /**
-   * Makes all commits durable. Returns a promise only if that takes long. If it throws or rejects,
-   * the commits may or may not last.
-   */
-  sync(clock: Clock): void | Promise<void> {
-    const sync = this.#openSync(clock);
-    sync.noteCommit("own");
-    const slowSync = sync.wait();
-    if (slowSync !== undefined) return slowSync;
-    this.#quickSyncs++;
-    if (this.#quickSyncs % SYNCS_PER_CHECKPOINT === 0) this.#checkpoint();
+  /** Returns what syncs the "-wal" file. The first call opens it, which takes a descriptor. */
+  logSync(clock: Clock): Pick<LogSync, "inherit" | "wait" | "syncCommit"> {
+    this.#sync ??= new LogSync(this.database, realpathSync(this.path), clock);
+    return this.#sync;
   }
 
   /** Notices deleted files only, and costs less than {@link SqliteFiles.areInPlace}. */
@@ -326,19 +310,6 @@ export class SqliteFiles implements Disposable {
     closeSync(this.#mark);
   }
 
-  #openSync(clock: Clock): LogSync {
-    this.#sync ??= new LogSync(this.database, realpathSync(this.path), clock);
-    return this.#sync;
-  }
-
-  #checkpoint(): void {
-    try {
-      this.database.exec("PRAGMA wal_checkpoint(PASSIVE)");
-    } catch {
-      // The "-wal" file still has everything. SQLite ignores a failure of its own checkpoints too.
-    }
-  }
-
   /** `statOf` and `inodeOf` return `undefined` for a missing file. Other errors are thrown. */
   #isInPlace(): boolean {
     return this.#inode !== undefined && this.#inode === inodeOf(statOf(this.path));
@@ -388,7 +359,7 @@ export function simulatedFiles(stem: string, storage: SimulatedStorage): BucketF
     canSync: false,
     hasSynced: false,
     inherit() {},
-    sync() {},
+    logSync: () => ({ inherit() {}, wait() {}, syncCommit() {} }),
     exist: () => true,
     areInPlace: () => true,
     rescue() {},

@@ -472,7 +472,7 @@ class SqliteStorage implements LockedStorage {
 
   async #sync(): Promise<void> {
     try {
-      await this.#files.sync(this.#opening.clock);
+      await this.#files.logSync(this.#opening.clock).syncCommit();
       // Do not overwrite the durable offset that a later owner has noted. With "always", the write
       // has just shown that there is none, and asking again is a tenth of the CPU time of a put.
       const isOwner = () => this.#opening.durability === "always" || this.#isOwner();

@@ -19,7 +19,7 @@ async function walPagesAfter(syncMs: number): Promise<number> {
   const clock = { ...systemClock, now: () => syncMs * readings++ };
   for (let commits = 0; commits < COMMITS; commits++) {
     files.database.exec("UPDATE counter SET count = count + 1");
-    await files.sync(clock);
+    await files.logSync(clock).syncCommit();
   }
   assert.equal(files.database.prepare("SELECT count FROM counter").get()?.["count"], COMMITS);
   return statSync(`${files.path}-wal`).size / 4_096;
