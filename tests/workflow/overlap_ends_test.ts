@@ -40,7 +40,7 @@ test("a run that expires at its end frees its key first", async () => {
   assert.deepEqual(await t.states("a1", "a2"), ["not-started", "waiting"]);
 });
 
-for (const overlap of ["wait", "skip", "latest"] as const) {
+for (const overlap of ["wait", "skip"] as const) {
   test(`with "${overlap}", a failed run frees its key, and its retry queues and cancels nothing`, async () => {
     await using t = await GatedRuns.start(overlap, { hosts: 2 });
     t.failing.add("a1");
@@ -50,8 +50,8 @@ for (const overlap of ["wait", "skip", "latest"] as const) {
     await t.rig.at("a1").retry();
     await t.start("a4");
     assert.equal((await t.rig.at("a1").status()).blockedBy, "a2");
-    await t.go(...{ wait: ["a4", "a3"], skip: [], latest: ["a4"] }[overlap], "a2");
-    const rest = { wait: "+a3 -a3 -a1 +a4 -a4", skip: "-a1", latest: "-a1 +a4 -a4" }[overlap];
+    await t.go(...{ wait: ["a4", "a3"], skip: [] }[overlap], "a2");
+    const rest = { wait: "+a3 -a3 -a1 +a4 -a4", skip: "-a1" }[overlap];
     assert.equal(t.log.join(" "), `+a1 +a2 -a2 ${rest}`);
   });
 }

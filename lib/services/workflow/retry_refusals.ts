@@ -195,7 +195,7 @@ export function childIsGone(label: string, step: string): Error {
   return wrongState("retry the child", label, why);
 }
 
-/** The error that refuses a retry under `overlap: "replace"`. `laterId` is JSON. */
+/** The error that refuses a retry under `"latest"` or `"replace"`. `laterId` is JSON. */
 export function isOutdated(label: string, laterId: string): Error {
   const why = `the later run ${laterId} has replaced it, and a retry would overwrite that run's ` +
     "work; retry the last run of its key, or start a new one";
@@ -204,9 +204,7 @@ export function isOutdated(label: string, laterId: string): Error {
 
 /** Like {@link isOutdated}, for a run that does not know what has come after it. */
 export function mayBeOutdated(label: string): Error {
-  const why =
-    'it has given up its key under "overlap": "replace", so it may overwrite the work of ' +
-    "a later run; start a new run, or check that and use retry({ force: true }), for a child on " +
-    "its parent";
+  const why = 'it has given up its key under "overlap", so it may overwrite the work of a later ' +
+    "run; start a new run, or check that and use retry({ force: true }), for a child on its parent";
   return wrongState("retry", label, why);
 }

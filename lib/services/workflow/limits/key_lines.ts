@@ -13,7 +13,7 @@
  *
  * A run with `"latest"` or `"replace"` is a _rival_, and the last rival of a key replaces the
  * others. With `"replace"` it also replaces the holder, which keeps its key until it has cleaned
- * up. A holder with `"replace"` may also keep its key after its end, for a retry, until it is told
+ * up. A holder with either value may also keep its key after its end, for a retry, until it is told
  * that another run waits; see `keepsKeyForRetry` in `run_slot.ts`.
  *
  * The limiter's stored map has these entries beside those of `slot_table.ts`:
@@ -104,19 +104,18 @@ export class KeyLines {
 
   /**
    * The ticket of the later run that replaces a rival or a holder, if any. A run that has begun
-   * decides for itself whether it gives way: it does only if both have `"replace"`.
+   * decides for itself whether it gives way: it does if it has ended, or both have `"replace"`.
    */
-  successorOf({ key, uid }: RunTicket): RunTicket | undefined {
-    const rivals = this.#rivals.get(key) ?? [];
-    const last = rivals.at(-1);
+  successorOf({ key, uid, overlap }: RunTicket): RunTicket | undefined {
+    const last = this.#rivals.get(key)?.at(-1);
     if (last === undefined || last.uid === uid) return undefined;
-    return last.overlap === "replace" || rivals.some((one) => one.uid === uid) ? last : undefined;
+    return last.overlap === "replace" || isReplacing(overlap) ? last : undefined;
   }
 
   /** Whether to tell a holder: a later run replaces it, or it may have ended with its key. */
   isInTheWay(holder: RunTicket): boolean {
     if (this.successorOf(holder)?.overlap === "replace") return true;
-    return holder.overlap === "replace" && this.waiting.shares.queuedOf(holder.key) > 0;
+    return isReplacing(holder.overlap) && this.waiting.shares.queuedOf(holder.key) > 0;
   }
 
   /**

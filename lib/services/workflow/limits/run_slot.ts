@@ -8,8 +8,8 @@
  * its message, also after a crash.
  *
  * Under an `overlap`, the run also has a _claim_ on its key, with the same three phases. It runs no
- * code until the claim is held, and frees it only at its end, or under `"replace"` perhaps later
- * (`keepsKeyForRetry`). A retry after that makes a new claim.
+ * code until the claim is held, and frees it only at its end, or under `"latest"` and `"replace"`
+ * perhaps later (`keepsKeyForRetry`). A retry after that makes a new claim.
  */
 
 import { cancelled } from "../errors.ts";
@@ -218,7 +218,7 @@ export class RunSlot {
     // The run that has the key may have ended, with its message to the limiter still on its way.
     while (typeof answer !== "number") {
       // Such a run may have ended and kept its key.
-      if (answer.overlap === "replace") await callRunOf(env, "replace", answer);
+      if (isReplacing(answer.overlap)) await callRunOf(env, "replace", answer);
       const how = `skipped, because run ${JSON.stringify(answer.id)} had its key`;
       if (await confirmClaim(env, answer)) return this.giveWay(how);
       answer = await sendChange(env, change);
@@ -282,10 +282,10 @@ export class RunSlot {
 /**
  * Whether a run that may be retried keeps its key after its end, until another run asks for it. As
  * long as it has the key, no later run has begun, so its retry overwrites nothing newer. The
- * limiter knows such a holder by the `"replace"` in its ticket, which only a run's first claim has.
+ * limiter knows such a holder by the `overlap` in its ticket, which only a run's first claim has.
  */
 function keepsKeyForRetry({ overlap, phase, number, isRetry, replacedBy }: StoredClaim): boolean {
-  return overlap === "replace" && phase === "held" && number === 1 && !isRetry && !replacedBy;
+  return isReplacing(overlap) && phase === "held" && number === 1 && !isRetry && !replacedBy;
 }
 
 /** Completes "it was …" in the error of a replaced run. `id` is JSON. */

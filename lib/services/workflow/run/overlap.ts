@@ -11,13 +11,13 @@
 import { SLOTS_KEY } from "../../entity/key.ts";
 import type { ParentLink } from "../children/child_commands.ts";
 import { lacksPlace } from "../errors.ts";
-import type { RunTicket } from "../limits/tickets.ts";
+import { isReplacing, type RunTicket } from "../limits/tickets.ts";
 import { callRun } from "../messages/run_calls.ts";
 import { isOutdated, mayBeOutdated } from "../retry_refusals.ts";
 import type { RetryOptions, RunStatus } from "../workflow_types.ts";
 import type { LoadedRun } from "./loaded_run.ts";
 import { RESUME, type RunLoader, UNCHANGED } from "./run_loader.ts";
-import { firstIndexOf, type RunSummary } from "./run_fields.ts";
+import { firstIndexOf, hasEnded, type RunSummary } from "./run_fields.ts";
 
 /** How long `status` waits for the limiter, before it answers without `blockedBy`. */
 const HOLDER_MS = 2_000;
@@ -64,14 +64,15 @@ export async function replaceRun(loader: RunLoader, ticket: RunTicket): Promise<
   const { overlap, phase, replacedBy } = state.slot?.claim ?? {};
   const replace = (run: LoadedRun) => run.relations?.slot?.replace(ticket) ? RESUME : UNCHANGED;
   if (awaitsFirstKey(state)) return await loader.changeNow("replace", replace);
-  if (overlap !== "replace" || phase === "free" || replacedBy !== undefined) return;
+  const mayGiveWay = overlap === "replace" || hasEnded(state);
+  if (!mayGiveWay || phase === "free" || replacedBy !== undefined) return;
   await loader.change("replace", replace); // the clean-up needs a replay, and so a load permit
 }
 
 /**
- * Returns the error that refuses a retry under `"replace"`, if a later run may have had the key.
- * The retry would then overwrite newer work. `force` accepts that, unless such a run is known. The
- * force of a parent always does, since its child cannot be started in another way.
+ * Returns the error that refuses a retry under `"latest"` or `"replace"`, if a later run may have
+ * had the key. The retry would then overwrite newer work. `force` accepts that, unless such a run
+ * is known. The force of a parent always does, since its child cannot be started in another way.
  */
 export function refusalAsOutdated(
   { env, fields }: RunLoader,
@@ -79,7 +80,7 @@ export function refusalAsOutdated(
   link: ParentLink | undefined,
 ): Error | undefined {
   const { overlap, phase, replacedBy } = fields.state.slot?.claim ?? {};
-  if (overlap !== "replace" || phase !== "free") return undefined;
+  if (!isReplacing(overlap) || phase !== "free") return undefined;
   if (replacedBy !== undefined && link === undefined) return isOutdated(env.label, replacedBy);
   return force ? undefined : mayBeOutdated(env.label);
 }

@@ -230,7 +230,7 @@ export function checkStarted(summary: RunSummary, call: { verb: string; label: s
   throw wrongState(call.verb, call.label, why);
 }
 
-/** Whether a run has its concurrency key. Under `"replace"`, it may keep that after its end. */
+/** Whether a run has its concurrency key. It may keep that after its end, for a retry. */
 export function hasKey({ slot }: RunSummary): boolean {
   return slot?.claim?.phase === "held";
 }

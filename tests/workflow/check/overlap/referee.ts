@@ -97,6 +97,10 @@ export class Referee {
     this.#reach = reach;
   }
 
+  get isReplacing(): boolean {
+    return this.mode === "latest" || this.mode === "replace";
+  }
+
   run(id: pul.EntityKey): WatchedRun {
     return this.#runs.get(String(id))!;
   }
@@ -236,8 +240,8 @@ export class Referee {
 
   #judgeRetry(run: WatchedRun): void {
     const later = this.#others(run).find(({ began }) => began > run.ended && began < Infinity);
-    if (this.mode !== "replace" || later === undefined) return;
-    this.#broken.push(`"replace" retries no run after a later one: ${run.id} after ${later.id}`);
+    if (!this.isReplacing || later === undefined) return;
+    this.#broken.push(`no run is retried after a later one: ${run.id} after ${later.id}`);
   }
 
   #takeKey(run: WatchedRun): void {
@@ -292,7 +296,7 @@ export class Referee {
   #judgeKept(run: WatchedRun): string | undefined {
     if (run.began === Infinity) return undefined;
     if (this.mode === "skip" && this.#latecomers.has(run)) return '"skip" skips beside an open run';
-    if (this.mode !== "latest" && this.mode !== "replace") return undefined;
+    if (!this.isReplacing) return undefined;
     const isOutdated = this.#outdated.get(run)?.isWithdrawn === false;
     return isOutdated ? `"${this.mode}" cancels the runs that have not begun` : undefined;
   }

@@ -106,7 +106,7 @@ export abstract class SyncCallers extends Callers<string, true> {
     if (method === "status") return await handle.status().then(this.referee.onStatus(run));
     if (method === "retry") {
       // Only force makes a child queue again that has lost its key.
-      const force = this.referee.mode === "replace" && this.draws.pick([true, false]);
+      const force = this.referee.isReplacing && this.draws.pick([true, false]);
       return await handle.retry({ force });
     }
     if (method === "repeat") return run.isWithdrawn ? undefined : await this.#start(run, system);

@@ -22,7 +22,7 @@ export function casesOf(mode: Mode): string[] {
     "a start while another run has the key",
     "a status that names the run with the key",
     "a retry of a child",
-    ...mode === "replace" ? [] : ["a retry behind another run"], // which "replace" refuses
+    ...mode === "wait" || mode === "skip" ? ["a retry behind another run"] : [], // others refuse it
     "a pause of the run that has the key",
     ...kinds.map((kind) => `a queue behind a record "${kind}"`),
     ...mode === "wait" ? [] : ["a run that the runtime cancels"],
