@@ -14,6 +14,7 @@ import * as pul from "../../mod.ts";
 import { replaced } from "../entity/check/planting.ts";
 import { test } from "../harness.ts";
 import { GatedRuns } from "./overlap_rig.ts";
+import { type Body, Rig } from "./rig.ts";
 
 const LIMITER = JSON.stringify(SLOTS_KEY);
 
@@ -125,6 +126,25 @@ test("a run whose start has failed half-way begins all the same, and a repeated 
   await t.rig.crash();
   assert.deepEqual(t.log, ["+a1"]);
 });
+
+for (const overlap of ["wait", "latest", "replace"] as const) {
+  test(`with "${overlap}", a planned run whose start has failed never follows a later one`, async () => {
+    const begun: number[] = [];
+    const body: Body = (run) => run.step("begin", () => begun.push(run.plannedAt!.getUTCSeconds()));
+    const { change } = ConcurrencyLimiter.prototype;
+    const concurrency = { perKey: 1, overlap };
+    await using rig = await Rig.start(body, { schedule: { cron: "10,15 * * * * *" }, concurrency });
+    {
+      using _ = replaced(ConcurrencyLimiter.prototype, "change", function (this: unknown, all) {
+        const isLost = all.some(({ ticket }) => String(ticket.id).endsWith(":10.000Z"));
+        return isLost ? Promise.reject(new Error("lost")) : change.call(this, all);
+      });
+      await rig.cluster.advance(25_000);
+    }
+    await rig.cluster.advance(35_000);
+    assert.match(begun.join(), overlap === "wait" ? /^10,15$/ : /^(10,)?15$/);
+  });
+}
 
 test("a replacement that is repeated after a failed call of the limiter grants nothing", async () => {
   const storage = new LimiterStorage();
