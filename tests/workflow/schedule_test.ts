@@ -6,9 +6,11 @@ import { chat } from "../../lib/ai/mod.ts";
 import { workflowRows } from "../../lib/operations/queries/workflow_queries.ts";
 import { TestCluster } from "../../lib/testing/mod.ts";
 import { NO_RUNS } from "../../lib/services/workflow/workflow_options.ts";
+import { Scheduler } from "../../lib/services/workflow/schedule/scheduler.ts";
 import { viewerOf } from "../dashboard/viewer.ts";
+import { replaced } from "../entity/check/planting.ts";
 import { test } from "../harness.ts";
-import { type Body, DAY, never } from "./rig.ts";
+import { type Body, DAY, never, pause } from "./rig.ts";
 import { AT_3, AT_4, Hosts, HOUR, iso, MINUTE } from "./schedule_rig.ts";
 
 // Promise in workflows.md: A schedule starts one run for each planned time
@@ -74,6 +76,26 @@ test("a crash between the start of a planned run and the write of the next time 
   await hosts.cluster.restart(0);
   await hosts.cluster.skip(DAY);
   assert.deepEqual(hosts.started, [iso(1, "03:00"), iso(2, "03:00")]);
+});
+
+// Promise in workflows.md: A schedule starts one run for each planned time
+test("a planned run does not expire before its schedule has stored the next time", async () => {
+  await using hosts = await Hosts.start(AT_3);
+  hosts.options = { keepMs: 0 };
+  await hosts.deploy(AT_3);
+  await hosts.skipTo(iso(1, "02:59"));
+  {
+    const { follow } = Scheduler.prototype;
+    using _ = replaced(Scheduler.prototype, "follow", async function (this: Scheduler) {
+      await follow.call(this);
+      await pause(100);
+      if (hosts.started.length > 0) throw new Error("lost");
+    });
+    await hosts.cluster.advance(MINUTE + 20_000);
+  }
+  await hosts.skipTo(iso(1, "04:00"));
+  assert.deepEqual(hosts.started, [iso(1, "03:00")]);
+  assert.equal((await hosts.run(iso(1, "03:00")).status()).state, "not-started");
 });
 
 // Promise in reference/workflows.md: The declaration alone sets, changes and removes a schedule

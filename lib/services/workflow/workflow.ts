@@ -37,7 +37,14 @@ import type {
 } from "./workflow_types.ts";
 
 /** The methods of a workflow's entities that do not wait for a running call. */
-const READ_ONLY = ["status", "outline", "details", "hasClaim", "holderOf"] as const;
+const READ_ONLY = [
+  "status",
+  "outline",
+  "details",
+  "hasClaim",
+  "holderOf",
+  "mayStartPlanned",
+] as const;
 
 let hasCheckedTicks = false;
 /** `hooks` has the chain of `onEnd`, up to the first workflow that is only given by its name. */

@@ -12,8 +12,11 @@
  */
 
 import { isPulsingError } from "../../../base/errors.ts";
+import { SCHEDULE_KEY } from "../../entity/key.ts";
 import type { ChildDeletion, DeletionCause } from "../children/child_commands.ts";
 import { deleted, hasUnsent } from "../errors.ts";
+import { callRun } from "../messages/run_calls.ts";
+import type { RunEnvironment } from "../run_environment.ts";
 import { cancelAtOnce, cancelRun } from "./run_changes.ts";
 import { RESUME, type RunLoader } from "./run_loader.ts";
 import { hasEnded, hasKey } from "./run_fields.ts";
@@ -23,6 +26,21 @@ import { hasEnded, hasKey } from "./run_fields.ts";
  * could find a new run under the same id, and delete that one too.
  */
 const LEFT_TO_CALLER_MS = 10_000;
+/** How long an expiring run waits for the answer of its scheduler. */
+const ANSWER_MS = 5_000;
+
+/**
+ * Asks whether the schedule may start the id of an expiring run again. Returns `undefined` at once
+ * if the workflow has no schedule, or the id is not a time as a schedule writes it.
+ */
+export function mayBePlanned(env: RunEnvironment): Promise<boolean> | undefined {
+  const { definition, services, workflow, entity: { key } } = env;
+  if (definition.schedule === undefined || typeof key !== "string") return undefined;
+  const time = Date.parse(key);
+  if (Number.isNaN(time) || new Date(time).toISOString() !== key) return undefined;
+  const call = { to: { workflow, id: SCHEDULE_KEY }, method: "mayStartPlanned", argument: time };
+  return callRun(services, call, { timeoutMs: ANSWER_MS });
+}
 
 /**
  * Prepares the delete that a user has asked for.
