@@ -1,7 +1,7 @@
 /** The sweeps of a bucket whose storage does not delete everything at once. */
 
 import assert from "node:assert/strict";
-import { HEADER_BYTES, writeHeader } from "../../lib/services/queue/batches.ts";
+import { HEADER_BYTES, writeHeader } from "../../lib/services/hosting/batch_format.ts";
 import { Sweep, type SweptBucket } from "../../lib/services/queue/upkeep/sweeper.ts";
 import { test } from "../harness.ts";
 

@@ -11,7 +11,7 @@
 
 import { MAX_BUCKETS } from "../../base/fixed_limits.ts";
 import { isCount, isText } from "../../base/options.ts";
-import { HEADER_BYTES } from "../../services/queue/batches.ts";
+import { HEADER_BYTES, splitRecords } from "../../services/hosting/batch_format.ts";
 import { GENERATION } from "../../services/queue/bucket/served_bucket.ts";
 import { nameKeyOf } from "../../services/queue/bucket_name.ts";
 import { isVolatile } from "../../services/queue/bucket_log.ts";
@@ -20,7 +20,6 @@ import { grantKeyOf } from "../../services/queue/group_offsets.ts";
 import type { BucketState } from "../../services/queue/state/bucket_state.ts";
 import type { RecordBatch, StoredBatch, TableRow } from "../../services/queue/storage.ts";
 import { storageError } from "../../services/queue/storage_error.ts";
-import { splitRecords } from "../../services/hosting/encoded_records.ts";
 import { type BucketHead, malformed } from "./backup_format.ts";
 
 /**

@@ -35,7 +35,7 @@ export interface PublishedBatch {
   /** The number of the first message among all messages of the session, from 1 on. */
   readonly seq: number;
   readonly count: number;
-  /** The encoded messages, see `encoded_records.ts`. */
+  /** The encoded messages, see `hosting/batch_format.ts`. */
   readonly bytes: Uint8Array;
   /**
    * The id of the writer, if a reader may have the same one. That reader does not get the batch.

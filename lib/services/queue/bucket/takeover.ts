@@ -32,7 +32,7 @@ import type { BucketName } from "../bucket_name.ts";
 import { storageError } from "../storage_error.ts";
 import type { OpenBucket } from "./open_log.ts";
 import { md5Hex } from "../../hosting/md5.ts";
-import { HEADER_BYTES, writeHeader } from "../batches.ts";
+import { HEADER_BYTES, writeHeader } from "../../hosting/batch_format.ts";
 import { GroupRows, progressRows } from "../jobs/group_rows.ts";
 import { Labels } from "../jobs/labels.ts";
 import { MemoryTable } from "../state/bucket_state.ts";

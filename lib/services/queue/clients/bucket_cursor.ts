@@ -10,8 +10,8 @@
 import { PulsingRuntimeError } from "../../../base/errors.ts";
 import { MAX_FETCHED_BYTES, MAX_FETCHED_RECORDS } from "../../../base/fixed_limits.ts";
 import { runInBackground } from "../../hosting/run_outside_call.ts";
-import { readRecords } from "../../hosting/encoded_records.ts";
-import { HEADER_BYTES, headerOf, ONE_BATCH } from "../batches.ts";
+import { HEADER_BYTES, headerOf, readRecords } from "../../hosting/batch_format.ts";
+import { ONE_BATCH } from "../batches.ts";
 import { LASTING } from "../bucket_log.ts";
 import type { BucketClient, FoundBucket } from "./bucket_client.ts";
 import type { ReadLimits, StoredBatch } from "../storage.ts";

@@ -31,7 +31,8 @@ import { GroupRows, type PendingJob, progressRows, type Step } from "./group_row
 import { type JobStore, writeState } from "./job_store.ts";
 import { type Label, Labels, NEVER, putLabelled, undoUnfinishedPut } from "./labels.ts";
 import type { JobStates } from "./job_states.ts";
-import { batchesOf, headerOf, putTimeOf, writerOf } from "../batches.ts";
+import { batchesOf } from "../batches.ts";
+import { headerOf, putTimeOf, writerOf } from "../../hosting/batch_format.ts";
 import { RateLimitedWarnings } from "../../../base/platform/rate_limited_warnings.ts";
 
 /** How many rows of each kind one cleanup deletes. */

@@ -35,7 +35,8 @@ import {
 } from "../job_messages.ts";
 import { type Changes, numberKey, textKey } from "../state/typed_rows.ts";
 import type { ReadLimits } from "../storage.ts";
-import { HEADER_BYTES, ONE_BATCH, putTimeOf } from "../batches.ts";
+import { HEADER_BYTES, putTimeOf, splitRecords } from "../../hosting/batch_format.ts";
+import { ONE_BATCH } from "../batches.ts";
 import { canCommit } from "../storage_extensions.ts";
 import {
   GroupRows,
@@ -49,7 +50,6 @@ import {
 import { type JobStore, writeState } from "./job_store.ts";
 import { NEVER } from "./labels.ts";
 import type { JobFailure } from "../../../base/contracts/jobs.ts";
-import { splitRecords } from "../../hosting/encoded_records.ts";
 
 const READ_AHEAD: ReadLimits = { records: 1_024, bytes: 262_144 };
 

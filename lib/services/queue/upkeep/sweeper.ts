@@ -21,7 +21,8 @@ import type { BucketName } from "../bucket_name.ts";
 import { committedByAll, type GroupOffsets, groupsIn } from "../group_offsets.ts";
 import type { BucketIdleness } from "./bucket_idleness.ts";
 import type { Removal } from "./queue_removal.ts";
-import { batchesOf, putTimeOf } from "../batches.ts";
+import { batchesOf } from "../batches.ts";
+import { putTimeOf } from "../../hosting/batch_format.ts";
 import type { ReadLimits, StoredBatch } from "../storage.ts";
 
 /** The shortest interval between sweeps. */

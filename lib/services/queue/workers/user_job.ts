@@ -5,7 +5,7 @@
 
 import type { Job } from "../../../base/contracts/jobs.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
-import { readRecords } from "../../hosting/encoded_records.ts";
+import { readRecords } from "../../hosting/batch_format.ts";
 import type { JobOutcome, JobRecord } from "../job_messages.ts";
 import { checkDelay } from "../queue_option_checks.ts";
 import type { HeldJob } from "./held_leases.ts";

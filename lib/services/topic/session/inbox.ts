@@ -8,7 +8,7 @@
 
 import type { BrokerBatch, EvictionCause } from "../broker_protocol.ts";
 import type { TimeSlice } from "../../../base/platform/time_slice.ts";
-import { readRecord, readRecords, splitRecords } from "../../hosting/encoded_records.ts";
+import { readRecord, readRecords, splitRecords } from "../../hosting/batch_format.ts";
 
 /** The reader that handles the messages. */
 export interface InboxOwner {

@@ -12,7 +12,7 @@ import {
 } from "../../../../lib/services/topic/broker/fan_out.ts";
 import { Inbox } from "../../../../lib/services/topic/session/inbox.ts";
 import { SessionReaders } from "../../../../lib/services/topic/session/session_readers.ts";
-import { RecordWriter } from "../../../../lib/services/hosting/encoded_records.ts";
+import { RecordWriter } from "../../../../lib/services/hosting/batch_format.ts";
 import type { PublishMode } from "../../../../mod.ts";
 import { test } from "../../../harness.ts";
 

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { systemClock } from "../../../../lib/base/platform/clock.ts";
 import { TimeSlice } from "../../../../lib/base/platform/time_slice.ts";
-import { RecordWriter } from "../../../../lib/services/hosting/encoded_records.ts";
+import { RecordWriter } from "../../../../lib/services/hosting/batch_format.ts";
 import { ArrivedBatch, Inbox } from "../../../../lib/services/topic/session/inbox.ts";
 import { test } from "../../../harness.ts";
 

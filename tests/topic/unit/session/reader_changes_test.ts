@@ -7,7 +7,7 @@ import {
   ReaderChanges,
   SessionReaders,
 } from "../../../../lib/services/topic/session/session_readers.ts";
-import { RecordWriter } from "../../../../lib/services/hosting/encoded_records.ts";
+import { RecordWriter } from "../../../../lib/services/hosting/batch_format.ts";
 import { test } from "../../../harness.ts";
 
 /** The readers of a session. */

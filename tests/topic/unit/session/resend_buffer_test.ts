@@ -5,7 +5,7 @@ import {
   MAX_WAITING_PUBLICATION_RESULTS,
   MAX_WAITING_PUBLICATIONS,
 } from "../../../../lib/base/fixed_limits.ts";
-import { readRecords } from "../../../../lib/services/hosting/encoded_records.ts";
+import { readRecords } from "../../../../lib/services/hosting/batch_format.ts";
 import { ManualClock } from "../../../../lib/testing/mod.ts";
 import {
   PUBLISH_TIMEOUT_MS,

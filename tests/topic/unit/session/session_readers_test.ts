@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { MAX_TOPIC_PUBLISHERS } from "../../../../lib/base/fixed_limits.ts";
-import { RecordWriter } from "../../../../lib/services/hosting/encoded_records.ts";
+import { RecordWriter } from "../../../../lib/services/hosting/batch_format.ts";
 import { Inbox } from "../../../../lib/services/topic/session/inbox.ts";
 import { SessionReaders } from "../../../../lib/services/topic/session/session_readers.ts";
 import { test } from "../../../harness.ts";

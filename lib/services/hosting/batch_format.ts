@@ -1,5 +1,14 @@
 /**
- * A list of encoded values in one array of bytes, each with its length before it.
+ * The bytes of a batch of records: each encoded value with its length before it. In a queue, they
+ * follow a header that identifies the batch.
+ *
+ * ```text
+ * writer id (10 bytes)   put time (6 bytes)   -1 - serial (float64)
+ * writer id (16 bytes)                        serial (float64)         only read
+ * ```
+ *
+ * This is a stored format. The second header is what release 0.1.0 has stored before it had jobs.
+ * The sign of the last field tells them apart.
  *
  * The values of queues and topics are encoded once, where they are written, and decoded only where
  * they are read. This is faster than wrapping each value in a `Message`
@@ -11,6 +20,18 @@ import { DEFAULT_LIMITS } from "../../base/limits.ts";
 import { ByteWriter } from "../../actors/wire/byte_writer.ts";
 import { DECLARED_CLASSES } from "../../actors/wire/class_rules.ts";
 import { Decoder, Encoder } from "../../actors/wire/codec.ts";
+
+/** The length of a header. */
+export const HEADER_BYTES = 24;
+
+/** Where the put time begins in a header. */
+const TIME_AT = 10;
+/** Where the serial begins in a header. */
+const SERIAL_AT = 16;
+
+/** Shared by all calls, so that a single put allocates nothing here. */
+const header: Uint8Array = new Uint8Array(HEADER_BYTES);
+const fields: DataView = new DataView(header.buffer);
 
 /** The size of the length before each value. */
 const LENGTH_BYTES = 4;
@@ -161,6 +182,52 @@ export function splitRecords(bytes: Uint8Array): Uint8Array[] {
     parts.push(bytes.subarray(from, at));
   }
   return parts;
+}
+
+/**
+ * Writes the header of a batch.
+ *
+ * @param bytes The batch, which begins with {@link HEADER_BYTES} free bytes.
+ * @param writerId The id of the writer: 16 random bytes, of which the first 10 are stored.
+ * @param serial A different number for each batch of this writer, not below 0.
+ * @param putAt Milliseconds since 1970. A batch that is sent again keeps its whole header.
+ */
+export function writeHeader(
+  bytes: Uint8Array,
+  writerId: Uint8Array,
+  serial: number,
+  putAt: number,
+): void {
+  header.set(writerId);
+  fields.setUint16(TIME_AT, putAt / 2 ** 32);
+  fields.setUint32(TIME_AT + 2, putAt % 2 ** 32);
+  fields.setFloat64(SERIAL_AT, -1 - serial);
+  bytes.set(header);
+}
+
+/** When a batch was put, in milliseconds since 1970, if its header says so. */
+export function putTimeOf(bytes: Uint8Array): number | undefined {
+  const view = new DataView(bytes.buffer, bytes.byteOffset);
+  if (view.getFloat64(SERIAL_AT) >= 0) return undefined;
+  return view.getUint16(TIME_AT) * 2 ** 32 + view.getUint32(TIME_AT + 2);
+}
+
+/** Whether two batches are the same one, sent twice. */
+export function isSameBatch(one: Uint8Array, other: Uint8Array): boolean {
+  for (let index = HEADER_BYTES - 1; index >= 0; index--) {
+    if (one[index] !== other[index]) return false;
+  }
+  return one.length === other.length;
+}
+
+/** The header as text, for use as a key. */
+export function headerOf(bytes: Uint8Array): string {
+  return bytes.subarray(0, HEADER_BYTES).toHex();
+}
+
+/** The id of the writer as text, as far as the header has it. */
+export function writerOf(bytes: Uint8Array): string {
+  return bytes.subarray(0, TIME_AT).toHex();
 }
 
 function addedByGetter(): PulsingRuntimeError {
