@@ -5,8 +5,7 @@
  * and trace. A call that is sent later, such as after a wait for its actor, keeps its original
  * sender.
  *
- * The current message also tells whether an entity is sending, whose messages must wait until its
- * earlier changes are stored. So every ask and tell begins here, in {@link GatedTarget}.
+ * The current message also tells whether an entity is sending; see {@link currentGate}.
  */
 
 import {
@@ -17,18 +16,15 @@ import {
 } from "../../base/platform/async_scope.ts";
 import type { Clock } from "../../base/platform/clock.ts";
 import { eitherSignal } from "../../base/platform/when_aborted.ts";
-import type { ActorOperations } from "./actor_ref.ts";
 import type { CallOptions } from "./calls/call_options.ts";
 import type { Envelope } from "./calls/envelope.ts";
-import type { OnRefused } from "./calls/refusal.ts";
 import type { OutputGate } from "./entity_context.ts";
-import type { Watcher } from "./termination_notice.ts";
 
 const scope = new AsyncScope<Envelope | undefined>();
 /** Overrides `scope` for synchronous code only; see {@link enterEnvelope}. */
 let current: Envelope | undefined;
 /** False until an entity has run, so that other programs only pay for checking this flag. */
-let hasGates = false;
+export let hasGates = false;
 
 /** Returns the message that the running code handles, if there is one. */
 export function currentEnvelope(): Envelope | undefined {
@@ -216,44 +212,6 @@ export class Sender {
   resume<R>(body: () => R): R {
     return runWithValues(this.#values, () => runInEnvelope(this.from, body));
   }
-}
-
-/**
- * The base class of targets. It passes an entity's messages through its `OutputGate`. The gate
- * later calls `ask` or `tell` again with gates switched off, so a message passes it once.
- */
-export abstract class GatedTarget implements ActorOperations {
-  ask(
-    method: string | undefined,
-    payload: unknown,
-    options?: CallOptions,
-    onRefused?: OnRefused,
-  ): Promise<unknown> {
-    if (!hasGates) return this.askNow(method, payload, options, onRefused);
-    return currentGate()?.ask(this, method, payload, options, onRefused) ??
-      this.askNow(method, payload, options, onRefused);
-  }
-
-  tell(
-    method: string | undefined,
-    payload: unknown,
-    options?: CallOptions,
-    onRefused?: OnRefused,
-  ): Promise<void> {
-    // A gate takes no `onRefused` for a tell, which then rejects if it is refused.
-    return currentGate()?.tell(this, method, payload, options) ??
-      this.tellNow(method, payload, options, onRefused);
-  }
-
-  /** Sends an ask that no gate holds back. Only {@link GatedTarget.ask} calls it. */
-  abstract askNow(...call: Parameters<ActorOperations["ask"]>): Promise<unknown>;
-
-  /** Sends a tell that no gate holds back. Only {@link GatedTarget.tell} calls it. */
-  abstract tellNow(...call: Parameters<ActorOperations["tell"]>): Promise<void>;
-
-  abstract watch(watcher: Watcher): void;
-
-  abstract unwatch(watcher: Watcher): void;
 }
 
 /**

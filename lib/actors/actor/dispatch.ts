@@ -1,13 +1,14 @@
 /**
- * How a message waits for its actor, and an actor for its turn.
+ * The three places where a message waits on its way to an actor.
  *
- * Each actor has a bounded {@link Mailbox}, whose messages leave in the order in which they came.
- * Its owner applies the overflow rule when `push` finds no place, and answers the messages that it
- * takes out.
- *
- * The node's {@link Dispatcher} lets the actors with waiting messages take turns, and regularly
- * yields so that I/O and timers run. Without that, two actors that keep answering each other would
- * run in microtasks forever, and the node would never read its sockets.
+ * 1. Every ask and tell begins in {@link GatedTarget}. If an entity sends it, it waits there until
+ *    the entity's earlier changes are stored.
+ * 2. Each actor has a bounded {@link Mailbox}, whose messages leave in the order in which they
+ *    came. Its owner applies the overflow rule when `push` finds no place, and answers the messages
+ *    that it takes out.
+ * 3. The node's {@link Dispatcher} lets the actors with waiting messages take turns, and regularly
+ *    yields so that I/O and timers run. Without that, two actors that keep answering each other
+ *    would run in microtasks forever, and the node would never read its sockets.
  */
 
 import type { NodeId } from "../../base/address.ts";
@@ -18,9 +19,51 @@ import type { Clock } from "../../base/platform/clock.ts";
 import type { Logger } from "../../base/platform/logger.ts";
 import { inMicrotask } from "../../base/platform/microtask.ts";
 import { TimeSlice, TurnQuota } from "../../base/platform/time_slice.ts";
+import type { ActorOperations } from "./actor_ref.ts";
+import type { CallOptions } from "./calls/call_options.ts";
 import type { Envelope } from "./calls/envelope.ts";
-import { markDroppedOnPurpose } from "./calls/refusal.ts";
+import { markDroppedOnPurpose, type OnRefused } from "./calls/refusal.ts";
+import { currentGate, hasGates } from "./current_call.ts";
 import type { LoopWatch } from "./loop_watch.ts";
+import type { Watcher } from "./termination_notice.ts";
+
+/**
+ * The base class of targets. It passes an entity's messages through its `OutputGate`. The gate
+ * later calls `ask` or `tell` again with gates switched off, so a message passes it once.
+ */
+export abstract class GatedTarget implements ActorOperations {
+  ask(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<unknown> {
+    if (!hasGates) return this.askNow(method, payload, options, onRefused);
+    return currentGate()?.ask(this, method, payload, options, onRefused) ??
+      this.askNow(method, payload, options, onRefused);
+  }
+
+  tell(
+    method: string | undefined,
+    payload: unknown,
+    options?: CallOptions,
+    onRefused?: OnRefused,
+  ): Promise<void> {
+    // A gate takes no `onRefused` for a tell, which then rejects if it is refused.
+    return currentGate()?.tell(this, method, payload, options) ??
+      this.tellNow(method, payload, options, onRefused);
+  }
+
+  /** Sends an ask that no gate holds back. Only {@link GatedTarget.ask} calls it. */
+  abstract askNow(...call: Parameters<ActorOperations["ask"]>): Promise<unknown>;
+
+  /** Sends a tell that no gate holds back. Only {@link GatedTarget.tell} calls it. */
+  abstract tellNow(...call: Parameters<ActorOperations["tell"]>): Promise<void>;
+
+  abstract watch(watcher: Watcher): void;
+
+  abstract unwatch(watcher: Watcher): void;
+}
 
 /**
  * What happens to a message when the mailbox is full.

@@ -4,7 +4,7 @@
  */
 
 import type { ActorOperations, ActorTarget } from "../../actors/actor/actor_ref.ts";
-import { GatedTarget } from "../../actors/actor/current_call.ts";
+import { GatedTarget } from "../../actors/actor/dispatch.ts";
 import type { CallOptions } from "../../actors/actor/calls/call_options.ts";
 import type { OnRefused } from "../../actors/actor/calls/refusal.ts";
 import { PulsingRuntimeError } from "../../base/errors.ts";

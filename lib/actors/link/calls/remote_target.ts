@@ -13,12 +13,8 @@ import {
   NO_CALL_OPTIONS,
   withCallOptions,
 } from "../../actor/calls/call_options.ts";
-import {
-  captureSender,
-  currentEnvelope,
-  GatedTarget,
-  isAwaitedByShutdown,
-} from "../../actor/current_call.ts";
+import { captureSender, currentEnvelope, isAwaitedByShutdown } from "../../actor/current_call.ts";
+import { GatedTarget } from "../../actor/dispatch.ts";
 import type { Watcher } from "../../actor/termination_notice.ts";
 import type { EndMode } from "../../actor/stop_options.ts";
 import type { CellNode } from "../../actor/cell/cell_node.ts";
