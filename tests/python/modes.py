@@ -22,6 +22,19 @@ class Modes:
             while True:
                 yield self.seen()
 
+    def predictions(self):
+        """What one layer answers before and after a change of its weight."""
+        import torch
+
+        layer = torch.nn.Linear(1, 1, bias=False)
+        answers = []
+        for weight in [1, 2]:
+            with torch.no_grad():
+                layer.weight.fill_(weight)
+            with torch.autocast("cpu"):
+                answers.append(layer(torch.ones(1, 1)).item())
+        return answers
+
     def set_gradients(self, are_on):
         import torch
 

@@ -29,6 +29,7 @@ pythonTest("torch", "a plain generator keeps its modes of torch to itself", asyn
       for (const { names, seen, items } of streams) {
         assert.deepEqual((await items.next()).value, seen, `${names}`);
         assert.deepEqual(await model.seen(), USUAL, `beside ${names}`);
+        assert.deepEqual(await model.predictions(), [1, 2], `beside ${names}`);
       }
     }
     await streams.shift()!.items.return!(); // the oldest first, unlike nested blocks

@@ -19,6 +19,8 @@ class _Modes(NamedTuple):
     has_gradients: bool = True
     # For each device: whether it is on, and its dtype.
     autocasts: tuple[tuple[bool, Any], ...] = ((False, None),) * len(_AUTOCAST_DEVICES)
+    # How many blocks of autocast are open. Torch keeps its cast weights until none is.
+    nesting: int = 0
 
 
 class OuterModes:
@@ -46,9 +48,19 @@ def _current_modes() -> _Modes:
             (torch.is_autocast_enabled(device), torch.get_autocast_dtype(device))
             for device in _AUTOCAST_DEVICES
         ]
-        return _Modes(torch.is_inference_mode_enabled(), torch.is_grad_enabled(), tuple(autocasts))
+        return _Modes(
+            torch.is_inference_mode_enabled(),
+            torch.is_grad_enabled(),
+            tuple(autocasts),
+            _nesting(torch),
+        )
     except AttributeError:  # another thread is still importing it
         return _Modes()
+
+
+def _nesting(torch: Any) -> int:
+    torch.autocast_increment_nesting()
+    return int(torch.autocast_decrement_nesting())
 
 
 def _switch(switches: contextlib.ExitStack, own: _Modes, outer: _Modes) -> None:
@@ -62,3 +74,7 @@ def _switch(switches: contextlib.ExitStack, own: _Modes, outer: _Modes) -> None:
         is_on, dtype = after
         if before != after:
             switches.enter_context(torch.autocast(device, dtype, enabled=is_on))
+    for _ in range(_nesting(torch) - outer.nesting):
+        torch.autocast_decrement_nesting()
+        switches.callback(torch.autocast_increment_nesting)
+    torch.clear_autocast_cache()
