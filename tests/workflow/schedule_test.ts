@@ -10,7 +10,7 @@ import { Scheduler } from "../../lib/services/workflow/schedule/scheduler.ts";
 import { viewerOf } from "../dashboard/viewer.ts";
 import { replaced } from "../entity/check/planting.ts";
 import { test } from "../harness.ts";
-import { type Body, DAY, never, pause } from "./rig.ts";
+import { type Body, DAY, never, pause, Rig } from "./rig.ts";
 import { AT_3, AT_4, Hosts, HOUR, iso, MINUTE } from "./schedule_rig.ts";
 
 // Promise in workflows.md: A schedule starts one run for each planned time
@@ -97,6 +97,28 @@ test("a planned run does not expire before its schedule has stored the next time
   assert.deepEqual(hosts.started, [iso(1, "03:00")]);
   assert.equal((await hosts.run(iso(1, "03:00")).status()).state, "not-started");
 });
+
+test("a run whose id is a time in the future expires like any other", async () => {
+  await using rig = await Rig.start(() => 1, { keepMs: 1_000, schedule: AT_3 });
+  const run = rig.at("2090-05-05T10:11:12.345Z");
+  await run.start();
+  await rig.cluster.advance(20_000);
+  assert.equal((await run.status()).state, "not-started");
+});
+
+for (const overlap of ["allow", "skip"] as const) {
+  test(`a planned run that cannot be started does not stall its schedule (${overlap})`, async () => {
+    const begun: number[] = [];
+    const body: Body = (run) => run.step("begin", () => begun.push(run.plannedAt!.getUTCSeconds()));
+    const key = (id: unknown) => `${id}`.endsWith(":20.000Z") ? assert.fail("no key") : "one";
+    await using rig = await Rig.start(body, {
+      schedule: { cron: "10,20,30,50 * * * * *", overlap },
+      concurrency: { perKey: 1, overlap: "wait", key },
+    });
+    await rig.cluster.advance(59_000);
+    assert.match(begun.join(), /^10,(30,)?50$/);
+  });
+}
 
 // Promise in reference/workflows.md: The declaration alone sets, changes and removes a schedule
 test("a schedule is set, changed and removed by the declaration alone", async () => {

@@ -16,5 +16,10 @@ const MAX_BACK_MS = 2 * 365 * 86_400_000;
 
 /** Whether a time that was once the present lies in the future. */
 export function isSetBack(setAt: number | undefined, now: number): setAt is number {
-  return setAt !== undefined && setAt > now + TOLERANCE_MS && setAt < now + MAX_BACK_MS;
+  return setAt !== undefined && isFuture(setAt, now) && setAt < now + MAX_BACK_MS;
+}
+
+/** Whether a time has yet to come, also by the clocks of other nodes. */
+export function isFuture(time: number, now: number): boolean {
+  return time > now + TOLERANCE_MS;
 }
