@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { hostOf } from "../../lib/actors/node/services/service_host.ts";
 import { SLOTS_KEY } from "../../lib/services/entity/key.ts";
 import { callRun } from "../../lib/services/workflow/messages/run_calls.ts";
+import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { GatedRuns, limitsOf } from "./overlap_rig.ts";
 import { type Body, fail, ONCE, pause, Rig } from "./rig.ts";
@@ -95,6 +96,20 @@ for (const overlap of ["latest", "replace"] as const) {
     for (const key of ["a", "b"]) assert.equal(await t.rig.cluster.run(holderOf(key)), undefined);
   });
 
+  test(`with "${overlap}", a failed run holds up no later one after the limiter has lost its holder`, async () => {
+    const body: Body = (run) => run.waitFor("go").then(() => run.step("pay", fail("no"), ONCE));
+    await using rig = await Rig.start(body, { concurrency: limitsOf(overlap) });
+    const { system } = rig.cluster.at(0);
+    await rig.at("a1").start();
+    await rig.cluster.advance(5_000);
+    await rig.cluster.run(pul.entity("workflow-w").at(SLOTS_KEY, { system }).$delete());
+    await rig.at("a1").send("go");
+    await rig.until("failed", "a1");
+    await rig.cluster.advance(5_000);
+    await rig.at("a2").start();
+    await rig.until("waiting", "a2");
+  });
+
   test(`with "${overlap}", the retry of a parent continues the child that its failure has cancelled`, async () => {
     let calls = 0;
     const check = () => pause(1_000).then(++calls === 1 ? fail("down") : undefined);
@@ -110,6 +125,24 @@ for (const overlap of ["latest", "replace"] as const) {
     await team.until(parent, "done");
   });
 }
+
+test('with "latest", the retry of a parent continues a child that had not begun', async () => {
+  let calls = 0;
+  const check = () => pause(1_000).then(++calls === 1 ? fail("down") : undefined);
+  await using team = await Team.start({
+    parent: (run) =>
+      Promise.all([run.child("a", Kid), run.child("b", Kid), run.step("check", check, ONCE)]),
+    kid: {
+      body: (run) => run.step("work", () => pause(3_000)),
+      concurrency: { key: (id) => `${id}`, total: 1, perKey: 1, overlap: "latest" },
+    },
+  });
+  const parent = await team.started("parent");
+  await team.until(parent, "failed");
+  await team.cluster.advance(6_000);
+  await parent.retry();
+  await team.until(parent, "done");
+});
 
 test('with "latest", a run that fails while another waits hands its key on for good', async () => {
   await using t = await GatedRuns.start("latest", { hosts: 2 });

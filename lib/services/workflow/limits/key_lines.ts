@@ -27,7 +27,7 @@
 
 import type { StoredMap } from "../../entity/stored_collections.ts";
 import { SlotTable, TicketStore } from "./slot_table.ts";
-import { isReplacing, type RunTicket, type RunTicketChange } from "./tickets.ts";
+import { isReplacing, mayKeepKey, type RunTicket, type RunTicketChange } from "./tickets.ts";
 
 /** The first ticket of a run with `"latest"` or `"replace"`. `order` sorts those of one key. */
 type Rival = RunTicket & { readonly order: number };
@@ -115,7 +115,7 @@ export class KeyLines {
   /** Whether to tell a holder: a later run replaces it, or it may have ended with its key. */
   isInTheWay(holder: RunTicket): boolean {
     if (this.successorOf(holder)?.overlap === "replace") return true;
-    return isReplacing(holder.overlap) && this.waiting.shares.queuedOf(holder.key) > 0;
+    return mayKeepKey(holder) && this.waiting.shares.queuedOf(holder.key) > 0;
   }
 
   /**

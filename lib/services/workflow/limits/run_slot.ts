@@ -19,6 +19,7 @@ import {
   callRunOf,
   confirmClaim,
   isReplacing,
+  mayKeepKey,
   type RunTicket,
   type RunTicketChange,
   sendChange,
@@ -218,7 +219,7 @@ export class RunSlot {
     // The run that has the key may have ended, with its message to the limiter still on its way.
     while (typeof answer !== "number") {
       // Such a run may have ended and kept its key.
-      if (isReplacing(answer.overlap)) await callRunOf(env, "replace", answer);
+      if (mayKeepKey(answer)) await callRunOf(env, "replace", answer);
       const how = `skipped, because run ${JSON.stringify(answer.id)} had its key`;
       if (await confirmClaim(env, answer)) return this.giveWay(how);
       answer = await sendChange(env, change);
@@ -282,7 +283,7 @@ export class RunSlot {
 /**
  * Whether a run that may be retried keeps its key after its end, until another run asks for it. As
  * long as it has the key, no later run has begun, so its retry overwrites nothing newer. The
- * limiter knows such a holder by the `overlap` in its ticket, which only a run's first claim has.
+ * limiter knows such a holder by `mayKeepKey`.
  */
 function keepsKeyForRetry({ overlap, phase, number, isRetry, replacedBy }: StoredClaim): boolean {
   return isReplacing(overlap) && phase === "held" && number === 1 && !isRetry && !replacedBy;

@@ -80,6 +80,14 @@ export function isReplacing(overlap: Overlap | undefined): boolean {
   return overlap === "latest" || overlap === "replace";
 }
 
+/**
+ * Whether the holder of a key may have ended and kept it for a retry. Only a run's first ticket
+ * says so. A later one becomes a holder if the limiter has lost the first, as by a restore.
+ */
+export function mayKeepKey({ overlap, claim, number }: RunTicket): boolean {
+  return isReplacing(overlap) || (claim === 1 && number > 1);
+}
+
 /** Returns a name that is unique among the tickets of a workflow. */
 export function nameOfTicket({ uid, number }: Pick<RunTicket, "uid" | "number">): string {
   return `${uid}/${number}`;
