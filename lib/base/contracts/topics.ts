@@ -213,8 +213,6 @@ export type MessageCallback<T> = (message: T) => unknown;
  * callbacks threw while the publishers waited. Its `onEvicted` callbacks are then called, and it
  * can be started again. Missing a publisher's deadline does not count as a failure.
  *
- * All readers of one node get the same object: do not change it.
- *
  * @typeParam T The type of the messages. It is not checked.
  * @category Topics
  */
