@@ -79,6 +79,12 @@ test("an export, other bytes and a later format are refused before anything is w
   assert.deepEqual(readdirSync(folder.path), []);
 });
 
+test("a backup with the jobs of a later release is refused", async () => {
+  await using system = await start("memory");
+  const bucket = { kind: "bucket", queue: "q", bucketId: 0, end: 0, commits: [["$state", 3]] };
+  await assert.rejects(system.restore(fileOf(system, bucket)), { kind: "not-decodable" });
+});
+
 test("a backup or an export that was compressed or saved as text is refused with that cause", async () => {
   await using system = await start("memory");
   const notes = pul.entity(class Note {}, { name: "Note", system });

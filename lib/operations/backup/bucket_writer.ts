@@ -17,7 +17,11 @@ import { nameKeyOf } from "../../services/queue/bucket_name.ts";
 import { isVolatile } from "../../services/queue/bucket_log.ts";
 import type { BulkStorage } from "../../services/queue/storage_extensions.ts";
 import { grantKeyOf } from "../../services/queue/group_offsets.ts";
-import type { BucketState } from "../../services/queue/state/bucket_state.ts";
+import {
+  type BucketState,
+  checkRowsVersion,
+  HAS_STATE,
+} from "../../services/queue/state/bucket_state.ts";
 import type { RecordBatch, StoredBatch, TableRow } from "../../services/queue/storage.ts";
 import { storageError } from "../../services/queue/storage_error.ts";
 import { type BucketHead, malformed } from "./backup_format.ts";
@@ -41,11 +45,15 @@ export interface OpenedBucket extends AsyncDisposable {
   onFilled?(): Promise<void>;
 }
 
-/** Checks the names and numbers of a bucket, before any of them becomes part of a path. */
+/**
+ * Checks the names and numbers of a bucket, before any of them becomes part of a path, and the
+ * version of its jobs.
+ */
 export function checkBucket({ queue, bucketId, end, commits }: BucketHead): void {
   const isRight = isText(queue) && queue !== "" && isCount(bucketId) && bucketId < MAX_BUCKETS &&
     isCount(end) && commits.every(([name, value]) => isText(name) && isCount(value));
   if (!isRight) throw malformed("bucket");
+  checkRowsVersion(new Map(commits).get(HAS_STATE) ?? 0, { queue, bucketId });
 }
 
 /** Fills an empty bucket. */

@@ -93,9 +93,22 @@ export class Host implements AsyncDisposable {
     await using reader = await this.#app!.system.queue.read<{ text: string }>("texts");
     return (await reader.get()).map(({ text }) => [text.length, text.isWellFormed()]);
   }
+  /** Leaves a removed job, a dead letter that is retried, and a job that waits for its retry. */
+  async putMails(): Promise<void> {
+    const { queue } = this.#app!.system;
+    await using writer = await queue.write("mails", { numBuckets: 1 });
+    await writer.put({}, { jobId: "removed", delayMs: 60_000 });
+    await writer.remove("removed");
+    for (const jobId of ["dead", "postponed"]) await writer.put({}, { jobId });
+    await using reader = await queue.read("mails", { group: "workers" });
+    const [dead, postponed] = await reader.take({ limit: 2 });
+    await dead!.fail(new Error("no address"));
+    await postponed!.retry({ delayMs: 3_600_000 });
+    await (await queue.deadLetters("mails")).retry("dead");
+  }
   /** Finishes the due jobs, and returns their ids. */
-  async work(): Promise<string[]> {
-    await using reader = await this.#app!.system.queue.read("jobs", { group: "workers" });
+  async work(queue = "jobs"): Promise<string[]> {
+    await using reader = await this.#app!.system.queue.read(queue, { group: "workers" });
     const jobs = await reader.take();
     await Promise.all(jobs.map((job) => job.ack()));
     return jobs.map(({ jobId }) => jobId);

@@ -41,6 +41,7 @@ async function share(storage: string): Promise<void> {
   await eventually(async () => await today.stateOf("new") === "waiting", PATIENT);
   await today.addLater("bob", 1_000);
   await today.putEmoji(1);
+  await today.putMails();
   await today.stop();
 
   // It meets the new data from memory, after a restart, in its index of runs and through a timer.
@@ -52,6 +53,8 @@ async function share(storage: string): Promise<void> {
   await assert.rejects(old.answer("new", "lost"), TOO_NEW);
   await assert.rejects(old.waiting(), TOO_NEW);
   await assert.rejects(old.texts(), { kind: "not-decodable" });
+  // It does not check the version of jobs, so it has to read them rightly.
+  assert.deepEqual(await old.work("mails"), ["dead"]);
   await new Promise((resolve) => setTimeout(resolve, 1_500)); // the timer is due by then
   await old.stop();
 
@@ -64,4 +67,5 @@ async function share(storage: string): Promise<void> {
   for (const id of ["old", "new"]) assert.equal(await today.answer(id, "yes"), "yes");
   assert.deepEqual(await today.texts(), [[1, false]]);
   assert.deepEqual(await today.work(), ["old", "new"]);
+  assert.deepEqual(await today.work("mails"), []);
 }

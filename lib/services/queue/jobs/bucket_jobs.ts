@@ -21,7 +21,7 @@ import type { BucketLog, Durability } from "../bucket_log.ts";
 import type { BucketName } from "../bucket_name.ts";
 import { committedByAll, groupsIn } from "../group_offsets.ts";
 import type { BatchLabel, DeadReply, DeadRequest, RemoveRequest } from "../job_messages.ts";
-import { HAS_STATE, LoggedTable } from "../state/bucket_state.ts";
+import { checkRowsVersion, HAS_STATE, LoggedTable } from "../state/bucket_state.ts";
 import { type Changes, numberKey, textKey, TypedRows } from "../state/typed_rows.ts";
 import type { BucketStorage, ReadLimits, RecordBatch, StateTable } from "../storage.ts";
 import { storageError, type StorageFailure } from "../storage_error.ts";
@@ -115,7 +115,9 @@ export class BucketJobs implements Disposable {
 
   /** Continues with the stored state, if there is any. Call it before anything is appended. */
   async resume(): Promise<void> {
-    if (await this.#log.committed(HAS_STATE) === 0) return;
+    const version = await this.#log.committed(HAS_STATE);
+    if (version === 0) return;
+    checkRowsVersion(version, this.#name);
     await this.#use(async (store) => {
       for (const { group } of progressRows(store.table).values(Infinity)) {
         await this.#open(store, group);

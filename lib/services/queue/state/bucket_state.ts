@@ -13,11 +13,18 @@
 
 import type { BucketStorage, RecordBatch, StateTable, TableChanges, TableRow } from "../storage.ts";
 import { batchesOf } from "../batches.ts";
+import type { BucketName } from "../bucket_name.ts";
+import { storageError } from "../storage_error.ts";
 import { keyAfter, LAST_KEY } from "./typed_rows.ts";
 import { SortedSet } from "../../hosting/sorted_set.ts";
 
 /** The metadata that says that a bucket has a state table; its value is the version of the rows. */
 export const HAS_STATE = "$state";
+/**
+ * Raise it in each release that stores anything new in the rows. Releases up to 0.7.0 write 1 and
+ * do not check it. Version 2 only adds what they ignore: `keptUntil`, `setAt` and `j/<group>/c`.
+ */
+const ROWS_VERSION = 2;
 
 /** The flag of the batch with which a write begins. */
 const FIRST = 1;
@@ -65,6 +72,16 @@ interface Section {
   keys: SortedSet<string> | undefined;
 }
 
+/** Refuses the rows of a later release, with the kind `"not-decodable"`. */
+export function checkRowsVersion(version: number, bucket: BucketName): void {
+  if (version <= ROWS_VERSION) return;
+  throw storageError("open", bucket, {
+    kind: "not-decodable",
+    retryable: false,
+    state: `its jobs have format ${version}, update this package`,
+  });
+}
+
 /**
  * Opens and closes the state table. Its methods use the bucket's storage, so do not call them while
  * another call to that storage is pending.
@@ -104,7 +121,7 @@ export class BucketState {
    */
   async open(): Promise<StateTable> {
     if (this.#table !== undefined) return this.#table;
-    await this.#storage.commit(HAS_STATE, 1);
+    await this.#storage.commit(HAS_STATE, ROWS_VERSION);
     this.#table = await this.#openTable();
     return this.#table;
   }
