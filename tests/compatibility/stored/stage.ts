@@ -28,6 +28,8 @@ const BOTH: readonly Writer[] = ["stopped", "killed"];
 
 /** All scenes by their names, which are frozen in the fixtures. */
 export const SCENES: Readonly<Record<string, Listing>> = {
+  // It comes first, since it sets the clock forward.
+  clocks: { since: "0.8.0", writers: BOTH },
   queue: { since: "0.1.0a", writers: BOTH },
   "hashed queue": { since: "0.1.0a", file: "queue", writers: BOTH },
   jobs: { since: "0.1.0b" },
@@ -50,6 +52,18 @@ export const SCENES: Readonly<Record<string, Listing>> = {
   pacing: { since: "0.5.0", writers: BOTH },
   batches: { since: "0.5.0", isSlow: true },
   values: { since: "0.7.0", isExported: true },
+  texts: { since: "0.8.0" },
+  endings: { since: "0.8.0", writers: BOTH },
+  tenants: { since: "0.8.0" },
+  reservations: { since: "0.8.0", writers: BOTH, isSlow: true },
+  "reservations at a shutdown": {
+    since: "0.8.0",
+    file: "reservations",
+    writers: ["stopped"],
+    isSlow: true,
+  },
+  trials: { since: "0.8.0", isSlow: true },
+  deadlines: { since: "0.8.0", isSlow: true },
 };
 
 /** The names of the scenes that a release writes to a backend. */

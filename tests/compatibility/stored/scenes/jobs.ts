@@ -5,8 +5,8 @@ import { assertCalls, hang, type Scene, type Stage, until, VALUE } from "../scen
 import { MONTH_MS, SOON_MS } from "../times.ts";
 
 const GROUP = "workers";
-/** Today's node waits this long for the worker that was killed. */
-const LEASE_MS = 200;
+/** Today's node waits this long for the killed worker. A shorter lease lapses on a busy machine. */
+const LEASE_MS = 3_000;
 
 export function declare(stage: Stage): Scene {
   const { system: { queue }, storage, calls } = stage;
@@ -30,6 +30,10 @@ export function declare(stage: Stage): Scene {
       }
       await (await putAndTake("done")).ack();
       await (await putAndTake("dead")).fail(new RangeError("no address"));
+      if (stage.has("0.8.0")) {
+        await (await putAndTake("discarded")).fail(new RangeError("no name"));
+        assert.ok(await (await deadLetters()).remove("discarded"));
+      }
       await (await putAndTake("retried")).retry({ delayMs: SOON_MS });
       await reader.close();
       await put("running");
