@@ -106,6 +106,9 @@ export class Host implements AsyncDisposable {
     await postponed!.retry({ delayMs: 3_600_000 });
     await (await queue.deadLetters("mails")).retry("dead");
   }
+  async delayedMails(): Promise<number | undefined> {
+    return (await this.#app!.system.queue.stats("mails")).groups["workers"]?.delayed;
+  }
   /** Finishes the due jobs, and returns their ids. */
   async work(queue = "jobs"): Promise<string[]> {
     await using reader = await this.#app!.system.queue.read(queue, { group: "workers" });

@@ -68,4 +68,5 @@ async function share(storage: string): Promise<void> {
   assert.deepEqual(await today.texts(), [[1, false]]);
   assert.deepEqual(await today.work(), ["old", "new"]);
   assert.deepEqual(await today.work("mails"), []);
+  assert.equal(await today.delayedMails(), 1);
 }

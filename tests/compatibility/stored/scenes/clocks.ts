@@ -4,13 +4,16 @@ import { pul } from "../../released/package.ts";
 import { assertCalls, reach, type Scene, type Stage, until } from "../scene.ts";
 import { setClock, SOON_MS, TIMES } from "../times.ts";
 
+/** The node of today must not start near the end of a period, or the timer would ring twice. */
+const EVERY_MS = SOON_MS + 600_000;
+
 export function declare(stage: Stage): Scene {
   const { place, calls } = stage;
 
   class Bell {
     state = {};
     async set(): Promise<void> {
-      await pul.context().schedule<Bell>("ring", { everyMs: SOON_MS }).ring();
+      await pul.context().schedule<Bell>("ring", { everyMs: EVERY_MS }).ring();
     }
     ring(): void {
       calls.push("ring");
