@@ -98,12 +98,14 @@ test("a planned run does not expire before its schedule has stored the next time
   assert.equal((await hosts.run(iso(1, "03:00")).status()).state, "not-started");
 });
 
-test("a run whose id is a time in the future expires like any other", async () => {
+test("a run whose id is a future time expires, unless its schedule has that time", async () => {
   await using rig = await Rig.start(() => 1, { keepMs: 1_000, schedule: AT_3 });
   const run = rig.at("2090-05-05T10:11:12.345Z");
-  await run.start();
+  const early = rig.at("2090-05-05T03:00:00.000Z");
+  await Promise.all([run.start(), early.start()]);
   await rig.cluster.advance(20_000);
   assert.equal((await run.status()).state, "not-started");
+  assert.equal((await early.status()).state, "done");
 });
 
 for (const overlap of ["allow", "skip"] as const) {
@@ -117,6 +119,22 @@ for (const overlap of ["allow", "skip"] as const) {
     });
     await rig.cluster.advance(59_000);
     assert.match(begun.join(), /^10,(30,)?50$/);
+  });
+
+  test(`a planned run that cannot be started does not block a new schedule (${overlap})`, async () => {
+    const key = (id: unknown) => `${id}`.endsWith(":10.000Z") ? assert.fail("no key") : "one";
+    const schedule = { cron: "10 * * * * *", overlap };
+    let count = 0;
+    const body: Body = (run) => run.step("count", () => count++);
+    await using rig = await Rig.start(body, {
+      schedule,
+      concurrency: { perKey: 1, overlap: "wait", key },
+    });
+    await rig.cluster.advance(15_000);
+    schedule.cron = "55 * * * * *";
+    await rig.deploy(body);
+    await rig.cluster.advance(105_000);
+    assert.ok(count > 0);
   });
 }
 
