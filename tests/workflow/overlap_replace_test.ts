@@ -253,7 +253,7 @@ test("a child is replaced like any run, and only a forced retry of its parent re
   assert.deepEqual([await first.result(), await second.result()], ["first", "second"]);
 });
 
-test('with "latest" too, a child that a retry starts anew replaces nobody', async () => {
+test('with "latest" too, only a forced retry starts a replaced child anew, which replaces nobody', async () => {
   await using team = await Team.start({
     parent: (run) => run.child("sync", Kid),
     kid: { body: (run) => run.waitFor("go"), concurrency: { perKey: 1, overlap: "latest" } },
@@ -264,6 +264,8 @@ test('with "latest" too, a child that a retry starts anew replaces nobody', asyn
   const later = await team.started("kid", "later");
   await assert.rejects(parent.result(), { kind: "cancelled" });
   await parent.retry();
+  await assert.rejects(parent.result(), { kind: "wrong-state" });
+  await parent.retry({ force: true });
   await team.cluster.advance(5_000);
   for (const run of [later, team.kid("sync#1")]) assert.equal(await stateOf(run), "queued");
 });

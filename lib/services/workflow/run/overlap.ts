@@ -82,8 +82,6 @@ export function refusalAsOutdated(
   const { overlap, phase, replacedBy } = fields.state.slot?.claim ?? {};
   if (!isReplacing(overlap) || phase !== "free") return undefined;
   if (replacedBy !== undefined && link === undefined) return isOutdated(env.label, replacedBy);
-  // A child that its parent's failure has cancelled in the queue never had a key to keep.
-  if (replacedBy === undefined && link !== undefined && overlap === "latest") return undefined;
   return force ? undefined : mayBeOutdated(env.label);
 }
 

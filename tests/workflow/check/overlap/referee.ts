@@ -241,7 +241,7 @@ export class Referee {
   #judgeRetry(run: WatchedRun): void {
     const later = this.#others(run).find(({ began }) => began > run.ended && began < Infinity);
     if (!this.isReplacing || later === undefined) return;
-    if (this.mode === "latest" && run.parent) return; // it may have been cancelled in the queue
+    if (this.mode === "latest" && run.parent && run.began === Infinity) return; // it queues again
     this.#broken.push(`no run is retried after a later one: ${run.id} after ${later.id}`);
   }
 
