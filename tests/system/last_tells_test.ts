@@ -265,3 +265,18 @@ test("last tells: a shutdown that discards a backlog names the limit", async () 
   await all.cluster.run(all.old.shutdown());
   assert.ok(all.warnings.some((text) => /discards messages.*shutdownTimeoutMs/.test(text)));
 });
+
+test("last tells: a shutdown with time to spare does not blame the limit", async () => {
+  const warnings: string[] = [];
+  const logger = { ...pul.silentLogger, warn: (text: string) => void warnings.push(text) };
+  await using cluster = await TestCluster.start(1, { logger });
+  const { system } = cluster.at(0);
+  const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+  const busy = await system.spawn({ receive: () => pause(100) });
+  const onStart = () => pul.context().self.tell("early").then(() => pause(1_000));
+  const starting = system.spawn({ onStart, receive() {} }).catch(() => {});
+  await busy.tell("work");
+  await cluster.advance(10);
+  await cluster.run(Promise.all([system.shutdown(), starting]));
+  assert.deepEqual(warnings.filter((text) => text.includes("shutdownTimeoutMs")), []);
+});

@@ -37,8 +37,8 @@ export class ThreadShutdown {
   readonly #node: LocalNode;
   /** Loops over queues and topics whose bodies are running; `undefined` when they have ended. */
   #loops: Promise<unknown> | undefined;
-  /** Whether `finishWork` has found running work. Only then can some be left over. */
-  #hasWaited = false;
+  /** Whether `finishWork` has given up on running work. Only then would more time help. */
+  #isOutOfTime = false;
 
   /**
    * Begins the shutdown.
@@ -73,7 +73,6 @@ export class ThreadShutdown {
   finishWork(): Promise<unknown> | undefined {
     const running = this.#running();
     if (running.length === 0) return undefined;
-    this.#hasWaited = true;
     let isOver = false;
     const finish = async () => {
       for (let left = running; left.length > 0 && !isOver; left = this.#running()) {
@@ -81,7 +80,9 @@ export class ThreadShutdown {
       }
     };
     const { clock } = this.#node;
-    return endsWithin(clock, finish(), this.deadline.callsMs).finally(() => isOver = true);
+    const finished = endsWithin(clock, finish(), this.deadline.callsMs);
+    void finished.then((isInTime) => this.#isOutOfTime ||= !isInTime);
+    return finished.finally(() => isOver = true);
   }
 
   /** Waits for the tells whose links are still being opened; `undefined` if there are none. */
@@ -97,7 +98,7 @@ export class ThreadShutdown {
 
   /** Stops the actors of users; `undefined` if they have all ended at once. */
   stopActors(): Promise<unknown> | undefined {
-    if (this.#hasWaited) this.#warnOfLeftWork();
+    if (this.#isOutOfTime) this.#warnOfLeftWork();
     // This gives the hooks a short grace period if the calls have used up the time.
     this.deadline.beginStop();
     const stopped = this.#node.stopActors((cell) => !isRuntimeActor(cell));
