@@ -234,20 +234,24 @@ function* wrongCancels(story: Story): Iterable<string> {
   const cancels = calls.map(({ call }) => call).filter(({ method }) => method === "cancel");
   if (state === "cancelled" && cancels.length === 0) yield "nobody has asked";
   for (const cancel of cancels.filter(({ answer }) => answer && state !== "cancelled")) {
-    const isIgnored = wasOpenAfter(story, cancel) && !mayHaveRetried(story, cancel);
+    const isIgnored = hadWorkAfter(story, cancel) && !mayHaveRetried(story, cancel);
     if (isIgnored) yield `it is ${state} after ${cancel.id}`;
   }
 }
 
-/** Whether a later `status` found the run open, or the run took an event that was sent later. */
-function wasOpenAfter(story: Story, { ended }: Call): boolean {
+/**
+ * Whether a later `status` found the run waiting or with steps yet to begin, or the run took an
+ * event that was sent later. For a run that only had to return, a cancel may come too late.
+ */
+function hadWorkAfter(story: Story, { ended }: Call): boolean {
   const earlier = story.calls.filter(({ call }) => call.began < ended!);
   const later = story.calls.filter(({ call }) => call.began > ended!);
   const sentEarlier = new Set(earlier.map(({ sight }) => sight.event));
   const trail = trailOf(story);
   return later.some(({ sight: { status, event } }) => {
-    if (status !== undefined) return status.state === "running" || status.state === "waiting";
-    return !sentEarlier.has(event) && trail.includes(`took ${event}`);
+    if (status === undefined) return !sentEarlier.has(event) && trail.includes(`took ${event}`);
+    if (status.state !== "running") return status.state === "waiting";
+    return resultsIn(trail).some(([step]) => !status.steps.some((one) => one.step === step));
   });
 }
 
