@@ -273,7 +273,10 @@ test("last tells: a shutdown with time to spare does not blame the limit", async
   const { system } = cluster.at(0);
   const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
   const busy = await system.spawn({ receive: () => pause(100) });
-  const onStart = () => pul.context().self.tell("early").then(() => pause(1_000));
+  const onStart = async () => {
+    await pul.context().self.tell("early");
+    await pause(1_000);
+  };
   const starting = system.spawn({ onStart, receive() {} }).catch(() => {});
   await busy.tell("work");
   await cluster.advance(10);
