@@ -62,7 +62,8 @@ export async function openShop(
   );
   await Desk.spawn({ name: "desk", system });
   const start = async (runtime: Runtime, args: string) => {
-    const pulsing = await asProcess(runtime, { PULSING_SEEDS: system.addr! });
+    const env = { PULSING_SEEDS: system.addr!, PULSING_STORAGE: "memory" };
+    const pulsing = await asProcess(runtime, env);
     const running = stack.use(pulsing(`${args} --timeout 1m`));
     await running.value();
     return running;

@@ -43,7 +43,9 @@ export async function downloadModel(): Promise<string> {
 async function convertModel(path: string): Promise<void> {
   console.log(`The hub does not have it; converting ${ORIGINAL}`);
   const script = fileURLToPath(new URL("to_gguf.py", import.meta.url));
-  const options = { timeout: FETCH_MS, env: { ...process.env, HF_HUB_DISABLE_TELEMETRY: "1" } };
+  // The hub's client overflows on an inherited timeout of years.
+  const hub = { HF_HUB_DISABLE_TELEMETRY: "1", HF_HUB_ETAG_TIMEOUT: `${FETCH_MS / 1_000}` };
+  const options = { timeout: FETCH_MS, env: { ...process.env, ...hub } };
   await promisify(execFile)(await installForPython("gguf"), [script, ORIGINAL, path], options);
 }
 
