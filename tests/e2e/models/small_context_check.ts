@@ -82,7 +82,9 @@ check("of 60 questions with a Stop, an append and an edit, only a long paste fai
   const roles = connection.refusedAt(/Jinja Exception: Conversation roles must alternate/);
   assert.ok(tooLong.some((number) => number < AT.append), "the history has always fitted");
   assert.ok(tooLong.includes(AT.paste), "the server has not seen the paste");
-  assert.ok(new Set(tooLong).size <= 6, `the cuts were not kept: refused at ${tooLong}`);
+  // Beside the cuts, the whole history is tried again after 1, 2 and 4 answers, and then every 8.
+  const trials = 3 + (QUESTIONS - tooLong[0]!) / 8;
+  assert.ok(new Set(tooLong).size <= 6 + trials, `the cuts were not kept: refused at ${tooLong}`);
   assert.ok(roles.includes(AT.stop) && roles.includes(AT.append), `roles refused at ${roles}`);
   assert.equal(
     connection.refusals.length,
