@@ -63,6 +63,11 @@ export function previousTime(stored: StoredSchedule): number | undefined {
   return undefined;
 }
 
+/** Whether a time is one of the schedule's own. */
+export function isScheduled(schedule: Calendar, time: number): boolean {
+  return nextCronTime(schedule.cron, schedule.timeZone, time - 1) === time;
+}
+
 /**
  * The first time that still needs a run. A new or changed schedule begins now, but a deploy must
  * not lose a time that has just come and that both the old and the new schedule have.
@@ -82,7 +87,7 @@ function firstOpenTime(
     return isSetBack(nextAt, latestAt) ? latestAt : nextAt;
   }
   const hasJustCome = nextAt <= now && now < nextAt + ON_TIME_MS;
-  if (hasJustCome && timeAfter(declared, nextAt - 1) === nextAt) return nextAt;
+  if (hasJustCome && isScheduled(declared, nextAt)) return nextAt;
   return timeAfter(declared, now);
 }
 
