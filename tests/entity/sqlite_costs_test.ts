@@ -1,8 +1,6 @@
 /** What a call to an entity asks of SQLite. `deno task check syncs` counts its syncs. */
 
 import assert from "node:assert/strict";
-import { DatabaseSync } from "node:sqlite";
-import { hasWalResetBug, sqliteVersion } from "../../lib/databases/sqlite/files.ts";
 import * as pul from "../../mod.ts";
 import { test } from "../harness.ts";
 import { countStatements } from "../sqlite/statement_count.ts";
@@ -25,14 +23,11 @@ test("entity sqlite: a call that writes takes 4 statements, whichever key was wr
     storagePath: folder.path,
   });
   for (const key of "ab") await counters.at(key).add();
-  using database = new DatabaseSync(":memory:");
-  // With that bug, each commit also looks for other writers, to warn of them.
-  const most = hasWalResetBug(sqliteVersion(database)) ? 5 : 4;
   for (const keys of ["aaaa", "baba"]) {
     const counts = [];
     for (const key of keys) counts.push(await countStatements(() => counters.at(key).add()));
     // The fewest of several tries, since the node's timers run statements too.
-    assert.ok(Math.min(...counts) <= most, `${keys}: ${counts}`);
+    assert.ok(Math.min(...counts) <= 4, `${keys}: ${counts}`);
   }
 });
 

@@ -43,7 +43,7 @@ const PACKAGES: Readonly<Record<string, string | readonly string[]>> = {
  * the sockets, the files of queues and entities, and both ends of a process.
  */
 const WORLD_READERS =
-  /^(?:lib\/base\/platform\/|transports\/|lib\/(?:(?:actors|base|databases|operations|services)\/)?(?:cli\/(?:arguments|machine\/\w+)|http\/request_body|link\/handshake\/passphrase|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/test_process|time\/real_time)|bootstrap\/ray\/(?:gcs_client|head)|python\/(?:python_process|child_node)|nats\/transport|postgres\/(?:connection|driver)|backup\/sqlite_snapshot|(?:queue\/)?sqlite\/files|sqlite\/(?:disk_reserve|log_sync|connection|erasing)|entity\/storage\/sqlite\/file)\.ts$)/;
+  /^(?:lib\/base\/platform\/|transports\/|lib\/(?:(?:actors|base|databases|operations|services)\/)?(?:cli\/(?:arguments|machine\/\w+)|http\/request_body|link\/handshake\/passphrase|testing\/(?:processes\/(?:child|parent)_process|machine\/(?:globals|outside_world|global_patching|timers)|series\/test_process|time\/real_time)|bootstrap\/ray\/(?:gcs_client|head)|python\/(?:python_process|child_node)|nats\/transport|postgres\/(?:connection|driver)|backup\/sqlite_snapshot|(?:queue\/)?sqlite\/files|sqlite\/(?:checkpoints|disk_reserve|log_sync|connection|erasing)|entity\/storage\/sqlite\/file)\.ts$)/;
 
 /** What `lib/wiring.ts` provides. */
 const HIGHER_MODULES =

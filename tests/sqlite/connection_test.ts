@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { copyFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import type { DatabaseSync } from "node:sqlite";
 import { openGuarded } from "../../lib/databases/sqlite/connection.ts";
-import { silentLogger, systemClock } from "../../mod.ts";
+import { systemClock } from "../../mod.ts";
 import { test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
@@ -29,7 +29,7 @@ for (const [what, mishap] of Object.entries(MISHAPS)) {
   test(`a commit is not confirmed if the database or its log was ${what}`, async () => {
     for (const ending of ["", "-wal"]) {
       await using folder = await temporaryFolder();
-      const file = openGuarded(`${folder.path}/a`, setUp, systemClock, silentLogger);
+      const file = openGuarded(`${folder.path}/a`, setUp, systemClock);
       await using _closing = { [Symbol.asyncDispose]: async () => await file.close() };
       file.sql("INSERT INTO rows VALUES (1)").run();
       file.confirm();

@@ -1,4 +1,4 @@
-/** What differs between operating systems and versions of SQLite. */
+/** What differs between operating systems. */
 
 import assert from "node:assert/strict";
 import { existsSync, linkSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
@@ -7,16 +7,9 @@ import { DatabaseSync } from "node:sqlite";
 import { safeName } from "../../lib/services/queue/bucket_name.ts";
 import { SqliteFiles } from "../../lib/services/queue/sqlite/files.ts";
 import { sqliteFailure } from "../../lib/databases/sqlite/errors.ts";
-import {
-  hasWalResetBug,
-  identityOf,
-  storedName,
-  warnOfWalReset,
-} from "../../lib/databases/sqlite/files.ts";
+import { identityOf, storedName } from "../../lib/databases/sqlite/files.ts";
 import { inTransaction } from "../../lib/databases/sqlite/connection.ts";
-import * as pul from "../../mod.ts";
-import { runtime, skip, test } from "../harness.ts";
-import { startScript } from "../tools/other_runtime.ts";
+import { skip, test } from "../harness.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
 
 const DEVICES = ["con", "aux", "nul", "prn", "com1", "lpt9", "Con.sqlite", safeName("NUL")];
@@ -74,33 +67,6 @@ test("the advice for a file in use can be followed on this system", () => {
   assert.match(state, process.platform === "win32" ? /"resmon"/ : /"fuser"/);
 });
 
-test("hasWalResetBug knows the fixed version and its two backports", () => {
-  const faulty = ["3.7.0", "3.44.5", "3.45.9", "3.49.1", "3.50.4", "3.51.2"];
-  const fixed = ["3.44.6", "3.50.7", "3.50.10", "3.51.3", "3.53.2", "3.100.0", "4.0.0"];
-  assert.deepEqual([...faulty, ...fixed].filter(hasWalResetBug), faulty);
-});
-
-test("warnOfWalReset warns once in a process, and only of a faulty version", () => {
-  const warned: unknown[] = [];
-  const warn: pul.Logger["warn"] = (_message, fields) => void warned.push(fields);
-  for (const version of ["3.51.3", "3.50.4", "3.49.1"]) {
-    using database = new DatabaseSync(":memory:");
-    database.function("sqlite_version", () => version);
-    warnOfWalReset(database, { ...pul.silentLogger, warn });
-  }
-  assert.deepEqual(warned, [{ sqlite: "3.50.4" }]);
-});
-
-test("a faulty SQLite warns only beside another writer, with advice for its runtime", async () => {
-  await using folder = await temporaryFolder();
-  const url = new URL("./apple_sqlite_script.ts", import.meta.url);
-  await using script = await startScript(runtime, url, [folder.path]);
-  const { alone, shared } = JSON.parse(script.line);
-  assert.deepEqual(alone, []);
-  assert.equal(shared.length, 1);
-  assert.match(shared[0], runtime === "bun" ? /setCustomSQLite/ : /update the runtime/);
-});
-
 test("a failed transaction is undone and keeps its error on a runtime without isTransaction", () => {
   using database = new DatabaseSync(":memory:");
   database.exec("CREATE TABLE rows (n UNIQUE)");
@@ -131,7 +97,7 @@ test("a bucket is taken over even if its open lock file cannot be deleted", asyn
     {
       using _frozen = owner;
       owner = open();
-      assert.deepEqual([owner.lock(), owner.seizeLock(pul.silentLogger)], [false, true]);
+      assert.deepEqual([owner.lock(), owner.seizeLock()], [false, true]);
     }
     assert.equal(isFree(), false, "the end of the former owner frees nothing");
   }

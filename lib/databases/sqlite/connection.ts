@@ -16,21 +16,11 @@
 import { realpathSync } from "node:fs";
 import { DatabaseSync, type SQLInputValue, type StatementSync } from "node:sqlite";
 import type { Clock } from "../../base/platform/clock.ts";
-import type { Logger } from "../../base/platform/logger.ts";
 import type { SqliteDatabase } from "../../base/platform/simulated_machine.ts";
+import { guardCheckpoints } from "./checkpoints.ts";
 import { emptyLog } from "./erasing.ts";
-import { fileGone } from "./errors.ts";
-import {
-  type FileFacts,
-  hasWalResetBug,
-  identityOf,
-  inodeOf,
-  LockProbe,
-  openDatabase,
-  sqliteVersion,
-  statOf,
-  warnOfWalReset,
-} from "./files.ts";
+import { fileGone, rollBack } from "./errors.ts";
+import { type FileFacts, identityOf, inodeOf, LockProbe, openDatabase, statOf } from "./files.ts";
 import { canSyncLog, LogSync } from "./log_sync.ts";
 
 /** A real or simulated database in WAL mode. */
@@ -80,7 +70,7 @@ interface OpenFiles {
   /**
    * A read-only connection that is closed last. If the last connection to close can write, it
    * copies its log into the file and deletes the log by name, which destroys data if the locks were
-   * lost.
+   * lost. On a faulty SQLite it also guards the checkpoints.
    */
   readonly reader: DatabaseSync;
   readonly sql: Connection["sql"];
@@ -98,10 +88,10 @@ interface OpenFiles {
 const shared = new Map<string | undefined, GuardedConnection>();
 
 /** Opens or creates a database. All users in this thread share a connection, and each closes it. */
-export function openGuarded(path: string, setUp: SetUp, clock: Clock, logger: Logger): Connection {
+export function openGuarded(path: string, setUp: SetUp, clock: Clock): Connection {
   // `identityOf` is the same for all paths to a file, and `undefined` if there is no such file.
   const existing = shared.get(identityOf(path));
-  return existing?.share(setUp) ?? new GuardedConnection(path, setUp, clock, logger);
+  return existing?.share(setUp) ?? new GuardedConnection(path, setUp, clock);
 }
 
 class GuardedConnection implements Connection {
@@ -110,19 +100,15 @@ class GuardedConnection implements Connection {
   readonly #identity: string | undefined;
   readonly #setUp: SetUp;
   readonly #clock: Clock;
-  readonly #logger: Logger;
-  readonly #hasWalResetBug: boolean;
   #files: OpenFiles | undefined;
   #modifiedAt: number;
   #users = 1;
   /** Counts what `data_version` does not show: new users, and changed or reopened files. */
   #epoch = 0;
 
-  constructor(path: string, setUp: SetUp, clock: Clock, logger: Logger) {
+  constructor(path: string, setUp: SetUp, clock: Clock) {
     this.#files = openFiles(path, setUp, clock);
     this.#clock = clock;
-    this.#logger = logger;
-    this.#hasWalResetBug = hasWalResetBug(sqliteVersion(this.#files.database));
     this.#path = realpathSync(path);
     this.#setUp = setUp;
     const file = statOf(path);
@@ -179,20 +165,15 @@ class GuardedConnection implements Connection {
     throw new Error("Cannot confirm the write: the log was deleted meanwhile");
   }
 
-  /**
-   * Waits for the sync of the log (`log_sync.ts`). If another connection has committed meanwhile,
-   * it also warns of a SQLite version that can corrupt a shared file (`hasWalResetBug`).
-   */
+  /** Waits for the sync of the log (`log_sync.ts`). */
   makeDurable(after: "commit" | "read"): void | Promise<void> {
     const files = this.#open();
     // The sync of an own commit covers those of others. Reads need a first version to compare with.
     const isCovered = files.sync === undefined ||
       (after === "commit" && files.version !== undefined);
-    if (isCovered && !this.#hasWalResetBug) return files.sync?.wait();
+    if (isCovered) return files.sync?.wait();
     const version = files.sql("PRAGMA data_version").get()?.["data_version"];
     if (version !== files.version) files.sync?.noteCommit("other");
-    const isShared = files.version !== undefined && version !== files.version;
-    if (isShared && this.#hasWalResetBug) warnOfWalReset(files.database, this.#logger);
     files.version = version;
     return files.sync?.wait();
   }
@@ -254,9 +235,10 @@ function openFiles(given: string, setUp: SetUp, clock: Clock): OpenFiles {
   const database = openDatabase(given);
   let reader: DatabaseSync | undefined;
   try {
+    reader = guardCheckpoints(database, given);
     setUp(database);
     const path = realpathSync(given);
-    reader = new DatabaseSync(path, { readOnly: true });
+    reader ??= new DatabaseSync(path, { readOnly: true });
     // A connection takes its locks at its first read.
     for (const one of [database, reader]) one.exec("SELECT count(*) FROM sqlite_schema");
     const log = inodeOf(statOf(`${path}-wal`));
@@ -311,16 +293,7 @@ export function inTransaction<R>(database: SqliteDatabase, write: () => R): R {
     database.exec("COMMIT");
     return result;
   } catch (error) {
-    if (database.isTransaction !== false) rollBack(database);
+    rollBack(database);
     throw error;
-  }
-}
-
-/** Deno 2.5 has no `isTransaction`, so there SQLite may have rolled back already. */
-function rollBack(database: SqliteDatabase): void {
-  try {
-    database.exec("ROLLBACK");
-  } catch (error) {
-    if (!String(error).includes("no transaction is active")) throw error;
   }
 }

@@ -18,6 +18,7 @@ import { statfsSync, statSync } from "node:fs";
 import type { DatabaseSync } from "node:sqlite";
 import { type Clock, machineOf } from "../../base/platform/clock.ts";
 import { isGranted } from "../../base/platform/runtime.ts";
+import { limitLog } from "./checkpoints.ts";
 import { emptyLog } from "./erasing.ts";
 import { isFull } from "./errors.ts";
 
@@ -43,7 +44,7 @@ const MAX_FINISHERS = 32;
 const MAX_STEP_BYTES = 1_048_576;
 /** The share of the free space that the log of one file may take. */
 const LOG_SHARE = 1 / 64;
-/** With this much free space, SQLite's own checkpoints keep the log within its share. */
+/** With this much free space, the usual checkpoints keep the log within its share. */
 const ROOMY_BYTES = 512 * 1_048_576;
 /** The share of the free space at which a transaction takes no more writes. */
 const COMMIT_SHARE = 1 / 8;
@@ -151,6 +152,7 @@ export class DiskReserve {
     if (this.#free < this.#reserve / 2) this.#attempt(() => this.#growFile());
     try {
       const result = write();
+      limitLog(this.#database());
       this.#taken += COMMIT_BYTES;
       if (this.#free < ROOMY_BYTES && (isOutdated || this.#isOutdated)) this.#makeRoom();
       return result;

@@ -13,6 +13,7 @@
 import type { DatabaseSync } from "node:sqlite";
 import { Backoff } from "../../base/platform/backoff.ts";
 import type { Clock, Timer } from "../../base/platform/clock.ts";
+import { checkpoint } from "./checkpoints.ts";
 
 /**
  * Makes SQLite overwrite deleted content with zeros.
@@ -42,7 +43,7 @@ const LAST_RETRY_MS = 2_000;
  * @returns `false` if another process is reading or writing at this moment.
  */
 export function emptyLog(database: DatabaseSync): boolean {
-  return database.prepare("PRAGMA wal_checkpoint(TRUNCATE)").get()?.["busy"] === 0;
+  return checkpoint(database, "TRUNCATE");
 }
 
 /**

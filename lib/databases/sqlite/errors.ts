@@ -2,6 +2,7 @@
 
 import { asError, type ErrorKind, isPulsingError } from "../../base/errors.ts";
 import { isOutOfFiles, openFileFinder, OUT_OF_FILES } from "../../base/platform/runtime.ts";
+import type { SqliteDatabase } from "../../base/platform/simulated_machine.ts";
 
 /** Why SQLite or the file system failed. */
 export interface SqliteFailure {
@@ -152,4 +153,14 @@ export function sqliteFailure(path: string, thrown: unknown, sizeOption?: string
     return { kind: "storage-failed", retryable: false, state: `"${path}" fails with "${message}"` };
   }
   return { kind: found.kind, retryable: found.retryable, state: found.state(path, sizeOption) };
+}
+
+/** Ends a transaction, unless an error has made SQLite do so already. */
+export function rollBack(database: SqliteDatabase): void {
+  if (database.isTransaction === false) return; // Deno 2.5 does not tell
+  try {
+    database.exec("ROLLBACK");
+  } catch (error) {
+    if (!String(error).includes("no transaction is active")) throw error;
+  }
 }

@@ -1,7 +1,7 @@
 /**
  * SQLite's files as the operating system sees them, with what differs between runtimes and systems:
  * how they are created, opened, named and identified, and whether this process still has its locks
- * on them. It also warns of SQLite versions that can corrupt a shared file.
+ * on them.
  */
 
 import {
@@ -26,9 +26,7 @@ import { pathToFileURL } from "node:url";
 import { DEFAULT_FOLDERS } from "../../base/contracts/storage_options.ts";
 import { asError } from "../../base/errors.ts";
 import { propertiesOf } from "../../base/properties.ts";
-import type { Logger } from "../../base/platform/logger.ts";
 import { checkPermission, fromProc, isGranted } from "../../base/platform/runtime.ts";
-import { isBefore } from "../../base/version.ts";
 import { Buffer } from "node:buffer";
 
 /** Windows takes these names for devices, in any folder and with any extension. */
@@ -43,8 +41,6 @@ export interface FileFacts {
   readonly ino: number | null;
   readonly mtime: Date | null;
 }
-
-let hasWarned = false;
 
 /**
  * Opens a database, and creates it with its folder if there is none. What is new is closed to other
@@ -195,39 +191,6 @@ export function storedName(
     // There is no folder yet.
   }
   return `+${name}`;
-}
-
-/**
- * Whether a version of SQLite has the bug of https://sqlite.org/wal.html#walresetbug.
- *
- * If one connection commits just as another one begins a checkpoint, a later checkpoint can skip
- * that transaction. The fix of 3.51.3 is also in 3.50.7 and 3.44.6.
- */
-export function hasWalResetBug(version: string): boolean {
-  const series = version.slice(0, version.lastIndexOf("."));
-  return isBefore(version, { "3.44": "3.44.6", "3.50": "3.50.7" }[series] ?? "3.51.3");
-}
-
-/** The version of SQLite. `process.versions.sqlite` is wrong on Deno. */
-export function sqliteVersion(database: DatabaseSync): string {
-  return String(database.prepare("SELECT sqlite_version() AS version").get()?.["version"]);
-}
-
-/** Warns once in a process. Call it only for a file that another process writes as well. */
-export function warnOfWalReset(database: DatabaseSync, logger: Logger): void {
-  if (hasWarned) return;
-  const sqlite = sqliteVersion(database);
-  if (!hasWalResetBug(sqlite)) return;
-  hasWarned = true;
-  const advice = process.platform === "darwin" && "Bun" in globalThis
-    ? "Bun uses the SQLite of macOS, so install 3.51.3 or later and pass its library to " +
-      'Database.setCustomSQLite() of "bun:sqlite" before init()'
-    : "update the runtime to one with SQLite 3.51.3 or later";
-  logger.warn(
-    "in rare cases this SQLite corrupts a file that several processes write (the WAL-reset bug): " +
-      advice,
-    { sqlite },
-  );
 }
 
 /**

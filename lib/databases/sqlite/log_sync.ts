@@ -26,6 +26,7 @@ import {
 import process from "node:process";
 import type { DatabaseSync } from "node:sqlite";
 import type { Clock } from "../../base/platform/clock.ts";
+import { checkpoint } from "./checkpoints.ts";
 import { emptyLog } from "./erasing.ts";
 import { isBusy, syncFailed } from "./errors.ts";
 import { OWNER_ONLY, pathOfOpenFile } from "./files.ts";
@@ -162,7 +163,7 @@ export class LogSync {
     this.#quickSyncs++;
     if (this.#quickSyncs % SYNCS_PER_CHECKPOINT !== 0) return;
     try {
-      this.#database.exec("PRAGMA wal_checkpoint(PASSIVE)");
+      checkpoint(this.#database, "PASSIVE");
     } catch {
       // The log still has everything. SQLite ignores a failure of its own checkpoints too.
     }

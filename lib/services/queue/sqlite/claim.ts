@@ -149,7 +149,7 @@ export function checkFormat(
 function seizeLock(files: BucketFiles, opening: BucketOpening, holder?: Holder): void {
   const { node = "", process } = holder ?? {};
   const mayTake = node === opening.nodeId || opening.isGone(node);
-  if (mayTake && files.seizeLock(opening.logger)) return;
+  if (mayTake && files.seizeLock()) return;
   throw storageError("open", opening, {
     kind: "storage-in-use",
     retryable: true,

@@ -30,6 +30,7 @@ import {
 import { dirname, join } from "node:path";
 import process from "node:process";
 import { DatabaseSync, type StatementSync } from "node:sqlite";
+import { guardCheckpoints } from "../../../databases/sqlite/checkpoints.ts";
 import { emptyLog, rebuildIfSmall } from "../../../databases/sqlite/erasing.ts";
 import { fileGone, isBusy } from "../../../databases/sqlite/errors.ts";
 import {
@@ -40,13 +41,11 @@ import {
   statOf,
   storedName,
   syncFolder,
-  warnOfWalReset,
 } from "../../../databases/sqlite/files.ts";
 import { folderOf, type FolderPlace } from "../../../base/platform/folder_path.ts";
 import { safeName } from "../bucket_name.ts";
 import { canSyncLog, LogSync, markerPathOf } from "../../../databases/sqlite/log_sync.ts";
 import type { Clock } from "../../../base/platform/clock.ts";
-import type { Logger } from "../../../base/platform/logger.ts";
 import type { SimulatedStorage } from "../../../base/platform/simulated_machine.ts";
 
 /** An open SQLite file. */
@@ -90,6 +89,8 @@ export class SqliteFiles implements Disposable {
   readonly markPath: string;
   /** The open log. */
   readonly database: Database;
+  /** Only a faulty SQLite has it. It is closed first, since it would leave the "-wal" file. */
+  readonly #reader: Database | undefined;
   readonly #lockPath: string;
   readonly #remove: typeof rmSync;
   readonly #mark: number;
@@ -117,9 +118,11 @@ export class SqliteFiles implements Disposable {
     this.#wasLeftOpen = existsSync(`${this.path}-wal`);
     this.database = openDatabase(this.path);
     try {
+      this.#reader = guardCheckpoints(this.database, this.path);
       this.#inode = inodeOf(statOf(this.path));
       this.#mark = openSync(this.markPath, constants.O_RDWR | constants.O_CREAT, OWNER_ONLY);
     } catch (error) {
+      this.#reader?.close();
       this.database.close();
       throw error;
     }
@@ -136,6 +139,7 @@ export class SqliteFiles implements Disposable {
    * @returns `false` if another living process has the lock, or has deleted the open files.
    */
   lock(path: string = this.#lockPaths()[0]): boolean {
+    this.#reader?.exec("PRAGMA schema_version"); // opens the "-wal" file
     createPrivately(path);
     const lock = new DatabaseSync(path);
     try {
@@ -159,8 +163,7 @@ export class SqliteFiles implements Disposable {
    * Deletes the file and locks a new one of that name. The other process keeps its lock on the
    * deleted file. Windows deletes no open file, so there the next name is locked instead.
    */
-  seizeLock(logger: Logger): boolean {
-    warnOfWalReset(this.database, logger); // only now can two processes write the log
+  seizeLock(): boolean {
     const paths = this.#lockPaths();
     try {
       this.#remove(paths[0], { force: true });
@@ -280,6 +283,7 @@ export class SqliteFiles implements Disposable {
    */
   destroy(): void {
     this.#sync?.close();
+    this.#reader?.close();
     this.database.close();
     closeSync(this.#mark);
     try {
@@ -305,6 +309,7 @@ export class SqliteFiles implements Disposable {
   /** Closes the files and releases the lock. */
   [Symbol.dispose](): void {
     this.#sync?.close();
+    this.#reader?.close();
     this.database.close();
     this.#lock?.close();
     closeSync(this.#mark);

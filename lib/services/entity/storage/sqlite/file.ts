@@ -108,7 +108,7 @@ export function openFile(opening: InternalOpening): { file: Connection; id: stri
     if (simulated === undefined && !isCurrent) emptyLog(database);
   };
   if (simulated === undefined) {
-    return { file: openGuarded(path, setUp, opening.clock, opening.logger), id };
+    return { file: openGuarded(path, setUp, opening.clock), id };
   }
   const database = simulated.openDatabase(path, () => new DatabaseSync(":memory:"));
   setUp(database);
