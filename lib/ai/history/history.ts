@@ -22,6 +22,7 @@
  * - `restoredIds`: its trial was accepted, with these missing messages.
  * - `wasRefused`: the provider has refused it for good. `wasBlocked`: because of its content.
  * - `withheld`: what its failure keeps from later models: the `"question"`, `"files"` or nothing.
+ * - `isUnchecked`: the app might still have refused the question, so later models get a note.
  */
 
 import { isToolUIPart, type UIMessage } from "ai";
@@ -49,6 +50,12 @@ const REFUSED_CHARACTERS = 200;
  */
 const FULL_LOAD = { characters: 8_000_000, values: 25_000 };
 const MAX_LOAD = 4;
+
+/**
+ * Stands for a question whose answer has ended before the app had accepted it. Without a note, a
+ * model would take the user's "Try again" for the turn before, and might repeat its tool calls.
+ */
+const UNCHECKED = "[A message that has not reached you. If you need it, ask the user to repeat it]";
 
 const MEASURES = ["messages", "characters", "fileBytes", "load"] as const;
 
@@ -298,7 +305,8 @@ function missingOf(turn: Turn, stored: UIMessage[], omitter?: Turn): MissingTurn
 }
 
 /**
- * Yields the messages of each turn, without the files that might make every later answer fail.
+ * Yields the messages of each turn, without an unchecked question, and without the files that might
+ * make every later answer fail.
  *
  * When an answer has failed permanently, the files of its turn are suspected. If that turn has no
  * files, the suspects are those of the turns just before it that no model has answered: turns that
@@ -314,10 +322,15 @@ async function* usable(turns: Turns): AsyncGenerator<{ turn: PlacedTurn; message
     if (isAnswered(turn)) isBlamed = false;
     else if (turn.withheld === "files" && !hasFiles(turn.question)) isBlamed = true;
     const hasFailed = turn.failure !== undefined && turn.withheld !== "nothing";
-    const stored = hasFailed || isBlamed ? messagesOf(turn).map(withoutFiles) : messagesOf(turn);
+    const checked = turn.isUnchecked ? [noteOf(turn.question), turn.answer] : messagesOf(turn);
+    const stored = hasFailed || isBlamed ? checked.map(withoutFiles) : checked;
     const fit = turn.isAppended ? stored.map(fitForModel) : stored;
     yield { turn, messages: fit.filter(({ parts }) => parts.length > 0) };
   }
+}
+
+function noteOf({ id, role }: UIMessage): UIMessage {
+  return { id, role, parts: [{ type: "text", text: UNCHECKED }] };
 }
 
 /**

@@ -163,7 +163,8 @@ export class Transcript {
     const position = this.#fields.state.turnCount++;
     const answer = this.#register({ id: answerId, role: "assistant", parts: [] }, position);
     const question = this.#register(withMetadata(message, added), position);
-    this.#store({ position, question, answer, ...added && { addedMetadata: { question: added } } });
+    const turn: PlacedTurn = { position, question, answer, isUnchecked: true };
+    this.#store({ ...turn, ...added && { addedMetadata: { question: added } } });
   }
 
   /**
@@ -181,10 +182,11 @@ export class Transcript {
     this.#store({ ...turn, [side]: this.#register(message, turn.position) });
   }
 
-  /** Stores an answer, unless its turn was removed meanwhile. */
+  /** Stores an answer, unless its turn was removed meanwhile. `origin` replaces `isUnchecked`. */
   async save(answer: UIMessage, origin: Origin): Promise<void> {
-    const turn = await this.find(answer.id);
-    if (turn === undefined) return;
+    const found = await this.find(answer.id);
+    if (found === undefined) return;
+    const { isUnchecked: _unchecked, ...turn } = found;
     const saved = this.#storeFiles(withMetadata(answer, turn.addedMetadata?.answer));
     // An empty answer, from a retry that has produced nothing, keeps the turn's earlier failure.
     const { failure: _failure, withheld: _withheld, isFromApp: _origin, ...mended } = turn;

@@ -56,6 +56,12 @@ export interface Origin extends HistoryChanges {
    * trial puts it back. Releases before 0.8.0 have not stored it.
    */
   readonly wasBlocked?: boolean | undefined;
+  /**
+   * Set while the app may yet refuse the question, so no later answer gets it. Each question begins
+   * with it, and only a save after the app has asked the answer's model or returned a text clears
+   * it. Releases before 0.8.0 have not stored it.
+   */
+  readonly isUnchecked?: true;
 }
 
 /** A question and its answer, which is empty until it is saved. */

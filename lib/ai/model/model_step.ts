@@ -80,6 +80,8 @@ export interface ModelRules {
    * with `fitHistory: false`.
    */
   readonly fit: HistoryFit | undefined;
+  /** Called when a step of a model that emits its answer begins, also in a replay. */
+  readonly onAnswering?: () => void;
 }
 
 /** What the steps of a model need besides the model. */
@@ -262,6 +264,7 @@ async function runModelStep(request: ModelRequest, plan: StepPlan, ask: Ask): Pr
   const { name, steps, tools, verdicts, callee, watcher, fit } = plan;
   const retries = modelStepOptions(plan.options, plan.maxRetryAfterMs);
   const options = { ...retries, [WATCHER]: watcher, [CALLS]: callee };
+  if (steps.isEmitting && !steps.run.signal.aborted) plan.onAnswering?.();
   try {
     return await steps.runStep<StoredResponse>(name, async ({ signal, attempt }, emitChunk) => {
       async function call(prompt: Prompt, emitChunk: EmitChunk): Promise<ModelResponse> {

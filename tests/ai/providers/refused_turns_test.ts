@@ -668,7 +668,7 @@ test("a denial whose reason is refused stays a failed call", async () => {
 test("a call that does not write the answer also does without a refused turn", async () => {
   const shop = new Shop(filter());
   await using site = await start(shop, {}, async (run, { messages }) => {
-    const settings = durable(run, { model: shop.model, emit: false });
+    const settings = durable(run, { model: shop.model, emit: messages.length === 1 });
     return (await ai.generateText({ ...settings, messages })).text;
   });
   assert.equal(await site.ask(`1 ${POISON}`, "2", "3"), "X..");
