@@ -121,7 +121,7 @@ export function closedCall(part: ToolUIPart | DynamicToolUIPart): Part[] {
 /**
  * Whether a part counts as content. Providers refuse a round with only reasoning or white space.
  */
-function isContent(part: Part): boolean {
+export function isContent(part: Part): boolean {
   if (part.type === "text") return part.text.trim() !== "";
   return !isDisplayOnly(part) && !["step-start", "reasoning", "reasoning-file"].includes(part.type);
 }

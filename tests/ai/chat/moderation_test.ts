@@ -152,6 +152,33 @@ test("a question stays in the history if a model that is not durable answers it"
   assert.deepEqual(promptOf(other.requests[1]!), ["a", "re a", "b"]);
 });
 
+test("a question stays in the history if the app answers it with a stream of its own", async () => {
+  const { model, requests } = agent();
+  const cached = [{ type: "text-start", id: "1" }, {
+    type: "text-delta",
+    id: "1",
+    text: "cached",
+  }] as const;
+  await using site = await Site.start((run, { messages }) => {
+    const call = { ...durable(run, { model }), messages };
+    if (messages.length > 1) return ai.streamText(call);
+    return { stream: ai.simulateReadableStream({ chunks: [...cached] }) };
+  });
+  for (const text of "ab") await site.handle.send(text);
+  assert.deepEqual(requests.map(promptOf), [["a", "cached", "b"]]);
+});
+
+test("a question stays in the history if the app returns nothing after its model", async () => {
+  const { model, requests } = agent();
+  await using site = await Site.start(async (run, { messages }) => {
+    const { text } = await ai.generateText({ ...durable(run, { model }), messages });
+    return messages.length > 1 ? text : undefined as never;
+  });
+  await assert.rejects(site.handle.send("a"));
+  await site.handle.send("b");
+  assert.deepEqual(promptOf(requests[1]!), ["a", "re a", "b"]);
+});
+
 test("an appended file at which the app's check throws fails only the next answer", async () => {
   await using site = await Site.start((_, { uiMessages }) => {
     assert.notEqual(uiMessages[0]!.parts[0]!.type, "file");
