@@ -163,7 +163,14 @@ export class HistoryStart {
     // A question that was withheld from the model is in no summary, unless it has called tools.
     const wasSent = removed.withheld !== "question" || hasCalls(removed.answer) ||
       wasTooLong(removed);
-    const isCovered = wasSent && empty.position < await this.#position();
+    if (wasSent) await this.dropSummaryOf(empty);
+  }
+
+  /** Drops a summary that covers a turn or may be about to, so the next answer makes it anew. */
+  async dropSummaryOf({ position }: PlacedTurn): Promise<void> {
+    const { state } = this.#fields;
+    this.dropPending();
+    const isCovered = position < await this.#position();
     if (isCovered && state.cut?.summary !== undefined) state.cut = undefined;
   }
 

@@ -179,6 +179,26 @@ test("a question stays in the history if the app returns nothing after its model
   assert.deepEqual(promptOf(requests[1]!), ["a", "re a", "b"]);
 });
 
+test("a summary gets a question that a retry has admitted after its cut", async () => {
+  let isDown = true;
+  const answer = moderated((run) => run.step("check", () => assert.ok(!isDown), { attempts: 1 }));
+  let latest = "";
+  await using site = await Site.start(answer, {
+    maxHistory: 2,
+    summarize: (_, { summary = "", messages }) => latest = summary + JSON.stringify(messages),
+  });
+  await askAndStop(site, question("rude"));
+  const [, failed] = await site.handle.messages();
+  for (const text of "abc") await site.handle.send(text);
+  assert.ok(latest.includes(NOTE));
+  isDown = false;
+  const run = site.chat.workflow.at(["ann", "1", failed!.id]);
+  await run.retry();
+  await run.result();
+  await site.handle.send("d");
+  assert.match(latest, /"rude".*"re rude".*"re a"/);
+});
+
 test("an appended file at which the app's check throws fails only the next answer", async () => {
   await using site = await Site.start((_, { uiMessages }) => {
     assert.notEqual(uiMessages[0]!.parts[0]!.type, "file");
