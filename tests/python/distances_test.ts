@@ -32,6 +32,9 @@ const NOT_IN_PYTHON: Readonly<Record<string, readonly RegExp[]>> = {
   "Python has neither the reason of a cancel nor options for its calls": [
     /^deadlines: (?:a call that takes longer|what is left travels)/,
   ],
+  "in Python, a call starts only when something awaits it": [
+    /^references: a call back over the distance/,
+  ],
   "it needs a part of the context that Python lacks: children, watches, its own id, a stop": [
     /^(?:cycles|children):/,
     /^context: (?:holds after|a delayed|id, path|the caller is|headers, trace)/,
