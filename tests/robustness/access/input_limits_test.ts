@@ -17,6 +17,11 @@ import { type ReadyChild, startScript } from "../../tools/other_runtime.ts";
 const OPTIONS: TestOptions = { tier: "slow", needs: ["sh", "/proc"] };
 const MIB = 2 ** 20;
 const CAP_BYTES = (runtime === "deno" ? 1_024 : 512) * MIB;
+/**
+ * For a long series of large bodies. Under a low cap Bun maps more and more, and runs out of memory
+ * with 150 MB resident. Under this one it reuses what it has mapped.
+ */
+const SERIES_CAP_BYTES = runtime === "bun" ? 4_096 * MIB : CAP_BYTES;
 
 interface Desk {
   take(value: unknown): void;
@@ -102,9 +107,9 @@ class Capped implements AsyncDisposable {
     this.limits = limits;
   }
 
-  static async start(): Promise<Capped> {
+  static async start(capBytes = CAP_BYTES): Promise<Capped> {
     const { command, args } = await runtimeCommand(runtime);
-    const line = `ulimit -d ${CAP_BYTES / 1_024} && exec "$@"`;
+    const line = `ulimit -d ${capBytes / 1_024} && exec "$@"`;
     const shell = { command: "sh", args: ["-c", line, "sh", command, ...args] };
     const script = new URL("input_limits_script.ts", import.meta.url);
     // Bun would map 1 GiB for compiled code, and run without its compiler if that fails.
@@ -134,7 +139,8 @@ class Capped implements AsyncDisposable {
   /** Checks that a refusal takes less than a second of CPU time, and little memory. */
   async expectRefusal(what: string, refusal: string, ask: () => Promise<unknown>): Promise<void> {
     const before = this.#cpuMs();
-    assert.match(`${await ask()}`, new RegExp(refusal), what);
+    const answer = `${await ask()}`;
+    assert.match(answer, new RegExp(refusal), `${what}: ${answer}`);
     const spentMs = this.#cpuMs() - before;
     assert.ok(spentMs < 1_000, `${what}: ${spentMs} ms`);
     this.expectSmall(what);
@@ -163,7 +169,7 @@ class Capped implements AsyncDisposable {
 test(
   "each route refuses a body past its limits of size, objects and depth, in a second and 512 MB",
   async () => {
-    await using node = await Capped.start();
+    await using node = await Capped.start(SERIES_CAP_BYTES);
     for (const [maxBytes, routes] of Map.groupBy(ROUTES, (route) => route.maxBytes)) {
       const room = maxBytes - 1_000;
       const past = {
