@@ -42,11 +42,18 @@ test(
   { needs: ["sh"] },
 );
 
-for (const [atOnce, nodes] of [[1, 1], [2_000, 1], [2_000, 2]] as const) {
+// Of 2 000 calls at once, the last must still end within the default timeout.
+const LOADS = [
+  { atOnce: 1, nodes: 1, tier: "slow" },
+  { atOnce: 2_000, nodes: 1, tier: "timed" },
+  { atOnce: 2_000, nodes: 2, tier: "timed" },
+] as const;
+
+for (const { atOnce, nodes, tier } of LOADS) {
   longTest(
     `a process with 1 024 descriptors has 2 000 queues: ${atOnce} at once, on ${nodes} of its nodes`,
     () => runLoad(1_024, { queues: 2_000, atOnce, nodes }),
-    { needs: ["sh"], tier: "slow", timeoutMs: 900_000 },
+    { needs: ["sh"], tier, timeoutMs: 900_000 },
   );
 }
 

@@ -94,7 +94,7 @@ onceWithRay(
     const left = [nodeId, ...ready.map((node) => node.nodeId)].filter((id) => id !== seeds[0]);
     assert.ok(left.includes(successor), `${successor} is none of ${left}`);
   },
-  { timeoutMs: TIMEOUT_MS },
+  { tier: "timed", timeoutMs: TIMEOUT_MS }, // all six must be ready within 30 s
 );
 
 onceWithRay(
