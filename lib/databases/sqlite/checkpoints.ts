@@ -40,6 +40,12 @@ export function hasWalResetBug(version: string): boolean {
   return isBefore(version, { "3.44": "3.44.6", "3.50": "3.50.7" }[series] ?? "3.51.3");
 }
 
+/** `process.versions.sqlite` is wrong on Deno, and a query on a file would read that file. */
+function sqliteVersion(): string {
+  using empty = new DatabaseSync(":memory:");
+  return String(empty.prepare("SELECT sqlite_version() AS version").get()?.["version"]);
+}
+
 /**
  * Makes the checkpoints of a connection safe. Call it before the first write.
  *
@@ -47,9 +53,7 @@ export function hasWalResetBug(version: string): boolean {
  * also lets it read once when the log exists, since it could not open a deleted log later.
  */
 export function guardCheckpoints(database: DatabaseSync, given: string): DatabaseSync | undefined {
-  // `process.versions.sqlite` is wrong on Deno.
-  const version = database.prepare("SELECT sqlite_version() AS version").get()?.["version"];
-  if (!hasWalResetBug(String(version))) return undefined;
+  if (!hasWalResetBug(sqliteVersion())) return undefined;
   // With this limit a reset shortens the file, so a larger one always has something to copy.
   database.exec(`PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${MAX_LOG_BYTES}`);
   // A checkpoint must not wait for its own reader, as it would for 5 s on Deno 2.5.

@@ -118,12 +118,17 @@ export class SqliteFiles implements Disposable {
     this.#wasLeftOpen = existsSync(`${this.path}-wal`);
     this.database = openDatabase(this.path);
     try {
-      this.#reader = guardCheckpoints(this.database, this.path);
       this.#inode = inodeOf(statOf(this.path));
+      // This comes before any query, whose error would not name a read-only disk.
       this.#mark = openSync(this.markPath, constants.O_RDWR | constants.O_CREAT, OWNER_ONLY);
     } catch (error) {
-      this.#reader?.close();
       this.database.close();
+      throw error;
+    }
+    try {
+      this.#reader = guardCheckpoints(this.database, this.path);
+    } catch (error) {
+      this[Symbol.dispose]();
       throw error;
     }
   }
