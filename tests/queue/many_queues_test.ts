@@ -42,18 +42,18 @@ test(
   { needs: ["sh"] },
 );
 
-// Of 2 000 calls at once, the last must still end within the default timeout.
-const LOADS = [
-  { atOnce: 1, nodes: 1, tier: "slow" },
-  { atOnce: 2_000, nodes: 1, tier: "timed" },
-  { atOnce: 2_000, nodes: 2, tier: "timed" },
-] as const;
+longTest(
+  "a process with 1 024 descriptors has 2 000 queues: one at a time",
+  () => runLoad(1_024, { queues: 2_000, atOnce: 1, nodes: 1 }),
+  { needs: ["sh"], tier: "slow", timeoutMs: 900_000 },
+);
 
-for (const { atOnce, nodes, tier } of LOADS) {
+// The last of these calls must still end within the default timeout.
+for (const nodes of [1, 2]) {
   longTest(
-    `a process with 1 024 descriptors has 2 000 queues: ${atOnce} at once, on ${nodes} of its nodes`,
-    () => runLoad(1_024, { queues: 2_000, atOnce, nodes }),
-    { needs: ["sh"], tier, timeoutMs: 900_000 },
+    `a process with 1 024 descriptors has 2 000 queues: all at once, on ${nodes} of its nodes`,
+    () => runLoad(1_024, { queues: 2_000, atOnce: 2_000, nodes }),
+    { needs: ["sh"], tier: "timed", timeoutMs: 900_000 },
   );
 }
 
