@@ -38,8 +38,9 @@ if (argv[2] !== undefined) {
   const nodes = { script: new URL(import.meta.url), args: [`sqlite:${folder}`] };
   await using cluster = await ProcessCluster.start({ ...nodes, runtimes: ["deno", "bun"] });
 
-  const agent = pul.entity<typeof Agent>("Agent").at("ann", { system: cluster.system });
-  await agent.$with({ timeoutMs: 30_000 }).remember("Ann likes tea");
+  const agent = pul.entity<typeof Agent>("Agent").at("ann", { system: cluster.system })
+    .$with({ timeoutMs: 30_000 }); // also waits for a node that is still starting
+  await agent.remember("Ann likes tea");
   await agent.remindMe("boil water", 1_000);
 
   const first = await agent.where();
