@@ -52,6 +52,17 @@ test("oldRuntimeError names the version that is needed, and only for older runti
   }
 });
 
+test("a runtime that is too old is refused, even if it has all that a start needs", async () => {
+  const own = Object.getOwnPropertyDescriptor(navigator, "userAgent");
+  Object.defineProperty(navigator, "userAgent", { value: "Deno/2.8.0", configurable: true });
+  try {
+    await assert.rejects(pul.actorSystem(), { kind: "unsupported", message: /needs Deno 2\.9/ });
+  } finally {
+    if (own === undefined) Reflect.deleteProperty(navigator, "userAgent");
+    else Object.defineProperty(navigator, "userAgent", own);
+  }
+});
+
 test("isTestedRuntime holds for the versions that the tests run on, and for no newer one", () => {
   const { deno, bun, node } = TESTED_VERSIONS;
   const others = readFileSync(`${ROOT}.ci/run`, "utf8").match(/\b(?:bun|node)@[\d.]+/g)!;

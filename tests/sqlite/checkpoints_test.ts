@@ -101,14 +101,13 @@ for (const mode of ["PASSIVE", "TRUNCATE"] as const) {
   }
 }
 
-test("a faulty SQLite empties its log without waiting for its own reader", async () => {
+test("a faulty SQLite empties its log despite its own reader", async () => {
   await using folder = await temporaryFolder();
   using _version = pretend(FAULTY);
   const path = `${folder.path}/a`;
   using database = new DatabaseSync(path);
-  database.exec(`PRAGMA busy_timeout = 5000; ${TABLE}`);
+  database.exec(TABLE);
   using _reader = guardCheckpoints(database, path);
-  assert.equal(database.prepare("PRAGMA busy_timeout").get()!["timeout"], 0);
   assert.ok(checkpoint(database, "TRUNCATE"));
   assert.equal(logBytes(path), 0);
 });

@@ -67,13 +67,12 @@ test("the advice for a file in use can be followed on this system", () => {
   assert.match(state, process.platform === "win32" ? /"resmon"/ : /"fuser"/);
 });
 
-test("a failed transaction is undone and keeps its error on a runtime without isTransaction", () => {
+test("a failed transaction is undone and keeps its error, even if SQLite has ended it", () => {
   using database = new DatabaseSync(":memory:");
   database.exec("CREATE TABLE rows (n UNIQUE)");
-  const old = { exec: (text: string) => database.exec(text) } as DatabaseSync; // as on Deno 2.5
   for (const onConflict of ["FAIL", "ROLLBACK"]) {
     const write = () => database.exec(`INSERT OR ${onConflict} INTO rows VALUES (1), (1)`);
-    assert.throws(() => inTransaction(old, write), /UNIQUE/);
+    assert.throws(() => inTransaction(database, write), /UNIQUE/);
     assert.equal(database.prepare("SELECT * FROM rows").get(), undefined);
   }
 });

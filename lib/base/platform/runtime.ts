@@ -123,13 +123,12 @@ export function oldRuntimeError(
 }
 
 /**
- * Refuses a runtime on which nothing works, such as Node 24. `toHex` is the newest part
- * of the language that every system uses.
+ * Refuses a runtime that is too old, so that no other part needs to work on one.
  *
  * @throws {PulsingRuntimeError} kind `"unsupported"`, with the version that is needed.
  */
 export function checkRuntime(): void {
-  const error = "toHex" in Uint8Array.prototype ? undefined : oldRuntimeError("start a system");
+  const error = oldRuntimeError("start a system");
   if (error !== undefined) throw error;
 }
 

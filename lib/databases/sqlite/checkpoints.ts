@@ -47,7 +47,8 @@ function sqliteVersion(): string {
 }
 
 /**
- * Makes the checkpoints of a connection safe. Call it before the first write.
+ * Makes the checkpoints of a connection safe. Call it before the first write. The connection must
+ * have no busy timeout, or a checkpoint would wait for its own reader.
  *
  * @returns The reader, or `undefined` if this SQLite needs none. The caller closes it. The caller
  * also lets it read once when the log exists, since it could not open a deleted log later.
@@ -56,8 +57,6 @@ export function guardCheckpoints(database: DatabaseSync, given: string): Databas
   if (!hasWalResetBug(sqliteVersion())) return undefined;
   // With this limit a reset shortens the file, so a larger one always has something to copy.
   database.exec(`PRAGMA wal_autocheckpoint = 0; PRAGMA journal_size_limit = ${MAX_LOG_BYTES}`);
-  // A checkpoint must not wait for its own reader, as it would for 5 s on Deno 2.5.
-  database.exec("PRAGMA busy_timeout = 0");
   const path = realpathSync(given);
   const reader = new DatabaseSync(path, { readOnly: true });
   guards.set(database, { reader, logPath: `${path}-wal` });

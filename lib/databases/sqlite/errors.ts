@@ -157,10 +157,5 @@ export function sqliteFailure(path: string, thrown: unknown, sizeOption?: string
 
 /** Ends a transaction, unless an error has made SQLite do so already. */
 export function rollBack(database: SqliteDatabase): void {
-  if (database.isTransaction === false) return; // Deno 2.5 does not tell
-  try {
-    database.exec("ROLLBACK");
-  } catch (error) {
-    if (!String(error).includes("no transaction is active")) throw error;
-  }
+  if (database.isTransaction) database.exec("ROLLBACK");
 }

@@ -10,7 +10,6 @@
 import type { SimulatedStorage, SqliteDatabase } from "../../base/platform/simulated_machine.ts";
 import type { NodeClock } from "../time/node_clock.ts";
 import type { VirtualDisk } from "./virtual_disk.ts";
-import { oldRuntimeError } from "../../base/platform/runtime.ts";
 
 /** Finds a statement that writes, by its keywords alone. Values are bound, and so not searched. */
 const WRITE = /\b(?:INSERT|UPDATE|DELETE|REPLACE|CREATE|DROP|ALTER)\b/i;
@@ -157,8 +156,6 @@ class UndoableDatabase {
   constructor(create: () => SqliteDatabase) {
     this.#create = create;
     this.#database = create();
-    const error = this.isTransaction === undefined ? oldRuntimeError("simulate SQLite") : undefined;
-    if (error !== undefined) throw error;
   }
 
   get isTransaction(): boolean {

@@ -273,13 +273,9 @@ export class SqliteFiles implements Disposable {
    * if the log is damaged. A read-only connection does not, so one is closed last.
    */
   abandon(): void {
-    const last = new DatabaseSync(this.path, { readOnly: true }); // not disposable on Deno 2.5
-    try {
-      last.exec("SELECT count(*) FROM sqlite_schema");
-      this[Symbol.dispose]();
-    } finally {
-      last.close();
-    }
+    using last = new DatabaseSync(this.path, { readOnly: true });
+    last.exec("SELECT count(*) FROM sqlite_schema");
+    this[Symbol.dispose]();
   }
 
   /**
