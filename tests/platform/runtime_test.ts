@@ -9,6 +9,7 @@ import { fileURLToPath } from "node:url";
 import { Worker } from "node:worker_threads";
 import { isMainScript } from "../../lib/cli/machine/process_terminal.ts";
 import {
+  checkPermission,
   isMainThread,
   isTestedRuntime,
   oldRuntimeError,
@@ -62,6 +63,23 @@ test("a runtime that is too old is refused, even if it has all that a start need
     else Object.defineProperty(navigator, "userAgent", own);
   }
 });
+
+if (runtime === "deno") {
+  test("a permission that is granted is not requested, which would slow every later check", () => {
+    const { requestSync } = Deno.permissions;
+    const requested: unknown[] = [];
+    Deno.permissions.requestSync = (permission) => {
+      requested.push(permission);
+      return requestSync.call(Deno.permissions, permission);
+    };
+    try {
+      checkPermission({ name: "read", path: PROGRAM });
+    } finally {
+      Deno.permissions.requestSync = requestSync;
+    }
+    assert.deepEqual(requested, []);
+  });
+}
 
 test("isTestedRuntime holds for the versions that the tests run on, and for no newer one", () => {
   const { deno, bun, node } = TESTED_VERSIONS;

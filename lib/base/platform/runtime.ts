@@ -77,7 +77,8 @@ export function isGranted(permission: Permission): boolean {
 
 /** Whether the process has a permission, after Deno has asked for it at a terminal. */
 export function askFor(permission: Permission): boolean {
-  return isAllowed("requestSync", permission);
+  // Deno keeps each request, even for what is granted, in a list that every later check searches.
+  return isGranted(permission) || isAllowed("requestSync", permission);
 }
 
 function isAllowed(how: keyof Permissions, permission: Permission): boolean {
