@@ -455,13 +455,6 @@ test("architecture: no unexplained any, default export, enum, private or namespa
 
 test("architecture: no URL of a file is used as a path", () => holds(filePaths, EVERYTHING));
 
-test("architecture: SQL has no numbered parameters, which Node 22.16 and Deno 2.5 cannot bind", () => {
-  const files = sourceFiles("lib").filter(({ path }) => path.includes("sqlite"));
-  assert.ok(files.length > 10, "the scan found the project's files");
-  const numbered = files.filter(({ text }) => /\?(?:\d|\$\{)/.test(text));
-  assert.deepEqual(numbered.map(({ path }) => path), []);
-});
-
 test("architecture: property tests get fast-check from the module that sets its seed", () => {
   const importers = sourceFiles("tests").filter(({ imports }) => imports.includes("fast-check"));
   assert.deepEqual(importers.map(({ path }) => path), ["tests/tools/properties.ts"]);

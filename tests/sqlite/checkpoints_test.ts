@@ -108,6 +108,7 @@ test("a faulty SQLite empties its log despite its own reader", async () => {
   using database = new DatabaseSync(path);
   database.exec(TABLE);
   using _reader = guardCheckpoints(database, path);
+  assert.equal(database.prepare("PRAGMA busy_timeout").get()!["timeout"], 0); // or it would wait
   assert.ok(checkpoint(database, "TRUNCATE"));
   assert.equal(logBytes(path), 0);
 });

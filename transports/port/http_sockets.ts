@@ -9,8 +9,6 @@ import { loadOutsideCalls } from "../../lib/base/platform/async_scope.ts";
 import type { Trust } from "../../lib/base/contracts/tls_credentials.ts";
 import type { ListenOptions } from "../../lib/base/contracts/transport.ts";
 import type { WebServer } from "./web_server.ts";
-import process from "node:process";
-import { oldRuntimeError } from "../../lib/base/platform/runtime.ts";
 import { asError } from "../../lib/base/errors.ts";
 
 /** What the listener needs to know about a socket with HTTP. */
@@ -62,7 +60,6 @@ export class HttpSockets {
   }
 
   async #load(): Promise<WebServer> {
-    checkHandOver("node:http");
     const { serveWeb } = await loadOutsideCalls(() => import("./web_server.ts"));
     this.#server ??= serveWeb(this.#options, (socket) => this.#known.get(socket));
     return this.#server;
@@ -75,22 +72,6 @@ function serve(server: WebServer, socket: Duplex): void {
   // From here on the parser reads from the operating system directly. The stream would pass on what
   // it holds only in the next tick, and on Deno later bytes can reach the parser before that.
   socket.read(socket.readableLength);
-}
-
-/**
- * Throws if the runtime does not let a server take over a socket that was accepted elsewhere, as in
- * Bun 1.3 and Deno 2.5. Otherwise the other side would only see that nothing answers.
- *
- * @throws {PulsingRuntimeError} kind `"unsupported"`, with the version that is needed.
- */
-export function checkHandOver(module: "node:http" | "node:tls"): void {
-  const action = module === "node:tls" ? "listen with a passphrase" : "serve HTTP or WebSocket";
-  const error = oldRuntimeError(action);
-  if (error === undefined) return;
-  // Some older versions can do it all the same.
-  const server = process.getBuiltinModule(module as "node:http").createServer({}); // both have it
-  // A server takes a socket over through its own listener for this event.
-  if (server.listenerCount("connection") === 0) throw error;
 }
 
 /** Answers with a status and closes the socket. */

@@ -23,7 +23,7 @@ import { BurstLimit } from "../../lib/base/platform/pending_connections.ts";
 import { backgroundClock } from "../../lib/base/platform/clock.ts";
 import type { Listener, ListenOptions } from "../../lib/base/contracts/transport.ts";
 import { checkPermission, isOutOfFiles, reasonOf } from "../../lib/base/platform/runtime.ts";
-import { checkHandOver, HttpSockets } from "./http_sockets.ts";
+import { HttpSockets } from "./http_sockets.ts";
 import { IncomingSockets } from "./incoming_sockets.ts";
 import { lookupAddresses } from "../sockets/lookup.ts";
 
@@ -34,8 +34,6 @@ interface PortOptions extends ListenOptions {
 
 /** Listens for nodes and HTTP on one port; see {@link Transport.listen}. */
 export async function listenOnSharedPort(options: PortOptions): Promise<Listener> {
-  if (options.credentials !== undefined) checkHandOver("node:tls");
-  if (options.application !== undefined) checkHandOver("node:http");
   // At `capacity`, a new connection evicts an old one. Up to `burst` evicted ones get a moment more
   // to identify themselves, since they may be clients of the application.
   const pending = new BurstLimit({
