@@ -116,21 +116,14 @@ export class SqliteFiles implements Disposable {
     this.#lockPath = `${stem}.lock`;
     this.#remove = remove;
     this.#wasLeftOpen = existsSync(`${this.path}-wal`);
-    this.database = openDatabase(this.path);
-    try {
-      this.#inode = inodeOf(statOf(this.path));
-      // This comes before any query, whose error would not name a read-only disk.
-      this.#mark = openSync(this.markPath, constants.O_RDWR | constants.O_CREAT, OWNER_ONLY);
-    } catch (error) {
-      this.database.close();
-      throw error;
-    }
-    try {
-      this.#reader = guardCheckpoints(this.database, this.path);
-    } catch (error) {
-      this[Symbol.dispose]();
-      throw error;
-    }
+    using opened = new DisposableStack();
+    this.database = opened.use(openDatabase(this.path));
+    this.#inode = inodeOf(statOf(this.path));
+    // This comes before any query, whose error would not name a read-only disk.
+    this.#mark = openSync(this.markPath, constants.O_RDWR | constants.O_CREAT, OWNER_ONLY);
+    opened.adopt(this.#mark, closeSync);
+    this.#reader = guardCheckpoints(this.database, this.path);
+    opened.move();
   }
 
   /**
