@@ -21,6 +21,7 @@ import { runtime, test } from "../harness.ts";
 import { startScript } from "../tools/other_runtime.ts";
 import { ROOT } from "../tools/source_file.ts";
 import { temporaryFolder } from "../tools/temporary_folder.ts";
+import { pretendUserAgent } from "../tools/user_agent.ts";
 
 const PROGRAM = fileURLToPath(new URL("./limited_program.ts", import.meta.url));
 
@@ -54,14 +55,8 @@ test("oldRuntimeError names the version that is needed, and only for older runti
 });
 
 test("a runtime that is too old is refused, even if it has all that a start needs", async () => {
-  const own = Object.getOwnPropertyDescriptor(navigator, "userAgent");
-  Object.defineProperty(navigator, "userAgent", { value: "Deno/2.8.0", configurable: true });
-  try {
-    await assert.rejects(pul.actorSystem(), { kind: "unsupported", message: /needs Deno 2\.9/ });
-  } finally {
-    if (own === undefined) Reflect.deleteProperty(navigator, "userAgent");
-    else Object.defineProperty(navigator, "userAgent", own);
-  }
+  using _old = pretendUserAgent("Deno/2.8.0");
+  await assert.rejects(pul.actorSystem(), { kind: "unsupported", message: /needs Deno 2\.9/ });
 });
 
 if (runtime === "deno") {

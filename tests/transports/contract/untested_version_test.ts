@@ -7,26 +7,24 @@ import { isTestedRuntime } from "../../../lib/base/platform/runtime.ts";
 import { SocketConnection } from "../../../transports/sockets/socket_connection.ts";
 import { tcp } from "../../../transports/tcp.ts";
 import { test } from "../../harness.ts";
+import { pretendUserAgent } from "../../tools/user_agent.ts";
 import { makeCredentials, withCredentials } from "./secured_transport.ts";
 import { socketContract } from "./socket_contract.ts";
 
 let listeners = 0;
+let pretended: Disposable;
 
 /** The same transport. While it listens, the runtime reports a later version. */
 function onLaterVersion(transport: Transport): Transport {
   const value = navigator.userAgent.replace(/\/.*/, "/99.0.0");
-  const own = Object.getOwnPropertyDescriptor(navigator, "userAgent");
   const restore = () => {
-    if (--listeners > 0) return;
-    if (own === undefined) Reflect.deleteProperty(navigator, "userAgent");
-    else Object.defineProperty(navigator, "userAgent", own);
+    if (--listeners === 0) pretended[Symbol.dispose]();
   };
   return {
     ...transport,
     async listen(options) {
       const listener = await transport.listen(options);
-      listeners++;
-      Object.defineProperty(navigator, "userAgent", { value, configurable: true });
+      if (listeners++ === 0) pretended = pretendUserAgent(value);
       assert.ok(!isTestedRuntime());
       let closed: Promise<void> | undefined;
       const close = listener.close.bind(listener);
